@@ -163,6 +163,6 @@ def test_the_control_socket_lists_the_leases_of_all_nodes(deployment: Deployment
     daemon = Daemon(deployment.mesh.nodes[1].socket)
 
     def lists_all_clients() -> bool:
-        return len(list(daemon.rows("leases", "leases", everywhere=True))) == CLIENTS * len(NAMES)
+        return len(list(daemon.leases(everywhere=True))) == CLIENTS * len(NAMES)
 
     wait_until(lists_all_clients, PATIENCE_S, "the clients of all nodes")

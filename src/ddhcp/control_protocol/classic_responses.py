@@ -7,7 +7,7 @@ rejected only if no line is recognised.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 
 STATE_NAMES = ("free", "tentative", "claimed", "claiming", "ours", "blocked")
 
@@ -85,12 +85,12 @@ def parse_options(text: str) -> dict[str, object]:
     return {**found, "options": rows}
 
 
-def parse_statistics(text: str) -> dict[str, object]:
+def parse_statistics(text: str) -> dict[str, int]:
     """Parse the ``ddhcpctl -s`` or ``-S`` response into ordered counters.
 
     Raises :class:`ValueError` if there are none.
     """
-    found: dict[str, object] = {}
+    found: dict[str, int] = {}
     for line in text.splitlines():
         if match := _STATISTIC.match(line):
             found[match[1]] = int(match[2])
@@ -99,7 +99,7 @@ def parse_statistics(text: str) -> dict[str, object]:
     return found
 
 
-Parser = Callable[[str], dict[str, object]]
+Parser = Callable[[str], Mapping[str, object]]
 
 
 def _block(

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import heapq
 import re
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from ipaddress import IPv6Network
 from socket import AF_INET, AF_INET6, inet_pton
 from typing import Any
@@ -70,9 +70,9 @@ def is_in_order(column: str, *, is_descending: bool) -> bool:
     return column == "address" and not is_descending
 
 
-def with_vendor(row: Row) -> Row:
+def with_vendor(row: Mapping[str, Any]) -> Row:
     """Add the MAC vendor to a client's lease record, and default the fields that older daemons omit."""
-    return {"node": None, "there_s": None, "heard_ago_s": None} | row | {"maker": row["mac"] and vendor_of(row["mac"])}
+    return {"node": None, "there_s": None, "heard_ago_s": None, **row, "maker": row["mac"] and vendor_of(row["mac"])}
 
 
 def matcher(text: str) -> Callable[[Row], bool]:

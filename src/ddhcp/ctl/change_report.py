@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import tomllib
 from collections.abc import Iterator, Sequence
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, cast
 
 from .daemon_client import Object
 
@@ -31,7 +31,7 @@ def print_lines(*lines: str) -> None:
         print(safe(line))
 
 
-def difference(reply: Object, limit: int | None = MAX_CHANGES) -> Iterator[str]:
+def difference(reply: replies.Difference, limit: int | None = MAX_CHANGES) -> Iterator[str]:
     """Format the changed configuration entries like a diff, followed by totals."""
     shown = reply["changes"][:limit]
     for change in shown:
@@ -41,25 +41,31 @@ def difference(reply: Object, limit: int | None = MAX_CHANGES) -> Iterator[str]:
     yield (", ".join(f"{count} {what}" for what, count in reply["counts"].items() if count) or "No changes") + "."
 
 
-def consequences(reply: Object, limit: int | None) -> Iterator[str]:
+def consequences(reply: replies.Change, limit: int | None) -> Iterator[str]:
     """Format the difference, what a file did not change, and the clients that lose their address."""
     yield from difference(reply, limit)
-    if reply.get("ignored"):
-        yield f"Local settings, not shared: {', '.join(reply['ignored'])}"
-    if reply.get("kept"):
-        yield f"Kept {reply['kept']} subnet(s) or device(s): the file lists none. --prune removes them."
+    applied = cast("replies.ConfigApplied", reply)  # which only adds optional keys
+    if applied.get("ignored"):
+        yield f"Local settings, not shared: {', '.join(applied['ignored'])}"
+    if applied.get("kept"):
+        yield f"Kept {applied['kept']} subnet(s) or device(s): the file lists none. --prune removes them."
     yield from overrides(reply)
     yield from warnings(reply)
-    if count := reply.get("clients_affected"):
+    if count := clients_affected(reply):
         yield "1 client loses its address." if count == 1 else f"{count} clients lose their addresses."
 
 
-def warnings(reply: Object) -> Iterator[str]:
+def clients_affected(reply: replies.Change) -> int:
+    """Return how many clients lose their address; 0 if the daemon has not counted."""
+    return reply.get("clients_affected", 0)
+
+
+def warnings(reply: replies.Change) -> Iterator[str]:
     """Format what a change makes worse for clients."""
     return (f"warning: {each}" for each in reply.get("warnings", ()))
 
 
-def log_entry(entry: Object) -> Iterator[str]:
+def log_entry(entry: replies.LoggedChange) -> Iterator[str]:
     """Format one change of the change log: a heading, the difference and an empty line."""
     from .formatting import date_and_time
 
@@ -70,7 +76,7 @@ def log_entry(entry: Object) -> Iterator[str]:
     yield ""
 
 
-def overrides(reply: Object) -> Iterator[str]:
+def overrides(reply: replies.Change) -> Iterator[str]:
     """Format the subnets, classes and reservations whose clients do not get a global value that was just set."""
     rows = reply.get("overrides", ())
     for row in rows[:_MAX_NAMES]:
@@ -105,22 +111,26 @@ def _with_dotted_options(table: Object) -> Object:
     return found
 
 
-def confirmations(reply: Object) -> Iterator[str]:
+def confirmations(reply: replies.Change) -> Iterator[str]:
     """Format which nodes have the configuration change. Daemons before version 0.3 do not report this."""
-    if "nodes" not in reply:
-        return
-    confirmed, unconfirmed = reply["nodes"]["confirmed"], reply["nodes"]["unconfirmed"]
+    if "nodes" in reply:
+        yield from confirming_nodes(reply["nodes"])
+    for key in reply.get("superseded", ())[:MAX_CHANGES]:
+        yield f"Lost to a concurrent edit: {key}; see ddhcpctl config status"
+
+
+def confirming_nodes(found: replies.Confirmations) -> Iterator[str]:
+    """Format which nodes have the current shared configuration."""
+    confirmed, unconfirmed = found["confirmed"], found["unconfirmed"]
     yield f"Confirmed by {len(confirmed)} of {len(confirmed) + len(unconfirmed)} servers: {_names(confirmed)}"
     for why in dict.fromkeys(node["why"] for node in unconfirmed):
         yield f"Not confirmed: {_names([n for n in unconfirmed if n['why'] == why])} ({_REASONS.get(why, why)})"
     nodes = [*confirmed, *unconfirmed]
     for note in list(dict.fromkeys(node["note"] for node in nodes if node["note"]))[:_MAX_NAMES]:
         yield f"On {_names([node for node in nodes if node['note'] == note])}: {note}"
-    for key in reply.get("superseded", ())[:MAX_CHANGES]:
-        yield f"Lost to a concurrent edit: {key}; see ddhcpctl config status"
 
 
-def _names(nodes: Sequence[Object]) -> str:
+def _names(nodes: Sequence[replies.ConfirmedNode]) -> str:
     names = ", ".join(node["name"] or node["address"] or "this server" for node in nodes[:_MAX_NAMES])
     return names + (f" and {len(nodes) - _MAX_NAMES} more" if len(nodes) > _MAX_NAMES else "")
 

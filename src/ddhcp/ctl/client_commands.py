@@ -5,32 +5,49 @@ from __future__ import annotations
 import argparse
 import contextlib
 import sys
+from collections.abc import Iterable
+from typing import TYPE_CHECKING, TypeVar
 
 from ..console.durations import duration
+from ..control_protocol import commands
 from ..control_protocol.client_ids import device_of, read_client_id, read_identifier
+from ..control_protocol.commands import Command, Reply
 from .change_report import confirmations, difference, print_lines, warnings
 from .client_lookup import ClientLookup, reserved_device
 from .config_commands import change, read_input
 from .connection import CtlError
-from .daemon_client import Daemon, Object
+from .daemon_client import Daemon, Object, Printed
 from .lease_commands import show, warn_missing
 
+if TYPE_CHECKING:
+    from ..control_protocol import replies
 
-def _report(options: argparse.Namespace, reply: Object, *lines: str) -> Object:
+
+_DRY_RUN = "Dry run: nothing was changed."
+
+Past = TypeVar("Past", "replies.Past", "replies.Past6")
+
+
+def _say(options: argparse.Namespace, reply: Printed, *lines: str) -> Printed:
+    if not options.json:
+        print_lines(*((f"Without --dry-run: {lines[0]}", _DRY_RUN) if options.dry_run else lines))
+    return reply
+
+
+def _report(options: argparse.Namespace, reply: replies.Change, *lines: str) -> Printed:
     if options.json:
         return reply
-    if options.dry_run:
-        would = difference(reply, None) if reply.get("changes") else (f"Without --dry-run: {x}" for x in lines[:1])
-        print_lines(*would, "Dry run: nothing was changed.")
+    if options.dry_run and reply.get("changes"):
+        print_lines(*difference(reply, None), _DRY_RUN)
     else:
-        print_lines(*lines, *confirmations(reply))
+        _say(options, reply, *lines, *confirmations(reply))
     print_lines(*warnings(reply))
     if reply.get("warning"):
         print_lines(f"warning: {reply['warning']}")
     return reply
 
 
-def _ask(daemon: Daemon, options: argparse.Namespace, command: str, /, **arguments: object) -> Object:
+def _ask(daemon: Daemon, options: argparse.Namespace, command: Command[Reply], /, **arguments: object) -> Reply:
     return daemon.ask(command, dry_run=options.dry_run or None, **arguments)
 
 
@@ -45,7 +62,7 @@ def _settings(options: argparse.Namespace) -> Object:
     return {name: value for name, value in (given | {"set_options": changed or None}).items() if value is not None}
 
 
-def reserve(daemon: Daemon, options: argparse.Namespace) -> Object:
+def reserve(daemon: Daemon, options: argparse.Namespace) -> Printed:
     """List, import, add or remove reservations, or exclude an address from allocation."""
     has_details = options.address is not None or options.subnet is not None or bool(_settings(options))
     if options.no_address and (options.address is not None or not options.name):
@@ -62,13 +79,13 @@ def reserve(daemon: Daemon, options: argparse.Namespace) -> Object:
     if options.remove:
         return _unreserve(daemon, options, client)
     if (address := client.address or client.address6) and not has_details:
-        reply = _ask(daemon, options, "reserve", address=address)
+        reply = _ask(daemon, options, commands.RESERVE, address=address)
         hint = f"To reserve it for its current client instead: ddhcpctl reserve {address} {address}"
-        return _report(options, reply, f"{address} is held back on this server until it restarts", hint)
+        return _say(options, reply, f"{address} is held back on this server until it restarts", hint)
     return _reserve_host(daemon, options, client)
 
 
-def _reserve_host(daemon: Daemon, options: argparse.Namespace, client: ClientLookup) -> Object:
+def _reserve_host(daemon: Daemon, options: argparse.Namespace, client: ClientLookup) -> Printed:
     macs = client.device()
     mac, address = macs[0], options.address or client.address or client.address6
     settings = _settings(options)
@@ -88,9 +105,16 @@ def _reserve_host(daemon: Daemon, options: argparse.Namespace, client: ClientLoo
     if address is None and not (options.name or has_settings or client.reservations):
         raise CtlError(f"{mac} has no address now; give one: ddhcpctl reserve {mac} 10.0.0.9")
     reply = _ask(
-        daemon, options, "reserve-host", mac=mac, address=address, subnet=options.subnet, device_name=client.name,
-        limit=_listed(options), **settings,
-    )  # fmt: skip
+        daemon,
+        options,
+        commands.RESERVE_HOST,
+        mac=mac,
+        address=address,
+        subnet=options.subnet,
+        device_name=client.name,
+        limit=_listed(options),
+        **settings,
+    )
     what = " and ".join(filter(None, (address, options.name and f"the name {options.name}")))
     lines = [f"Reserved {what} for {mac}."] if what else []
     lines += difference(reply) if has_settings or not what else ()
@@ -106,18 +130,30 @@ def _listed(options: argparse.Namespace) -> int | None:
     return None if options.json else 0
 
 
-def _unreserve(daemon: Daemon, options: argparse.Namespace, client: ClientLookup) -> Object:
-    address, held = client.address or client.address6, "held" if client.address else "held6"
-    if address and (not client.reservations or address in daemon.ask("reservations").get(held, ())):
-        return _report(options, _ask(daemon, options, "unreserve", address=address), f"{address} may be leased again")
+def _unreserve(daemon: Daemon, options: argparse.Namespace, client: ClientLookup) -> Printed:
+    address = client.address or client.address6
+    if address and (not client.reservations or address in _held(daemon)):
+        held = _ask(daemon, options, commands.UNRESERVE, address=address)
+        return _say(options, held, f"{address} may be leased again")
     if key := _entry_without_device(daemon, client):
-        reply = _ask(daemon, options, "set-entry", form="reservation", key=key, remove=True)
+        reply = _ask(daemon, options, commands.SET_ENTRY, form="reservation", key=key, remove=True)
         return _report(options, reply, f"Removed the reservation of {options.subject}.")
     mac = client.device(prefer_reservation=True)[0]
     reply = _ask(
-        daemon, options, "unreserve-host", mac=mac, address=address, subnet=options.subnet, limit=_listed(options)
+        daemon,
+        options,
+        commands.UNRESERVE_HOST,
+        mac=mac,
+        address=address,
+        subnet=options.subnet,
+        limit=_listed(options),
     )
     return _report(options, reply, f"Removed the reservation of {client.address6 or mac}.")
+
+
+def _held(daemon: Daemon) -> list[str]:
+    found = daemon.ask(commands.RESERVATIONS)
+    return [*found["held"], *found.get("held6", ())]
 
 
 def _entry_without_device(daemon: Daemon, client: ClientLookup) -> str | None:
@@ -130,11 +166,13 @@ def _entry_without_device(daemon: Daemon, client: ClientLookup) -> str | None:
     ]
     if len(hosts) != 1 or reserved_device(hosts[0]):
         return None
-    entries = daemon.ask("config-entries", form="reservation", about=hosts[0]["address"] or hosts[0]["name"])["entries"]
+    entries = daemon.ask(commands.CONFIG_ENTRIES, form="reservation", about=hosts[0]["address"] or hosts[0]["name"])[
+        "entries"
+    ]
     return entries[0]["key"] if len(entries) == 1 else None
 
 
-def _list(daemon: Daemon, options: argparse.Namespace) -> Object:
+def _list(daemon: Daemon, options: argparse.Namespace) -> Printed:
     from . import spreadsheet, views
 
     reply = daemon.reservations()
@@ -148,34 +186,36 @@ def _list(daemon: Daemon, options: argparse.Namespace) -> Object:
     return reply
 
 
-def _import(daemon: Daemon, options: argparse.Namespace) -> Object:
+def _import(daemon: Daemon, options: argparse.Namespace) -> Printed:
     from .spreadsheet import read_reservations
 
     sheet = read_reservations(read_input(options.file), options.file)
-    reply = change(daemon, options, "import-hosts", hosts=sheet.hosts)
+    reply = change(daemon, options, commands.IMPORT_HOSTS, hosts=sheet.hosts)
     if sheet.ignored_columns and not options.json:
         print_lines(f"Columns left out: {', '.join(sheet.ignored_columns)}. See: ddhcpctl reserve --help")
     if sheet.ignored_rows and not options.json:
         print_lines(f"Rows left out, as comments or without a current device: {', '.join(sheet.ignored_rows)}.")
-    return reply | {"ignored_columns": sheet.ignored_columns, "ignored_rows": sheet.ignored_rows}
+    return {**reply, "ignored_columns": sheet.ignored_columns, "ignored_rows": sheet.ignored_rows}
 
 
-def label(daemon: Daemon, options: argparse.Namespace) -> Object:
+def label(daemon: Daemon, options: argparse.Namespace) -> Printed:
     """Set or remove the label of a device."""
     client = ClientLookup(daemon, options.subject)
     device = client.device()[0]
     if read_identifier(device) and not daemon.reservations(device)["hosts"]:
         device = next(map(device_of, client.leases_of(device)), device)  # the table of labels is by MAC address
     subnets = [row["subnets"][0] for row in client.reservations if row.get("subnets")]
-    replies = [
-        _ask(daemon, options, "reserve-host", mac=device, label=options.text, subnet=each, limit=_listed(options))
+    answers = [
+        _ask(
+            daemon, options, commands.RESERVE_HOST, mac=device, label=options.text, subnet=each, limit=_listed(options)
+        )
         for each in (subnets if subnets[1:] else (None,))
     ]
     outcome = f"is labelled {options.text}" if options.text else "has no label"
-    return _report(options, replies[-1], f"{device} {outcome}.")
+    return _report(options, answers[-1], f"{device} {outcome}.")
 
 
-def deny(daemon: Daemon, options: argparse.Namespace) -> Object:
+def deny(daemon: Daemon, options: argparse.Namespace) -> Printed:
     """Show the deny list of MAC addresses, or add or remove a client."""
     if options.subject is None:
         if options.remove:
@@ -187,19 +227,19 @@ def deny(daemon: Daemon, options: argparse.Namespace) -> Object:
             for row in rows
         ]
         lines += [device for host in found["hosts"] if host["deny"] for device in reserved_device(host)]
-        return _report(options, {"denied": rows}, *(lines or ["No device is denied."]))
+        return _say(options, {"denied": rows}, *(lines or ["No device is denied."]))
     client = ClientLookup(daemon, options.subject)
     macs = client.hardware()
     if options.remove and read_identifier(named := client.device()[0]):
         # The device may have shared its MAC address when it was denied.
         macs = (named,) if any(host["deny"] for host in daemon.reservations(named)["hosts"]) else macs
-    command = "allow" if options.remove else "deny"
-    replies = [_ask(daemon, options, command, mac=mac, device_name=client.name) for mac in macs]
+    command = commands.ALLOW if options.remove else commands.DENY
+    answers = [_ask(daemon, options, command, mac=mac, device_name=client.name) for mac in macs]
     outcome = "is served again" if options.remove else "is denied: it gets no new lease and cannot renew"
-    return _report(options, replies[-1], *(f"{mac} {outcome}." for mac in macs))
+    return _report(options, answers[-1], *(f"{mac} {outcome}." for mac in macs))
 
 
-def release(daemon: Daemon, options: argparse.Namespace) -> Object:
+def release(daemon: Daemon, options: argparse.Namespace) -> Printed:
     """End a lease on whichever node holds it."""
     client = ClientLookup(daemon, options.subject)
     leases = _leases_to_release(client)
@@ -208,10 +248,10 @@ def release(daemon: Daemon, options: argparse.Namespace) -> Object:
     if len(leases) > 1:
         raise CtlError(f"{options.subject!r} has several leases; give one of {', '.join(sorted(leases))}")
     ((address, holder),) = leases.items()
-    reply = _ask(daemon, options, "release", address=address, **holder)
+    reply = _ask(daemon, options, commands.RELEASE, address=address, **holder)
     has_mac = (reply["mac"] or "").strip("0:")
     who = reply["mac"] if has_mac else reply.get("duid", "its client")
-    return _report(options, reply, f"{reply['released']} of {who} is released, and free once the servers agree")
+    return _say(options, reply, f"{reply['released']} of {who} is released, and free once the servers agree")
 
 
 def _leases_to_release(client: ClientLookup) -> dict[str, Object]:
@@ -228,17 +268,17 @@ def _leases_to_release(client: ClientLookup) -> dict[str, Object]:
     return {row["address"]: {"mac": row["mac"], "client_id": row.get("client_id")} for row in active} or active6
 
 
-def history(daemon: Daemon, options: argparse.Namespace) -> Object:
+def history(daemon: Daemon, options: argparse.Namespace) -> Printed:
     """Show the past leases of an IP address or client."""
     from . import views
 
     client = ClientLookup(daemon, options.subject)
     at, until = options.at or (None, None)
 
-    def ask(subject: str) -> Object:
-        return daemon.ask("history", subject=subject, at=at, until=until)
+    def ask(subject: str) -> replies.History:
+        return daemon.ask(commands.HISTORY, subject=subject, at=at, until=until)
 
-    def of_device(name: str) -> list[Object]:
+    def of_device(name: str) -> list[replies.History]:
         if read_identifier(name) is None:
             return [ask(name)]
         # The history has no client identifiers, so the device's last leases stand for it.
@@ -249,28 +289,29 @@ def history(daemon: Daemon, options: argparse.Namespace) -> Object:
     device = () if exact else client.known_device()
     if device and not client.duid:
         device = client.hardware()
-    replies = [ask(exact)] if exact else [reply for name in device for reply in of_device(name)]
-    if client.identifier and not replies:
+    answers = [ask(exact)] if exact else [reply for name in device for reply in of_device(name)]
+    if client.identifier and not answers:
         raise CtlError(f"no lease has the identifier {options.subject!r}; give the device's name or address")
     if not (exact or client.mac or client.identifier):
-        with contextlib.suppress(*(CtlError,) if replies else ()):  # version 0.3 takes no name
-            replies.append(ask(options.subject))
-    rows, rows6 = _periods(replies, "history"), _periods(replies, "history6")
+        with contextlib.suppress(*(CtlError,) if answers else ()):  # version 0.3 takes no name
+            answers.append(ask(options.subject))
+    rows = _periods(row for each in answers for row in each["history"])
+    rows6 = _periods(row for each in answers for row in each.get("history6", ()))
     show(options, lambda: views.history(rows, rows6))
-    if replies[0].get("kept_s") == 0:
+    if answers[0].get("kept_s") == 0:
         print(
             "ddhcpctl: this server keeps no history; turn it on with: ddhcpctl config set history=30d", file=sys.stderr
         )
-    silent = replies[0].get("silent", ())
+    silent = answers[0].get("silent", ())
     warn_missing({"missing": [{"name": name, "address": None, "why": "silent"} for name in silent]})
-    return replies[0] | {"history": rows, "history6": rows6}
+    return {**answers[0], "history": rows, "history6": rows6}
 
 
-def _of_holder(reply: Object, lease: Object) -> Object:
+def _of_holder(reply: replies.History, lease: replies.Lease) -> replies.History:
     rows = [x for x in reply["history"] if x["mac"] == lease["mac"] and x.get("hostname") in (None, lease["hostname"])]
-    return reply | {"history": rows}
+    return {**reply, "history": rows}
 
 
-def _periods(replies: list[Object], key: str) -> list[Object]:
-    unique = {(x["address"], x["mac"], x["began_at"], x["ended_at"]): x for each in replies for x in each.get(key, ())}
+def _periods(rows: Iterable[Past]) -> list[Past]:
+    unique = {(x["address"], x["mac"], x["began_at"], x["ended_at"]): x for x in rows}
     return sorted(unique.values(), key=lambda row: -row["began_at"])

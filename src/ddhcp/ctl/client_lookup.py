@@ -4,33 +4,38 @@ from __future__ import annotations
 
 import contextlib
 import math
+from collections.abc import Mapping, Sequence
 from functools import cached_property
+from typing import TYPE_CHECKING, Any, cast
 
 from ..console.addresses import read_ipv4, read_mac
-from ..control_protocol import client_ids
+from ..control_protocol import client_ids, commands
 from ..control_protocol.ipv6_subjects import prefix_text, read_duid, read_prefix
 from .connection import CtlError
 from .daemon_client import Daemon, Object
 from .lease_commands import ipv6_leases, query_all_nodes, warn_missing
+
+if TYPE_CHECKING:
+    from ..control_protocol import replies
 
 _MAX_LISTED = 5
 
 Device = tuple[str, ...]  # its MAC addresses, or else one client identifier or DUID, as the daemon's commands take them
 
 
-def _grant_age(row: Object) -> tuple[float, float]:
+def _grant_age(row: replies.Lease) -> tuple[float, float]:
     """Order leases by their last ACK. Its time is unknown after a restart; then the later expiry comes first."""
     heard_ago_s = row.get("heard_ago_s")
     return math.inf if heard_ago_s is None else heard_ago_s, -row["expires_in_s"]
 
 
-def reserved_device(host: Object) -> Device:
+def reserved_device(host: Mapping[str, Any]) -> Device:
     """Return the device of a reservation; nothing if that matches by name or switch port."""
     others = (*host.get("duids", ()), *(client_ids.PREFIX + each for each in host.get("client_ids", ())))
     return tuple(host["macs"]) or others[:1]
 
 
-def _is_neighbour(lease: Object, other: Object) -> bool:
+def _is_neighbour(lease: replies.Lease, other: replies.Lease) -> bool:
     """Return whether another lease of a MAC address is that of a further running client, such as a container."""
     has_same_name = lease["hostname"] and lease["hostname"] == other["hostname"]
     has_other_id = other.get("client_id") and client_ids.client_id_of(other) != client_ids.client_id_of(lease)
@@ -64,35 +69,38 @@ class ClientLookup:
         return self._subject.strip().lower() in (name.lower() for name in names if name)
 
     @cached_property
-    def reservations(self) -> list[Object]:
+    def reservations(self) -> Sequence[Mapping[str, Any]]:
         """The client's host reservations, including those from the shared configuration that this node overrides."""
         if self.identifier:
             return self._reserved_for(self.identifier)
         found = self._daemon.reservations(self._subject)
-        rows = found["hosts"] + [row | {"macs": [row["mac"]]} for row in found.get("shared", ()) if not row["in_force"]]
+        overruled = ({**row, "macs": [row["mac"]]} for row in found.get("shared", ()) if not row["in_force"])
+        rows: list[Mapping[str, Any]] = [*found["hosts"], *overruled]
         if self.address6:
             return [row for row in rows if self.address6 in (row.get("address6"), row.get("prefix"))]
         return [row for row in rows if self._matches(row["address"], row["macs"], row["name"], row.get("hostname"))]
 
-    def _reserved_for(self, identifier: bytes) -> list[Object]:
+    def _reserved_for(self, identifier: bytes) -> list[replies.Host]:
         text = identifier.hex(":")
         hosts = self._daemon.reservations(text if read_duid(text) else client_ids.id_text(identifier))["hosts"]
         return [row for row in hosts if text in (*row.get("duids", ()), *row.get("client_ids", ()))]
 
-    def _leases(self, subject: str) -> list[Object]:
+    def _leases(self, subject: str) -> list[replies.Lease]:
         """Return at least the leases of all nodes that have the client's address, or else this identifier or name."""
         self._nodes = self._nodes or query_all_nodes(self._daemon)
         if subject == self.address:
-            return list(self._daemon.ask("leases", everywhere=True, after=subject, limit=1)["leases"])
-        return list(self._daemon.clients_about(subject))
+            rows = self._daemon.ask(commands.LEASES, everywhere=True, after=subject, limit=1)["leases"]
+        else:
+            rows = list(self._daemon.clients_about(subject))
+        return cast("list[replies.Lease]", rows)  # neither request asks for IPv6
 
-    def leases_of(self, name: str) -> list[Object]:
+    def leases_of(self, name: str) -> list[replies.Lease]:
         """Return the IPv4 leases of a MAC address, client identifier or DUID, of any state."""
         wanted = client_ids.read_identifier(name)
         rows = self._leases(name)
         return [x for x in rows if (wanted in client_ids.identifiers_of(x) if wanted else x["mac"] == name)]
 
-    def active_leases(self, device: Device) -> list[Object]:
+    def active_leases(self, device: Device) -> list[replies.Lease]:
         """Return the active IPv4 leases of a device, the most recently granted first."""
         rows = (row for name in device for row in self.leases_of(name) if row["state"] == "leased")
         return sorted(rows, key=_grant_age)
@@ -146,8 +154,8 @@ class ClientLookup:
             devices = {(each,): None for each in macs or [row["duid"] for row in self.leases6 if row["duid"]]}
         if not devices and not self.address:
             with contextlib.suppress(CtlError):  # the daemon also knows the names of devices without an address
-                mac = self._daemon.ask("explain", subject=self._subject.strip()).get("mac")
-                return {(mac,): None} if mac else {}
+                mac = self._daemon.ask(commands.EXPLAIN, subject=self._subject.strip()).get("mac")
+                return {(str(mac),): None} if mac else {}
         return devices
 
     def _identified(self, identifier: bytes) -> str:
@@ -158,15 +166,15 @@ class ClientLookup:
                 return client_ids.id_text(client_id)
         return self.duid or client_ids.id_text(identifier)
 
-    def _holders(self, leases: list[Object]) -> dict[Device, str | None]:
+    def _holders(self, leases: list[replies.Lease]) -> dict[Device, str | None]:
         devices: dict[Device, str | None] = {(client_ids.device_of(row),): row["address"] for row in leases}
         is_one_client = len(devices) == 1 and len(set(map(client_ids.client_id_of, leases))) == 1
         return {(self._holder(leases[0]),): leases[0]["address"]} if is_one_client else devices
 
-    def _holder(self, lease: Object) -> str:
+    def _holder(self, lease: replies.Lease) -> str:
         """Name a lease's client as its reservation does; else by its MAC address, if that names no other client."""
         if any(lease["mac"] in host["macs"] for host in self.reservations):
-            return str(lease["mac"])
+            return lease["mac"]
         client_id, duid, _ = client_ids.identifiers_of(lease)
         if self._reserved_for(client_id):
             return client_ids.id_text(client_id)
@@ -174,8 +182,8 @@ class ClientLookup:
             return duid.hex(":")
         return self._own_mac(lease) or client_ids.id_text(client_id)
 
-    def _own_mac(self, lease: Object) -> str | None:
-        mac: str = lease["mac"]
+    def _own_mac(self, lease: replies.Lease) -> str | None:
+        mac = lease["mac"]
         if client_ids.device_of(lease) != mac:
             return None
         return None if any(_is_neighbour(lease, other) for other in self.leases_of(mac)) else mac

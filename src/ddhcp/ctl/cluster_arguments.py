@@ -7,7 +7,7 @@ from collections.abc import Callable
 
 from . import client_commands, config_commands, key_commands
 from .commands import Handler
-from .daemon_client import Daemon, Object
+from .daemon_client import Daemon, Printed
 
 AddCommand = Callable[[str, Handler | None, str, str], argparse.ArgumentParser]  # name, handler, summary, examples
 CLIENT_HELP = "a client's name, MAC address, DUID, id:CLIENT-ID, IP address or prefix"
@@ -148,7 +148,7 @@ def add_config_commands(add: AddCommand, common: argparse.ArgumentParser) -> Non
     )
 
 
-def _edit(daemon: Daemon, options: argparse.Namespace) -> Object:
+def _edit(daemon: Daemon, options: argparse.Namespace) -> Printed:
     from .config_editor import edit_in_editor  # on demand: its imports would slow every other command
 
     return edit_in_editor(daemon, options)

@@ -11,10 +11,11 @@ import sys
 import time
 from collections.abc import Callable
 from itertools import islice
-from typing import Any, NoReturn
+from typing import TYPE_CHECKING, NoReturn, cast
 
 from ..console import output
 from ..console.durations import duration
+from ..control_protocol import commands
 from ..control_protocol.client_search import (
     about,
     address_of,
@@ -27,8 +28,9 @@ from ..control_protocol.client_search import (
     with_vendor,
 )
 from ..control_protocol.protocol import Command, Request
+from .change_report import print_lines
 from .connection import CtlError, find_socket
-from .daemon_client import MAX_PAGE_SIZE, Daemon, UnsupportedByClassic, map_of_blocks
+from .daemon_client import MAX_PAGE_SIZE, Daemon, Object, Printed, UnsupportedByClassic, map_of_blocks
 from .lease_commands import (
     classic_leases_error,
     export_leases,
@@ -42,8 +44,10 @@ from .lease_commands import (
 )
 from .streaming import print_json, show_rows
 
-Object = dict[str, Any]
-Handler = Callable[[Daemon, argparse.Namespace], Object | None]
+if TYPE_CHECKING:
+    from ..control_protocol import replies
+
+Handler = Callable[[Daemon, argparse.Namespace], Printed | None]
 
 POLL_INTERVAL_S = 0.5  # polling interval
 DEFAULT_ROWS = 1000  # default of --limit
@@ -60,7 +64,7 @@ def run(options: argparse.Namespace) -> int:
     return int(options.exit_status(answer)) if "exit_status" in options else 0
 
 
-def _run_online(options: argparse.Namespace) -> Object | None:
+def _run_online(options: argparse.Namespace) -> Printed | None:
     daemon = Daemon(find_socket(options.socket))
     handler: Handler = options.handler
     try:
@@ -72,7 +76,7 @@ def _run_online(options: argparse.Namespace) -> Object | None:
         ) from None
 
 
-def status(daemon: Daemon, options: argparse.Namespace) -> Object:
+def status(daemon: Daemon, options: argparse.Namespace) -> Printed:
     from . import views
 
     try:
@@ -82,21 +86,21 @@ def status(daemon: Daemon, options: argparse.Namespace) -> Object:
         show(options, lambda: views.classic_status(table))
         return table
     has_few = "addresses" in found and found["addresses"]["subnets"] <= STATUS_SUBNETS
-    show(options, lambda: views.status(found, daemon.ask("subnets")["subnets"] if has_few else ()))
-    return dict(found)
+    show(options, lambda: views.status(found, daemon.ask(commands.SUBNETS)["subnets"] if has_few else ()))
+    return found
 
 
-def check(daemon: Daemon, options: argparse.Namespace) -> Object:
+def check(daemon: Daemon, options: argparse.Namespace) -> Printed:
     from . import views_check
 
     if sys.stderr.isatty() and not options.json:
         print("Checking, which takes a few seconds ...", file=sys.stderr)
-    found = daemon.ask("check")
+    found = daemon.ask(commands.CHECK)
     show(options, lambda: views_check.check(found))
     return found
 
 
-def blocks(daemon: Daemon, options: argparse.Namespace) -> Object | None:
+def blocks(daemon: Daemon, options: argparse.Namespace) -> Printed | None:
     from . import views
 
     try:
@@ -106,7 +110,7 @@ def blocks(daemon: Daemon, options: argparse.Namespace) -> Object | None:
             return None
         network, block_size = status["pool"]["network"], status["pool"]["block_size"]
         pool = daemon.map(MAP_CELLS)
-        source = iter(()) if options.map else daemon.rows("blocks", "blocks")
+        source = iter(()) if options.map else daemon.blocks()
     except UnsupportedByClassic:
         table = daemon.classic_blocks()
         network, block_size = table.get("network", "0.0.0.0/0"), table.get("block_size", 1)
@@ -127,7 +131,7 @@ def blocks(daemon: Daemon, options: argparse.Namespace) -> Object | None:
     return None
 
 
-def leases(daemon: Daemon, options: argparse.Namespace) -> Object | None:
+def leases(daemon: Daemon, options: argparse.Namespace) -> Printed | None:
     if options.csv and not options.json:
         export_leases(daemon, options)
         return None
@@ -139,19 +143,19 @@ def leases(daemon: Daemon, options: argparse.Namespace) -> Object | None:
         raise classic_leases_error() from None
 
 
-def subnets(daemon: Daemon, options: argparse.Namespace) -> Object:
+def subnets(daemon: Daemon, options: argparse.Namespace) -> Printed:
     from . import views
 
-    found = daemon.ask("subnets")
+    found = daemon.ask(commands.SUBNETS)
     show(options, lambda: views.subnets(found["subnets"], found.get("subnets6", ())))
     return found
 
 
-def peers(daemon: Daemon, options: argparse.Namespace) -> Object:
+def peers(daemon: Daemon, options: argparse.Namespace) -> Printed:
     from . import views
 
     try:
-        found = daemon.ask("peers")
+        found = daemon.ask(commands.PEERS)
     except UnsupportedByClassic:
         table = daemon.classic_blocks()
         show(options, lambda: views.classic_peers(table))
@@ -162,30 +166,30 @@ def peers(daemon: Daemon, options: argparse.Namespace) -> Object:
     return found
 
 
-def stats(daemon: Daemon, options: argparse.Namespace) -> Object:
+def stats(daemon: Daemon, options: argparse.Namespace) -> Printed:
     from . import views
 
     try:
-        found = daemon.ask("statistics")
+        found = daemon.ask(commands.STATISTICS)
     except UnsupportedByClassic:
         found = daemon.classic_statistics()
     show(options, lambda: views.statistics(found["statistics"]))
     return found
 
 
-def events(daemon: Daemon, options: argparse.Namespace) -> Object | None:
+def events(daemon: Daemon, options: argparse.Namespace) -> Printed | None:
     from . import views
     from .formatting import console
 
     try:
-        found = daemon.ask("events", limit=max(1, min(MAX_PAGE_SIZE, options.lines)))
+        found: replies.Events = daemon.ask(commands.EVENTS, limit=max(1, min(MAX_PAGE_SIZE, options.lines)))
     except UnsupportedByClassic:
         raise UnsupportedByClassic("a classic daemon reports no events; see its log (syslog, or ddhcpd -D)") from None
     if options.json and not options.follow:
         return found
     screen = console()
 
-    def emit(answer: Object) -> None:
+    def emit(answer: replies.Events) -> None:
         for event in answer["events"]:
             if options.json:
                 print(json.dumps(event), flush=True)
@@ -201,7 +205,7 @@ def events(daemon: Daemon, options: argparse.Namespace) -> Object | None:
     return None
 
 
-def _follow(daemon: Daemon, found: Object, emit: Callable[[Object], None]) -> NoReturn:
+def _follow(daemon: Daemon, found: replies.Events, emit: Callable[[replies.Events], None]) -> NoReturn:
     """Print new log events until interrupted, across restarts of the daemon."""
     instance, latest = found["instance"], found["latest"]
     is_away = False
@@ -209,11 +213,11 @@ def _follow(daemon: Daemon, found: Object, emit: Callable[[Object], None]) -> No
         time.sleep(POLL_INTERVAL_S)
         output.require_reader()
         try:
-            found = daemon.ask("events", after=latest, limit=MAX_PAGE_SIZE)
+            found = daemon.ask(commands.EVENTS, after=latest, limit=MAX_PAGE_SIZE)
             if found["instance"] != instance:
                 print("ddhcpctl: the daemon was restarted", file=sys.stderr)
                 instance, latest = found["instance"], 0
-                found = daemon.ask("events", after=latest, limit=MAX_PAGE_SIZE)
+                found = daemon.ask(commands.EVENTS, after=latest, limit=MAX_PAGE_SIZE)
         except CtlError as error:
             if not is_away:
                 print(f"ddhcpctl: {error}; waiting for it", file=sys.stderr)
@@ -226,14 +230,14 @@ def _follow(daemon: Daemon, found: Object, emit: Callable[[Object], None]) -> No
         latest = found["events"][-1]["seq"] if found["events"] else latest
 
 
-def explain(daemon: Daemon, options: argparse.Namespace) -> Object:
+def explain(daemon: Daemon, options: argparse.Namespace) -> Printed:
     from . import views
 
     try:
         found = _request_explanation(daemon, options.subject)
         nodes = None if is_own_lease(found) else query_all_nodes(daemon, 6 if "address6" in found else None)
         if (address := only_address(found)) is not None:
-            clients = iter(daemon.ask("leases", everywhere=True, after=address, limit=1)["leases"])
+            clients = iter(daemon.ask(commands.LEASES, everywhere=True, after=address, limit=1)["leases"])
         else:
             device = found.get("mac") or found.get("duid")
             clients = daemon.clients_about(device) if device else iter(())
@@ -250,12 +254,12 @@ def explain(daemon: Daemon, options: argparse.Namespace) -> Object:
 def _request_explanation(daemon: Daemon, subject: str) -> Object:
     """Ask the daemon to explain the lease state of an address, prefix or client."""
     try:
-        return daemon.ask("explain", subject=subject)
+        return dict(daemon.ask(commands.EXPLAIN, subject=subject))
     except UnsupportedByClassic:
         raise
     except CtlError as refusal:
         query_all_nodes(daemon)
-        called = list(filter(name_filter(subject), daemon.clients_about(subject)))
+        called = list(filter(name_filter(subject), map(with_vendor, daemon.clients_about(subject))))
         try:
             address = address_of(subject, called) or duid_of(subject, ipv6_leases(daemon, subject))
         except ValueError as error:
@@ -263,7 +267,7 @@ def _request_explanation(daemon: Daemon, subject: str) -> Object:
         if address is None:
             is_ambiguous = "are called" in str(refusal)
             raise CtlError(str(refusal) if is_ambiguous else f"{refusal}, and no client has that name") from None
-    return daemon.ask("explain", subject=address)
+    return dict(daemon.ask(commands.EXPLAIN, subject=address))
 
 
 def _explain_classic(daemon: Daemon, subject: str) -> Object:
@@ -286,7 +290,7 @@ def _explain_classic(daemon: Daemon, subject: str) -> Object:
     return {"address": subject, "block": None, "because": ["No server claims its block, as far as this server knows."]}
 
 
-def top(daemon: Daemon, options: argparse.Namespace) -> Object | None:
+def top(daemon: Daemon, options: argparse.Namespace) -> Printed | None:
     from .top import run_top
 
     if options.json:
@@ -298,76 +302,60 @@ def top(daemon: Daemon, options: argparse.Namespace) -> Object | None:
     return None
 
 
-def _run_and_report(
-    daemon: Daemon, options: argparse.Namespace, command: str, text: str, **arguments: object
-) -> Object:
-    try:
-        found = daemon.ask(command, **arguments)
-    except UnsupportedByClassic:
-        raise UnsupportedByClassic(f"a classic daemon does not know {command!r}") from None
+def _say(options: argparse.Namespace, *lines: str | None) -> None:
     if not options.json:
-        from .formatting import safe
-
-        print(safe(text.format_map(found | {"peer": found.get("name") or found.get("address")})))
-    return found
+        print_lines(*filter(None, lines))
 
 
-def peer_down(daemon: Daemon, options: argparse.Namespace) -> Object:
+def peer_down(daemon: Daemon, options: argparse.Namespace) -> Printed:
     """Declare a peer down, so that its free addresses can be taken over."""
-    done = "Server {peer} is declared down."
-    found = _run_and_report(daemon, options, "peer-down", done, node=options.node)
-    if not options.json and (takeover := found.get("takeover")):
-        print(takeover)
-    elif not options.json and (wait_s := found.get("wait_s", found["lead_time_s"])):
-        print(f"Its free addresses are taken over in {duration(wait_s)}, by this server's lease and lead times.")
-    if not options.json and (needed := found.get("needs")):
-        from .formatting import safe
-
-        print(safe(f"That also needs {', '.join(needed)} back or declared down, which may store its leases."))
+    found = daemon.ask(commands.PEER_DOWN, node=options.node)
+    _say(options, f"Server {found['name'] or found['address']} is declared down.")
+    if takeover := found.get("takeover"):
+        _say(options, takeover)
+    elif wait_s := found.get("wait_s", found["lead_time_s"]):
+        _say(
+            options, f"Its free addresses are taken over in {duration(wait_s)}, by this server's lease and lead times."
+        )
+    if needed := found.get("needs"):
+        _say(options, f"That also needs {', '.join(needed)} back or declared down, which may store its leases.")
     return found
 
 
-def retire(daemon: Daemon, options: argparse.Namespace) -> Object:
+def retire(daemon: Daemon, options: argparse.Namespace) -> Printed:
     """Remove a server that will not return from all nodes."""
-    found = _run_and_report(daemon, options, "retire", "{peer} is retired on all servers.", node=options.node)
-    if not options.json and (takeover := found.get("takeover")):
-        print(takeover)
+    found = daemon.ask(commands.RETIRE, node=options.node)
+    _say(options, f"{found['name'] or found['address']} is retired on all servers.", found.get("takeover"))
     return found
 
 
-def end_wait(daemon: Daemon, options: argparse.Namespace) -> Object:
+def end_wait(daemon: Daemon, options: argparse.Namespace) -> Printed:
     """Stop waiting for leases that this node may not know."""
-    found = _run_and_report(daemon, options, "end-wait", "This server no longer waits for unknown leases.")
-    if not options.json and found.get("others"):
-        from .formatting import safe
-
-        print(safe(f"Each server has its own waits. Run this on {', '.join(found['others'])} too, unless you have."))
+    found = daemon.ask(commands.END_WAIT)
+    _say(options, "This server no longer waits for unknown leases.")
+    if others := found.get("others"):
+        _say(options, f"Each server has its own waits. Run this on {', '.join(others)} too, unless you have.")
     return found
 
 
-def drain(daemon: Daemon, options: argparse.Namespace) -> Object:
-    found = _run_and_report(
-        daemon, options, "drain", "The daemon is copying its leases to other servers and stopping. Blocks: {blocks}."
-    )
-    if not options.json and found["blocks"] and found.get("takers") == 0:
-        print("No other ddhcp server is known: its leases stay in this server's store.")
+def drain(daemon: Daemon, options: argparse.Namespace) -> Printed:
+    found = daemon.ask(commands.DRAIN)
+    _say(options, f"The daemon is copying its leases to other servers and stopping. Blocks: {found['blocks']}.")
+    if found["blocks"] and found.get("takers") == 0:
+        _say(options, "No other ddhcp server is known: its leases stay in this server's store.")
     return found
 
 
-def reload(daemon: Daemon, options: argparse.Namespace) -> Object:
-    found = _run_and_report(daemon, options, "reload", "The configuration was reloaded.")
-    if not options.json:
-        from .formatting import safe
-
-        print(f"in force now: {safe(', '.join(found['applied'])) or 'nothing new'}")
-        if found["needs_restart"]:
-            print(f"needs a restart: {safe(', '.join(found['needs_restart']))}")
-        for warning in found.get("warnings", ()):
-            print(f"warning: {safe(warning)}")
+def reload(daemon: Daemon, options: argparse.Namespace) -> Printed:
+    found = daemon.ask(commands.RELOAD)
+    _say(options, "The configuration was reloaded.", f"in force now: {', '.join(found['applied']) or 'nothing new'}")
+    if found["needs_restart"]:
+        _say(options, f"needs a restart: {', '.join(found['needs_restart'])}")
+    _say(options, *(f"warning: {each}" for each in found.get("warnings", ())))
     return found
 
 
-def dhcp_options(daemon: Daemon, options: argparse.Namespace) -> Object:
+def dhcp_options(daemon: Daemon, options: argparse.Namespace) -> Printed:
     from ..control_protocol.options import parse_option
     from ..dhcp import option_code
     from . import views
@@ -381,19 +369,19 @@ def dhcp_options(daemon: Daemon, options: argparse.Namespace) -> Object:
     if options.change is not None and options.option is None:
         example = "dns-servers=10.0.0.53" if options.change == "set" else "dns-servers"
         raise CtlError(f"which option? for example: ddhcpctl options {options.change} {example}")
-    request, command, arguments = None, "options", {}
+    request, command, arguments = None, commands.OPTIONS, {}
     if options.change == "set":
         code, value = parse_option(options.option)
         request = Request(Command.SET_OPTION, code=code, payload=value)
-        command, arguments = "set-option", {"code": code, "value": value.hex()}
+        command, arguments = commands.SET_OPTION, {"code": code, "value": value.hex()}
     elif options.change == "remove":
         code = option_code(options.option)
         request = Request(Command.REMOVE_OPTION, code=code)
-        command, arguments = "remove-option", {"code": code}
+        command, arguments = commands.REMOVE_OPTION, {"code": code}
     try:
         found = daemon.ask(command, **arguments)
     except UnsupportedByClassic:
-        found = daemon.classic_options(request)
+        found = cast("replies.Options", daemon.classic_options(request))  # like that of an older daemon
     show(options, lambda: views.options(found))
     if options.change is not None and not options.json:
         permanent = f"ddhcpctl config {'set NAME=VALUE' if options.change == 'set' else 'unset NAME'}"
@@ -402,7 +390,7 @@ def dhcp_options(daemon: Daemon, options: argparse.Namespace) -> Object:
     return found
 
 
-def _option_names(options: argparse.Namespace) -> Object:
+def _option_names(options: argparse.Namespace) -> Printed:
     """List DHCP option names. This needs no daemon."""
     from . import views
 

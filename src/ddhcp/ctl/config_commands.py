@@ -7,14 +7,32 @@ import json
 import sys
 import tomllib
 from contextlib import nullcontext, suppress
+from typing import TYPE_CHECKING, TypeVar
 
 from ..console.output import showing_wait
+from ..control_protocol import commands
+from ..control_protocol.commands import Command
 from ..control_protocol.protocol import MAX_REQUEST
-from .change_report import MAX_CHANGES, confirmations, consequences, log_entry, print_lines, summary
+from .change_report import (
+    MAX_CHANGES,
+    clients_affected,
+    confirmations,
+    confirming_nodes,
+    consequences,
+    log_entry,
+    print_lines,
+    summary,
+    warnings,
+)
 from .connection import CtlError
-from .daemon_client import Daemon, Object
+from .daemon_client import Daemon, Printed
+
+if TYPE_CHECKING:
+    from ..control_protocol import replies
 
 MAX_FILE_BYTES = MAX_REQUEST // 2  # leaves room for JSON escapes
+
+Change = TypeVar("Change", bound="replies.Change")
 
 
 def read_input(name: str) -> bytes:
@@ -50,7 +68,7 @@ def ask(question: str) -> str:
     return (sys.stdin.readline() or "n").strip()[:1].lower()
 
 
-def _send(daemon: Daemon, command: str, *, dry_run: bool, **arguments: object) -> Object:
+def _send(daemon: Daemon, command: Command[Change], *, dry_run: bool, **arguments: object) -> Change:
     try:
         with showing_wait("Checking the change" if dry_run else "Applying the change on all servers"):
             return daemon.ask(command, dry_run=dry_run, **arguments)
@@ -61,7 +79,7 @@ def _send(daemon: Daemon, command: str, *, dry_run: bool, **arguments: object) -
         raise CtlError(str(error).replace(f"; {source}:", f"\nddhcpctl: {source}:")) from None
 
 
-def preview(daemon: Daemon, command: str, **arguments: object) -> Object:
+def preview(daemon: Daemon, command: Command[Change], **arguments: object) -> Change:
     """Print what a configuration change would do."""
     reply = _send(daemon, command, dry_run=True, **arguments)
     print_lines(*consequences(reply, None))
@@ -69,8 +87,13 @@ def preview(daemon: Daemon, command: str, **arguments: object) -> Object:
 
 
 def change(
-    daemon: Daemon, options: argparse.Namespace, command: str, *, is_previewed: bool = False, **arguments: object
-) -> Object:
+    daemon: Daemon,
+    options: argparse.Namespace,
+    command: Command[Change],
+    *,
+    is_previewed: bool = False,
+    **arguments: object,
+) -> Change:
     """Send a configuration change and print its diff and the nodes that confirmed it."""
     reply = _send(daemon, command, dry_run=options.dry_run, **arguments)
     if options.json:
@@ -83,13 +106,15 @@ def change(
     return reply
 
 
-def _confirmed_change(daemon: Daemon, options: argparse.Namespace, command: str, **arguments: object) -> Object:
+def _confirmed_change(
+    daemon: Daemon, options: argparse.Namespace, command: Command[Change], **arguments: object
+) -> Change:
     """Like :func:`change`, but on a terminal ask first if clients would lose their addresses or come to harm."""
     arguments["base_version"] = options.base_version
     is_previewed = False
     if is_interactive(options):
         planned = _send(daemon, command, dry_run=True, **arguments)
-        if is_previewed := bool(planned.get("clients_affected") or planned.get("warnings")):
+        if is_previewed := bool(clients_affected(planned) or any(warnings(planned))):
             print_lines(*consequences(planned, MAX_CHANGES))
             if ask("Apply on all servers? [y/N]") != "y":
                 raise CtlError("cancelled; nothing was changed")
@@ -102,34 +127,34 @@ def _upload(options: argparse.Namespace) -> dict[str, object]:
     return {"toml": read_toml(options.file), "source": source}
 
 
-def apply(daemon: Daemon, options: argparse.Namespace) -> Object:
+def apply(daemon: Daemon, options: argparse.Namespace) -> Printed:
     """Replace the DHCP policy of all nodes with a file's."""
-    reply = _confirmed_change(daemon, options, "config-apply", prune=options.prune, **_upload(options))
+    reply = _confirmed_change(daemon, options, commands.CONFIG_APPLY, prune=options.prune, **_upload(options))
     if reply.get("kept") and reply["counts"]["removed"] and not options.json:
         undo = "" if options.dry_run else "ddhcpctl config rollback, then "
         print_lines(f"To add the file and remove nothing: {undo}ddhcpctl config merge FILE")
     return reply
 
 
-def merge(daemon: Daemon, options: argparse.Namespace) -> Object:
+def merge(daemon: Daemon, options: argparse.Namespace) -> Printed:
     """Add a file's DHCP policy to that of all nodes."""
-    return _confirmed_change(daemon, options, "config-merge", **_upload(options))
+    return _confirmed_change(daemon, options, commands.CONFIG_MERGE, **_upload(options))
 
 
-def remove(daemon: Daemon, options: argparse.Namespace) -> Object:
+def remove(daemon: Daemon, options: argparse.Namespace) -> Printed:
     """Remove subnets or classes on all nodes."""
     keys = [f"{options.kind} {each}" for each in options.items]
-    return _confirmed_change(daemon, options, "config-remove", keys=keys, prune=options.prune)
+    return _confirmed_change(daemon, options, commands.CONFIG_REMOVE, keys=keys, prune=options.prune)
 
 
-def set_values(daemon: Daemon, options: argparse.Namespace) -> Object:
+def set_values(daemon: Daemon, options: argparse.Namespace) -> Printed:
     """Change or remove single settings on all nodes."""
     if options.action == "unset":
-        return _confirmed_change(daemon, options, "config-set", values=dict.fromkeys(options.items))
+        return _confirmed_change(daemon, options, commands.CONFIG_SET, values=dict.fromkeys(options.items))
     if not all("=" in item for item in options.items):
         raise CtlError("write KEY=VALUE, for example: ddhcpctl config set dns-servers=10.0.0.53")
     values = {key: _value(text) for key, text in (item.split("=", 1) for item in options.items)}
-    return _confirmed_change(daemon, options, "config-set", values=values)
+    return _confirmed_change(daemon, options, commands.CONFIG_SET, values=values)
 
 
 def _value(text: str) -> object:
@@ -140,28 +165,28 @@ def _value(text: str) -> object:
     return text
 
 
-def rollback(daemon: Daemon, options: argparse.Namespace) -> Object:
+def rollback(daemon: Daemon, options: argparse.Namespace) -> Printed:
     """Undo the most recent configuration change."""
-    return _confirmed_change(daemon, options, "config-rollback")
+    return _confirmed_change(daemon, options, commands.CONFIG_ROLLBACK)
 
 
-def log(daemon: Daemon, options: argparse.Namespace) -> Object:
+def log(daemon: Daemon, options: argparse.Namespace) -> Printed:
     """Print the recorded changes of the shared configuration, or one of them in full."""
-    reply = daemon.ask("config-log", version=options.log_version)
+    reply = daemon.ask(commands.CONFIG_LOG, version=options.log_version)
     if not options.json:
         lines = [line for entry in reply["log"] for line in log_entry(entry)]
         print_lines(*(lines[:-1] or ["No change is recorded."]))
     return reply
 
 
-def restore(daemon: Daemon, options: argparse.Namespace) -> Object:
+def restore(daemon: Daemon, options: argparse.Namespace) -> Printed:
     """Return the shared configuration to a recorded version."""
-    return _confirmed_change(daemon, options, "config-restore", version=options.log_version)
+    return _confirmed_change(daemon, options, commands.CONFIG_RESTORE, version=options.log_version)
 
 
-def show(daemon: Daemon, options: argparse.Namespace) -> Object:
+def show(daemon: Daemon, options: argparse.Namespace) -> Printed:
     """Print the shared configuration as TOML."""
-    reply = daemon.ask("config-show", effective=options.effective)
+    reply = daemon.ask(commands.CONFIG_SHOW, effective=options.effective)
     if not options.json:
         print("# Shared ddhcp configuration. Restore it with: ddhcpctl config apply --prune FILE\n")
         print(reply["toml"], end="")
@@ -173,13 +198,14 @@ def show(daemon: Daemon, options: argparse.Namespace) -> Object:
     return reply
 
 
-def status(daemon: Daemon, options: argparse.Namespace) -> Object:
+def status(daemon: Daemon, options: argparse.Namespace) -> Printed:
     """Print which nodes have the current shared configuration, and any local overrides and edit conflicts."""
-    reply = daemon.ask("config-status")
+    reply = daemon.ask(commands.CONFIG_STATUS)
     if options.json:
         return reply
     print_lines(
-        f"Configuration: {summary(reply['config'])}", *(confirmations(reply) if reply["config"]["enabled"] else ())
+        f"Configuration: {summary(reply['config'])}",
+        *(confirming_nodes(reply["nodes"]) if reply["config"]["enabled"] else ()),
     )
     if reply["inactive"]:
         print_lines("", "Not in force on this server:", *(f"  {row['key']}: {row['why']}" for row in reply["inactive"]))
@@ -192,9 +218,9 @@ def status(daemon: Daemon, options: argparse.Namespace) -> Object:
     return reply
 
 
-def resolve(daemon: Daemon, options: argparse.Namespace) -> Object:
+def resolve(daemon: Daemon, options: argparse.Namespace) -> Printed:
     """Clear the conflict warnings of the shared configuration, keeping the later of any two concurrent edits."""
-    reply = daemon.ask("config-resolve")
+    reply = daemon.ask(commands.CONFIG_RESOLVE)
     if not options.json:
         print_lines("No conflicts remain.", *confirmations(reply))
     return reply

@@ -10,17 +10,18 @@ import sys
 import tempfile
 from pathlib import Path
 
+from ..control_protocol import commands
 from .change_report import print_lines
 from .config_commands import ask, change, is_interactive, preview, read_toml
 from .connection import CtlError
-from .daemon_client import Daemon, Object
+from .daemon_client import Daemon, Printed
 
 _HEADER = "# The shared configuration of all servers. What you delete here is removed.\n# An empty file cancels.\n\n"
 
 
-def edit_in_editor(daemon: Daemon, options: argparse.Namespace) -> Object:
+def edit_in_editor(daemon: Daemon, options: argparse.Namespace) -> Printed:
     """Let the user edit the shared configuration, and apply it unless another change came first."""
-    current = daemon.ask("config-show")
+    current = daemon.ask(commands.CONFIG_SHOW)
     original = _HEADER + current["toml"]
     descriptor, name = tempfile.mkstemp(prefix="ddhcp-", suffix=".toml")
     with open(descriptor, "w", encoding="utf-8") as file:
@@ -37,7 +38,7 @@ def edit_in_editor(daemon: Daemon, options: argparse.Namespace) -> Object:
     return reply
 
 
-def _edit_and_apply(daemon: Daemon, options: argparse.Namespace, path: Path, version: int) -> Object:
+def _edit_and_apply(daemon: Daemon, options: argparse.Namespace, path: Path, version: int) -> Printed:
     while True:
         _run_editor(path)
         toml = read_toml(str(path))
@@ -45,11 +46,11 @@ def _edit_and_apply(daemon: Daemon, options: argparse.Namespace, path: Path, ver
             raise CtlError("the file is empty; nothing was changed")
         request = {"toml": toml, "source": str(path), "prune": True, "base_version": version}
         if not is_interactive(options):
-            return change(daemon, options, "config-apply", is_previewed=False, **request)
+            return change(daemon, options, commands.CONFIG_APPLY, is_previewed=False, **request)
         try:
-            planned = preview(daemon, "config-apply", **request)
+            planned = preview(daemon, commands.CONFIG_APPLY, **request)
         except CtlError as error:
-            if daemon.ask("status")["config"]["version"] != version:
+            if daemon.ask(commands.STATUS)["config"]["version"] != version:
                 raise
             print(f"ddhcpctl: {error}", file=sys.stderr)
             answer = "e" if ask("Edit again? [Y/n]") in ("", "y") else "n"
@@ -58,7 +59,7 @@ def _edit_and_apply(daemon: Daemon, options: argparse.Namespace, path: Path, ver
                 return planned
             answer = ask("Apply on all servers? [y/N, e to edit again]")
         if answer == "y":
-            return change(daemon, options, "config-apply", is_previewed=True, **request)
+            return change(daemon, options, commands.CONFIG_APPLY, is_previewed=True, **request)
         if answer != "e":
             raise CtlError("cancelled; nothing was changed")
         print_lines("")

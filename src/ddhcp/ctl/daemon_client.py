@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from ipaddress import IPv4Address, IPv4Network
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, overload
@@ -12,13 +12,15 @@ from ..control_protocol import commands
 from ..control_protocol.classic_responses import parse_blocks, parse_options, parse_statistics
 from ..control_protocol.client_search import FIRST_CURSORS
 from ..control_protocol.commands import Reply
+from ..control_protocol.map_parts import joined_map
 from ..control_protocol.protocol import Command, Request
 from .connection import TIMEOUT_S, CtlError, ask, collect
 
 if TYPE_CHECKING:
     from ..control_protocol import replies
 
-Object = dict[str, Any]
+Object = dict[str, Any]  # JSON without a declared type, such as the tables of a classic daemon
+Printed = Mapping[str, object]  # what a subcommand returns for --json
 MAX_PAGE_SIZE = 1000  # the daemon's maximum page size
 STREAMING_PAGE_SIZE = 250  # page size for long lists, so that DHCP clients are not delayed
 LONG_TIMEOUT_S = 120.0
@@ -71,7 +73,7 @@ class Daemon:
         """Fetch the node's status."""
         return self.ask(commands.STATUS)
 
-    def _pages(self, command: str, after: object, **arguments: object) -> Iterator[Object]:
+    def _pages(self, command: commands.Command[Reply], after: object, **arguments: object) -> Iterator[Reply]:
         """Yield the pages of a list, from the cursor ``after`` on."""
         while True:
             page = self.ask(command, after=after, **arguments)
@@ -79,74 +81,66 @@ class Daemon:
             if (after := page.get("next")) is None:
                 return
 
-    def rows(self, command: str, key: str, limit: int | None = None, **arguments: object) -> Iterator[Object]:
-        """Yield up to ``limit`` rows of a paginated list from the daemon."""
+    def blocks(self) -> Iterator[replies.Block]:
+        """Yield the blocks in use."""
+        for page in self._pages(commands.BLOCKS, None, limit=STREAMING_PAGE_SIZE):
+            yield from page["blocks"]
+
+    def leases(self, limit: int | None = None, **arguments: object) -> Iterator[replies.AnyLease]:
+        """Yield up to ``limit`` leases."""
         after, left = None, limit
         while left is None or left > 0:
             answer = self.ask(
-                command,
+                commands.LEASES,
                 after=after,
                 limit=STREAMING_PAGE_SIZE if left is None else min(STREAMING_PAGE_SIZE, left),
                 **arguments,
             )
             if answer.get("family") != arguments.get("family"):  # an older daemon, which has answered for IPv4
                 return
-            rows = answer.get(key, [])
+            rows = answer["leases"]
             yield from rows
             left = None if left is None else left - len(rows)
             after = answer.get("next")
             if after is None:
                 return
 
-    def clients_about(self, subject: str, family: int | None = None) -> Iterator[Object]:
+    def clients_about(self, subject: str, family: int | None = None) -> Iterator[replies.AnyLease]:
         """Yield the clients with this MAC address or host name from the last query. Older daemons yield all.
 
         With ``family`` 6, the DHCPv6 leases; ``subject`` may then also be a DUID, an address or a prefix.
         """
         first = FIRST_CURSORS[family or 4]
-        for answer in self._pages("leases", first, everywhere=True, family=family, about=subject, limit=MAX_PAGE_SIZE):
+        for answer in self._pages(
+            commands.LEASES, first, everywhere=True, family=family, about=subject, limit=MAX_PAGE_SIZE
+        ):
             if answer.get("family") != family:
                 return
             yield from answer["leases"]
 
-    def reservations(self, about: str | None = None) -> Object:
+    def reservations(self, about: str | None = None) -> replies.Reservations:
         """Fetch all host reservations from the daemon, page by page, or at least those ``about`` one host."""
-        found = self.ask("reservations", about=about, limit=STREAMING_PAGE_SIZE)
-        while (following := found.pop("next", None)) is not None:
-            page = self.ask("reservations", skip=following, about=about, limit=STREAMING_PAGE_SIZE)
-            found |= page | {name: found[name] + page[name] for name in ("hosts", "shared", "denied") if name in page}
+        found: replies.Reservations = self.ask(commands.RESERVATIONS, about=about, limit=STREAMING_PAGE_SIZE)
+        while (following := found.get("next")) is not None:
+            page: replies.Reservations = self.ask(
+                commands.RESERVATIONS, skip=following, about=about, limit=STREAMING_PAGE_SIZE
+            )
+            found = {
+                **page,
+                "hosts": found["hosts"] + page["hosts"],
+                "shared": found.get("shared", []) + page.get("shared", []),
+                "denied": found.get("denied", []) + page.get("denied", []),
+            }
         return found
 
     def count_clients(self, first: str) -> int:
         """Count the leases of all nodes, starting at IP address ``first``."""
-        pages = self._pages("leases", first, everywhere=True, count=True, limit=MAX_PAGE_SIZE)
+        pages = self._pages(commands.LEASES, first, everywhere=True, count=True, limit=MAX_PAGE_SIZE)
         return sum(page.get("count", len(page["leases"])) for page in pages)  # older daemons return rows, not a count
 
-    def map(self, cells: int) -> Object:
+    def map(self, cells: int) -> replies.Map:
         """Fetch the map of which node owns which part of the pool, in at most ``cells`` cells."""
-        whole: Object = {}
-        owners: dict[tuple[str | None, str], int] = {}
-        names: dict[str | None, str | None] = {}
-        counts: dict[int, dict[tuple[int, int], int]] = {}
-        for answer in self._pages("map", None, cells=cells):
-            whole = whole or answer
-            slots = [owners.setdefault((o["address"], o["node_id"]), len(owners)) for o in answer["owners"]]
-            names.update((o["address"], o.get("name")) for o in answer["owners"])
-            mine = {slots[i] for i, o in enumerate(answer["owners"]) if o["self"]}
-            whole.setdefault("mine", set()).update(mine)
-            for cell, found in answer["cells"]:
-                into = counts.setdefault(cell, {})
-                for slot, state, blocks in found:
-                    into[slots[slot], state] = into.get((slots[slot], state), 0) + blocks
-        mine = whole.pop("mine")
-        whole["owners"] = [
-            {"address": address, "name": names[address], "node_id": node_id, "self": slot in mine}
-            for (address, node_id), slot in owners.items()
-        ]
-        whole["cells"] = [
-            [cell, [[slot, state, n] for (slot, state), n in found.items()]] for cell, found in sorted(counts.items())
-        ]
-        return whole
+        return joined_map(list(self._pages(commands.MAP, None, cells=cells)))
 
     # --- text commands of the classic daemon -----------------------------------------------------
 
@@ -172,7 +166,7 @@ class Daemon:
             "options": [{"code": row["code"], "value": bytes(row["payload"]).hex()} for row in options],
         }
 
-    def classic_statistics(self) -> Object:
+    def classic_statistics(self) -> replies.Statistics:
         """Fetch the daemon's counters in ddhcpd's format."""
         return {"statistics": parse_statistics(self._text(Command.STATISTICS))}
 
@@ -189,7 +183,7 @@ class Daemon:
         return collect(ask(self.path, request, self._timeout_s))
 
 
-def map_of_blocks(table: Object, cells: int) -> Object:
+def map_of_blocks(table: Object, cells: int) -> replies.Map:
     """Build the ownership map (see :meth:`Daemon.map`) from a classic (ddhcpd) address block table."""
     count = max(1, table.get("block_count", 1))
     cell_size = 1 << (max(1, -(-count // cells)) - 1).bit_length()
@@ -204,6 +198,7 @@ def map_of_blocks(table: Object, cells: int) -> Object:
         "first": 0,
         "end": count,
         "cell_size": cell_size,
-        "owners": [{"address": None, "node_id": owner, "self": owner == own} for owner in owners],
+        "owners": [{"address": None, "name": None, "node_id": owner, "self": owner == own} for owner in owners],
         "cells": [[cell, [[slot, state, n] for (slot, state), n in at.items()]] for cell, at in sorted(found.items())],
+        "next": None,
     }

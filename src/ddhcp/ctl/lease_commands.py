@@ -7,14 +7,13 @@ import sys
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING, Any
 
+from ..control_protocol import commands
 from ..control_protocol.client_search import FIRST_CURSORS, Ranking, is_in_order, less_complete, matcher, with_vendor
-from .daemon_client import STREAMING_PAGE_SIZE, Daemon, UnsupportedByClassic
+from .daemon_client import STREAMING_PAGE_SIZE, Daemon, Object, Printed, UnsupportedByClassic
 from .streaming import show_rows
 
 if TYPE_CHECKING:
     from ..control_protocol import replies
-
-Object = dict[str, Any]
 
 
 def show(options: argparse.Namespace, render: Callable[[], Any]) -> None:
@@ -35,7 +34,7 @@ def _families(options: argparse.Namespace) -> tuple[bool, bool]:
     return options.ipv4 or not options.ipv6, options.ipv6 or not options.ipv4
 
 
-def _ranked(rows: Iterable[Object], options: argparse.Namespace, most: int | None) -> Ranking:
+def _ranked(rows: Iterable[replies.AnyLease], options: argparse.Namespace, most: int | None) -> Ranking:
     """Filter and sort leases as the command line says."""
     ranking, matches = Ranking(options.sort, most, is_descending=options.reverse), matcher(options.search or "")
     ranking.add(row for row in map(with_vendor, rows) if matches(row) and options.state in (None, row["state"]))
@@ -44,10 +43,13 @@ def _ranked(rows: Iterable[Object], options: argparse.Namespace, most: int | Non
 
 def _lowest_ipv6(daemon: Daemon, most: int) -> Ranking:
     """Rank the DHCPv6 leases by address. They come in no order, so the daemon only counts those that are too high."""
-    ranking, after = Ranking("address", most), FIRST_CURSORS[6]
+    ranking = Ranking("address", most)
+    after: str | None = FIRST_CURSORS[6]
     while after is not None:
         up_to = ranking.last_wanted and ranking.last_wanted["address"]
-        page = daemon.ask("leases", everywhere=True, family=6, after=after, limit=STREAMING_PAGE_SIZE, up_to=up_to)
+        page = daemon.ask(
+            commands.LEASES, everywhere=True, family=6, after=after, limit=STREAMING_PAGE_SIZE, up_to=up_to
+        )
         ranking.add(map(with_vendor, page["leases"]))
         ranking.total += page.get("left_out", 0)  # version 0.4.0 returns all
         after = page["next"]
@@ -63,19 +65,19 @@ def show_swarm_leases(daemon: Daemon, options: argparse.Namespace) -> Object | N
     most, (ipv4, ipv6) = options.limit or None, _families(options)
     try:
         nodes = query_all_nodes(daemon) if ipv4 else {}
-        rows = daemon.rows("leases", "leases", most if is_presorted else None, everywhere=True) if ipv4 else ()
+        rows = daemon.leases(most if is_presorted else None, everywhere=True) if ipv4 else ()
         ranking = _ranked(rows, options, most)
         nodes6 = query_all_nodes(daemon, 6) if ipv6 else {}
         if nodes6 and is_presorted and most:
             ranking6 = _lowest_ipv6(daemon, most)
         else:
-            rows6 = daemon.rows("leases", "leases", everywhere=True, family=6) if nodes6 else ()
+            rows6 = daemon.leases(everywhere=True, family=6) if nodes6 else ()
             ranking6 = _ranked(rows6, options, most)
     except UnsupportedByClassic:
         raise classic_leases_error() from None
     found, found6, nodes = ranking.rows(), ranking6.rows(), less_complete(nodes, nodes6)
     if options.json:  # "leases" keeps its meaning from version 0.1: this node only
-        own = daemon.rows("leases", "leases", most, search=options.search, state=options.state) if ipv4 else ()
+        own = daemon.leases(most, search=options.search, state=options.state) if ipv4 else ()
         return {"leases": list(own), "clients": found, "clients6": found6, "nodes": nodes}
     if found or not found6:
         show_rows(
@@ -91,7 +93,7 @@ def show_swarm_leases(daemon: Daemon, options: argparse.Namespace) -> Object | N
     return None
 
 
-def _show_ipv6(options: argparse.Namespace, rows: list[Object], *, is_below: bool) -> None:
+def _show_ipv6(options: argparse.Namespace, rows: Sequence[Printed], *, is_below: bool) -> None:
     if not rows:
         return
     from . import views6
@@ -121,12 +123,12 @@ def show_local_leases(daemon: Daemon, options: argparse.Namespace) -> Object | N
     return None
 
 
-def _local_leases(daemon: Daemon, options: argparse.Namespace, family: int | None) -> Iterator[Object]:
+def _local_leases(daemon: Daemon, options: argparse.Namespace, family: int | None) -> Iterator[Printed]:
     filters = {"search": options.search, "state": options.state, "copies": options.copies, "family": family}
     if family is None and is_in_order(options.sort, is_descending=options.reverse):
-        return daemon.rows("leases", "leases", options.limit or None, **filters)
+        return daemon.leases(options.limit or None, **filters)
     ranking = Ranking(options.sort, options.limit or None, is_descending=options.reverse)
-    ranking.add(map(with_vendor, daemon.rows("leases", "leases", None, **filters)))
+    ranking.add(map(with_vendor, daemon.leases(None, **filters)))
     return iter(ranking.rows())
 
 
@@ -136,12 +138,12 @@ def export_leases(daemon: Daemon, options: argparse.Namespace) -> None:
 
     is_local = options.here or options.copies
     nodes: Object = {}
-    rows: list[Object] = []
+    rows: list[replies.AnyLease] = []
     for family in [None] * _families(options)[0] + [6] * options.ipv6:
         nodes = {} if is_local else less_complete(nodes, query_all_nodes(daemon, family))
-        rows += daemon.rows("leases", "leases", everywhere=not is_local, copies=options.copies, family=family)
+        rows += daemon.leases(everywhere=not is_local, copies=options.copies, family=family)
     write_leases(sys.stdout, _ranked(rows, options, None).rows(), ipv6=options.ipv6)
-    if not (options.ipv4 or options.ipv6) and sys.stderr.isatty() and daemon.ask("status").get("ipv6"):
+    if not (options.ipv4 or options.ipv6) and sys.stderr.isatty() and daemon.ask(commands.STATUS).get("ipv6"):
         print("ddhcpctl: DHCPv6 leases are left out; -6 exports them, and -4 -6 both", file=sys.stderr)
     warn_missing(nodes)
 
@@ -174,8 +176,8 @@ def query_all_nodes(daemon: Daemon, family: int | None = None) -> Object:
     """
     shows_progress = False
     while True:
-        answer = daemon.ask("leases", everywhere=True, limit=1, family=family)
-        nodes: Object = answer.get("nodes", {}) if answer.get("family") == family else {}
+        answer = daemon.ask(commands.LEASES, everywhere=True, limit=1, family=family)
+        nodes: Object = dict(answer.get("nodes", {})) if answer.get("family") == family else {}
         if not nodes.get("waiting"):
             if shows_progress:
                 print("\r\x1b[K", end="", file=sys.stderr, flush=True)

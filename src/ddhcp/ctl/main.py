@@ -188,7 +188,7 @@ def _run(options: argparse.Namespace) -> int:
         hint = "; a classic daemon does not know this request" if parser is _parse_json else ""
         raise CtlError(f"the daemon at {path} closed the connection without an answer{hint}")
     else:
-        data = parser(answer.decode(errors="replace"))
+        data = dict(parser(answer.decode(errors="replace")))
     print(json.dumps(data, indent=2), flush=True)
     return 0
 

@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 from ipaddress import IPv4Address, IPv4Network
-from typing import Any
+from typing import TYPE_CHECKING
 
 from .formatting import Text, safe
+
+if TYPE_CHECKING:
+    from ..control_protocol import replies
 
 COLUMNS = 64  # cells in a row; with the row's first address beside it, 80 columns
 ROWS = 16
@@ -20,7 +23,7 @@ _STATE_SYMBOLS = {1: TENTATIVE, 3: CLAIMING, 5: BLOCKED}
 class PoolMap:
     """The daemon's address block ownership map, with a symbol and colour per owner."""
 
-    def __init__(self, found: dict[str, Any], network: IPv4Network, block_size: int) -> None:
+    def __init__(self, found: replies.Map, network: IPv4Network, block_size: int) -> None:
         self._found = found
         self._network = network
         self._block_size = block_size

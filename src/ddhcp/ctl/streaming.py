@@ -6,16 +6,17 @@ import json
 import sys
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import chain, islice
-from typing import Any, TypeVar, cast
+from typing import TypeVar, cast
 
-Object = dict[str, Any]
+from .daemon_client import Object, Printed
+
 Row = TypeVar("Row")
 
 TABLE_ROWS = 1000  # longer lists use fixed column widths
 
 
 def show_rows(
-    rows: Iterator[Object],
+    rows: Iterator[Printed],
     table: Callable[[Sequence[Row]], None],
     columns: Sequence[tuple[str, int]],
     cells: Callable[[Row], Sequence[str]],
@@ -42,7 +43,7 @@ def _print_line(cells: Sequence[str], columns: Sequence[tuple[str, int]]) -> Non
     sys.stdout.write(line.rstrip() + "\n")
 
 
-def print_json(answer: Object) -> None:
+def print_json(answer: Printed) -> None:
     """Print the same as ``json.dumps(answer, indent=2)``, but much faster for long lists."""
     write = sys.stdout.write
     write("{")

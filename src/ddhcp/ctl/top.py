@@ -12,13 +12,14 @@ import tty
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from ipaddress import IPv4Network
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from rich.console import Group, RenderableType
 from rich.live import Live
 from rich.rule import Rule
 from rich.text import Text
 
+from ..control_protocol import commands
 from ..control_protocol.lease_counts import count_leases
 from . import views
 from .connection import CtlError
@@ -29,7 +30,6 @@ from .pool_map import PoolMap
 if TYPE_CHECKING:
     from ..control_protocol import replies
 
-Object = dict[str, Any]
 MAP_CELLS = 256  # four rows of the map
 EVENTS = 100  # fetched; the screen may show fewer
 PEERS = 6
@@ -47,9 +47,9 @@ class Snapshot:
 
     at: float
     status: replies.Status
-    map: Object
-    peers: list[Object] = field(default_factory=list)
-    events: list[Object] = field(default_factory=list)
+    map: replies.Map
+    peers: list[replies.Peer] = field(default_factory=list)
+    events: list[replies.Event] = field(default_factory=list)
 
 
 def take_snapshot(daemon: Daemon) -> Snapshot:
@@ -58,8 +58,8 @@ def take_snapshot(daemon: Daemon) -> Snapshot:
         at=time.monotonic(),
         status=daemon.status(),
         map=daemon.map(MAP_CELLS),
-        peers=daemon.ask("peers", limit=PEERS)["peers"],
-        events=daemon.ask("events", limit=EVENTS)["events"],
+        peers=daemon.ask(commands.PEERS, limit=PEERS)["peers"],
+        events=daemon.ask(commands.EVENTS, limit=EVENTS)["events"],
     )
 
 

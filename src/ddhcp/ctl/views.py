@@ -5,12 +5,13 @@ from __future__ import annotations
 import math
 from collections.abc import Iterable, Iterator, Sequence
 from ipaddress import IPv4Network
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from ..console.durations import expiry
 from ..control_protocol.client_ids import PREFIX, device_of
 from ..control_protocol.lease_counts import count_leases
 from .change_report import summary
+from .daemon_client import Object
 from .formatting import (
     Group,
     RenderableType,
@@ -30,7 +31,6 @@ from .pool_map import PoolMap
 if TYPE_CHECKING:
     from ..control_protocol import replies
 
-Object = dict[str, Any]
 Rows = Iterator[tuple[str, str]]  # of the status: a name and its text
 _INFINITE_S = 0xFFFFFFFF  # RFC 2131 3.3
 HEALTH_STYLES = {"ok": "bold green", "warning": "bold yellow", "failing": "bold red"}
@@ -203,13 +203,13 @@ def classic_status(found: Object) -> RenderableType:
     return Group(pairs(rows), Text("\nA classic daemon does not report its health, links, store and partners.", "dim"))
 
 
-def pool_map(found: Object, network: str, block_size: int) -> RenderableType:
+def pool_map(found: replies.Map, network: str, block_size: int) -> RenderableType:
     """Render the address block map with its legend."""
     drawn = PoolMap(found, IPv4Network(network, strict=False), block_size)
     return Group(*drawn.rows(), Text(""), *drawn.legend())
 
 
-def blocks(rows: Sequence[Object]) -> RenderableType:
+def blocks(rows: Sequence[replies.Block]) -> RenderableType:
     """Render address blocks as a table."""
     if not rows:
         return Text("No block of the pool is in use.", "dim")
@@ -225,7 +225,7 @@ def blocks(rows: Sequence[Object]) -> RenderableType:
 BLOCK_COLUMNS = (("block", 7), ("first address", 15), ("state", 9), ("owner", 24), ("leases", 6), ("expires", 7))
 
 
-def block_cells(row: Object) -> tuple[str, ...]:
+def block_cells(row: replies.Block) -> tuple[str, ...]:
     """Format the table cells of one address block."""
     owner = row.get("owner_name") or row["owner_address"] or _owner(row["owner"])
     owner = "this server" if row["state_name"] == "ours" else owner
@@ -332,7 +332,7 @@ def missing_nodes(nodes: Object) -> Iterator[str]:
         yield "the list is truncated: too many clients"
 
 
-def subnets(rows: Sequence[Object], rows6: Sequence[Object] = ()) -> RenderableType:
+def subnets(rows: Sequence[replies.Subnet], rows6: Sequence[replies.Subnet6] = ()) -> RenderableType:
     """Render the utilisation of each subnet, and then of each prefix pool."""
     numbers = ("used", "free", "full", "reserved", "lease")
     result = table("subnet", *numbers, "servers", right=numbers)
@@ -350,14 +350,14 @@ def subnets(rows: Sequence[Object], rows6: Sequence[Object] = ()) -> RenderableT
     return Group(*parts, *_redundancy_notes([*rows, *rows6])) if rows or rows6 else Text("No subnet is served.", "dim")
 
 
-def _servers(row: Object) -> str | None:
+def _servers(row: replies.SubnetFields) -> str | None:
     """List a subnet's servers that clients reach or may reach. Older daemons do not judge that."""
     judged = row.get("redundancy", {}).get("servers")
     names = [x["name"] for x in judged if x["state"] in ("proven", "unproven")] if judged else row["servers"]
     return _abbreviate(names) or None
 
 
-def _redundancy_notes(rows: Sequence[Object]) -> Iterator[RenderableType]:
+def _redundancy_notes(rows: Sequence[replies.SubnetFields]) -> Iterator[RenderableType]:
     """Say which subnets are redundant, and why the others are not. Those with the same cause share a paragraph."""
     groups: dict[tuple[str, str], list[str]] = {}
     for row in rows:
@@ -370,7 +370,7 @@ def _redundancy_notes(rows: Sequence[Object]) -> Iterator[RenderableType]:
         yield line
 
 
-def _usage(row: Object) -> tuple[int, int, str | None]:
+def _usage(row: replies.Usage) -> tuple[int, int, str | None]:
     return row["used"], row["free"], f"{100 * (row['size'] - row['free']) // row['size']} %" if row["size"] else None
 
 
@@ -385,7 +385,7 @@ def _pool(found: replies.Status) -> str:
     )
 
 
-def peers(rows: Sequence[Object]) -> RenderableType:
+def peers(rows: Sequence[replies.Peer]) -> RenderableType:
     """Render peers as a table."""
     if not rows:
         return Text("No other server is known.", "dim")
@@ -403,7 +403,7 @@ def peers(rows: Sequence[Object]) -> RenderableType:
     return result
 
 
-def _last_seen(row: Object) -> Text:
+def _last_seen(row: replies.Peer) -> Text:
     """Format when a peer was last seen, highlighted if it is overdue."""
     ago, state = duration(row["heard_ago_s"]), row.get("state", "up")
     if state == "unheard":
@@ -435,14 +435,14 @@ def statistics(found: dict[str, int]) -> RenderableType:
     return Group(result, Text(f"\n{left_out} more are 0.", "dim")) if left_out else result
 
 
-def options(found: Object) -> RenderableType:
+def options(found: replies.Options) -> RenderableType:
     """Render each network's DHCP options and their sources."""
     parts: list[RenderableType] = [text(line) for line in _lease_times(found)]
-    for each in found.get("networks") or ([] if found.get("networks6") else [found]):
-        parts.append(Text(""))
-        if "network" in each:
-            parts.append(text(f"Clients on {each['interface']}, in {each['network']}, get", "bold"))
-        parts.append(_option_rows(each["options"]))
+    if not (found.get("networks") or found.get("networks6")):
+        parts += [Text(""), _option_rows(found["options"])]
+    for link in found.get("networks", ()):
+        title = f"Clients on {link['interface']}, in {link['network']}, get"
+        parts += [Text(""), text(title, "bold"), _option_rows(link["options"])]
     for each in found.get("networks6", ()):
         from . import views6
 
@@ -451,7 +451,7 @@ def options(found: Object) -> RenderableType:
     return Group(*parts)
 
 
-def _lease_times(found: Object) -> list[str]:
+def _lease_times(found: replies.Options) -> list[str]:
     """Say how long leases last, in one line for each lease time that a served subnet has."""
     networks: dict[int, list[str]] = {}
     for network, seconds in found.get("lease_times", {}).items():
@@ -470,7 +470,7 @@ def _lease_time(seconds: int) -> str:
     return "for ever" if seconds == _INFINITE_S else duration(seconds)
 
 
-def _option_rows(rows: list[Object]) -> RenderableType:
+def _option_rows(rows: Sequence[replies.Option]) -> RenderableType:
     from ..dhcp import option_name, option_text
 
     has_sources = any("from" in row for row in rows)
@@ -478,7 +478,7 @@ def _option_rows(rows: list[Object]) -> RenderableType:
     for row in rows:
         code, value = row["code"], bytes.fromhex(row["value"])
         cells = [code, option_name(code), option_text(code, value) if value else "-"]
-        result.add_row(*map(text, [*cells, row["from"]] if has_sources else cells))
+        result.add_row(*map(text, [*cells, row.get("from")] if has_sources else cells))
     return result
 
 
@@ -490,7 +490,7 @@ def option_names(rows: list[Object]) -> RenderableType:
     return result if rows else Text("No option matches. Unnamed options are set by code.")
 
 
-def reservations(found: Object) -> RenderableType:
+def reservations(found: replies.Reservations) -> RenderableType:
     """Render local reservations, shared reservations and addresses excluded by the operator."""
     parts: list[RenderableType] = []
     hosts = [host for host in found["hosts"] if not host.get("shared")]
@@ -501,25 +501,24 @@ def reservations(found: Object) -> RenderableType:
             result.add_row(text(host["name"]), text(what), text(_matched_by(host)))
             _add_settings(result, host)
         parts += [Text("Local reservations:", "bold"), result, Text("")]
-    without_mac = [
-        host | {"mac": _matched_by(host), "name": host["hostname"], "in_force": True}
-        for host in found["hosts"]
-        if host.get("shared") and not host["macs"]
-    ]
-    if shared := [*found.get("shared", ()), *without_mac]:
+    without_mac = [host for host in found["hosts"] if host.get("shared") and not host["macs"]]
+    if found.get("shared") or without_mac:
         result = table("device", "address", "name", "")
-        for host in shared:
-            what = _reserved(host)
-            why = "" if host["in_force"] else f"not at this server: {host['why_not']}"
-            name = _called(host.get("label"), host["name"]) or host.get("device_name")
-            result.add_row(text(host["mac"]), text(what), text(name), text(why, "yellow"))
+        for row in found.get("shared", ()):
+            why = "" if row["in_force"] else f"not at this server: {row['why_not']}"
+            name = _called(row.get("label"), row["name"]) or row.get("device_name")
+            result.add_row(text(row["mac"]), text(_reserved(row)), text(name), text(why, "yellow"))
+            _add_settings(result, row)
+        for host in without_mac:
+            name = _called(host.get("label"), host["hostname"])
+            result.add_row(text(_matched_by(host)), text(_reserved(host)), text(name))
             _add_settings(result, host)
         parts += [Text("Shared reservations:", "bold"), result, Text("")]
     held = Text("Held back: " + (", ".join(map(safe, (*found["held"], *found.get("held6", ())))) or "nothing") + ".")
     return Group(*(parts or [Text("No host is reserved.", "dim")]), held)
 
 
-def _matched_by(host: Object) -> str:
+def _matched_by(host: replies.Host) -> str:
     others = [*host.get("duids", ()), *(PREFIX + each for each in host.get("client_ids", ()))]
     others += [f"called {name}" for name in host.get("called", ())]
     return ", ".join(host["macs"] or others) or "by name or port"
@@ -529,7 +528,7 @@ def _called(label: str | None, hostname: str | None) -> str | None:
     return f"{label} ({hostname})" if label and hostname and label != hostname else label or hostname
 
 
-def _add_settings(result: Table, host: Object) -> None:
+def _add_settings(result: Table, host: replies.HostFields) -> None:
     """Add a row for each of a reservation's boot settings and options, and for its classes."""
     given = {name.replace("_", "-"): host.get(name) for name in ("boot_file", "next_server", "server_name")}
     given["classes"] = ", ".join(host.get("classes", ()))
@@ -539,12 +538,12 @@ def _add_settings(result: Table, host: Object) -> None:
             result.add_row("", text(f"  {name}", "dim"), text(value, "dim"))
 
 
-def _reserved(host: Object) -> str:
-    given = filter(None, map(host.get, ("address", "address6", "prefix")))
+def _reserved(host: replies.HostFields) -> str:
+    given = filter(None, (host["address"], host.get("address6"), host.get("prefix")))
     return "denied" if host.get("deny") else ", ".join(given) or "any"
 
 
-def history(rows: Sequence[Object], rows6: Sequence[Object] = ()) -> RenderableType:
+def history(rows: Sequence[replies.Past], rows6: Sequence[replies.Past6] = ()) -> RenderableType:
     """Render the lease history."""
     if rows6:
         from . import views6
@@ -555,7 +554,7 @@ def history(rows: Sequence[Object], rows6: Sequence[Object] = ()) -> RenderableT
     result = table("address", "client", "served by", "from", "to")
     for row in rows:
         ended = row["ended_at"]
-        port = [f"{label} {row[key]}" for label, key in (("port", "circuit_id"), ("of", "remote_id")) if row.get(key)]
+        port = [f"{label} {x}" for label, x in (("port", row.get("circuit_id")), ("of", row.get("remote_id"))) if x]
         client = "\n".join(safe(each) for each in (row["mac"], row.get("hostname")) if each)
         result.add_row(
             text(row["address"]), Text(client), Text("\n".join(map(safe, (row.get("node"), *port)))),
@@ -564,7 +563,7 @@ def history(rows: Sequence[Object], rows6: Sequence[Object] = ()) -> RenderableT
     return result
 
 
-def event(found: Object) -> Text:
+def event(found: replies.Event) -> Text:
     """Render a log event as one line."""
     line = Text.assemble((f"{clock(found['time'])} ", "dim"))
     line.append(f"{safe(found['level']):7} ", LEVEL_STYLES.get(found["level"], "dim"))

@@ -6,7 +6,7 @@ An address takes half of 80 columns, so the tables have few others.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from ..console.durations import expiry
 from .formatting import RenderableType, Text, console, count, date_and_time, safe, table, text
@@ -14,7 +14,6 @@ from .formatting import RenderableType, Text, console, count, date_and_time, saf
 if TYPE_CHECKING:
     from ..control_protocol import replies
 
-Object = dict[str, Any]
 
 COLUMNS = (("address or prefix", 39), ("client", 17), ("server", 10), ("expires", 8))
 _WIDE = 150  # terminal width from which MAC addresses and DUIDs are shown
@@ -39,12 +38,12 @@ def lease_cells(row: replies.Lease6) -> tuple[str, ...]:
     return tuple(map(safe, (row["address"], client, node, left)))
 
 
-def history(rows: Sequence[Object]) -> RenderableType:
+def history(rows: Sequence[replies.Past6]) -> RenderableType:
     """Render the history of DHCPv6 leases, with the client below each address."""
     result = table("address or prefix, and client", "served by", "from, to")
     for row in rows:
         names = " ".join(filter(None, (row["mac"], row["hostname"])))
-        port = [f"{label} {row[key]}" for label, key in (("port", "circuit_id"), ("of", "remote_id")) if row[key]]
+        port = [f"{label} {x}" for label, x in (("port", row["circuit_id"]), ("of", row["remote_id"])) if x]
         end = "now" if row["ended_at"] is None else date_and_time(row["ended_at"])
         client = [f"  {each}" for each in (names, f"DUID {row['duid'].replace(':', '')}") if each]
         cells = ((row["address"], *client), (row["node"], *port), (date_and_time(row["began_at"]), end))
@@ -52,7 +51,7 @@ def history(rows: Sequence[Object]) -> RenderableType:
     return result
 
 
-def options(rows: Sequence[Object]) -> list[RenderableType]:
+def options(rows: Sequence[replies.Option6]) -> list[RenderableType]:
     """Render DHCPv6 options as a table, if there are any."""
     from ..dhcp6.options import format_option, option_name
 

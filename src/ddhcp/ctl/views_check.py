@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any
+from typing import TYPE_CHECKING
 
 from .formatting import Group, RenderableType, Text, count, duration, safe, table, text
 from .views import HEALTH_STYLES, REDUNDANCY_STYLES, problem_lines
 
-Object = dict[str, Any]
+if TYPE_CHECKING:
+    from ..control_protocol import replies
+
 
 _FAULTS = {
     "unproven": "no evidence",
@@ -20,7 +22,7 @@ _FAULTS = {
 }
 
 
-def check(found: Object) -> RenderableType:
+def check(found: replies.Check) -> RenderableType:
     """Render each subnet's servers, and then the findings."""
     checked = ", ".join(safe(server["name"]) for server in found["servers"] if server["state"] == "checked")
     left_out = f", but not {count(found['servers_left_out'])} other servers" if found["servers_left_out"] else ""
@@ -33,7 +35,7 @@ def check(found: Object) -> RenderableType:
     return Group(_subnets(found["subnets"]), verdict, *problem_lines(found["findings"]))
 
 
-def _subnets(rows: Sequence[Object]) -> RenderableType:
+def _subnets(rows: Sequence[replies.CheckedSubnet]) -> RenderableType:
     result = table("subnet", "redundancy", "server", "result")
     for row in rows:
         state = row["redundancy"]["state"]
@@ -44,7 +46,7 @@ def _subnets(rows: Sequence[Object]) -> RenderableType:
     return result
 
 
-def _evidence(server: Object) -> str:
+def _evidence(server: replies.SubnetServer) -> str:
     if server["state"] != "proven":
         by = f" by {server['relay']}" if server["relay"] else ""
         return f"{_FAULTS.get(server['state'], server['state'])}{by}"

@@ -12,6 +12,7 @@ from typing import Any
 from ddhcp.ctl.connection import CtlError
 from ddhcp.ctl.daemon_client import Daemon
 
+from ..control_protocol import commands
 from . import audit, kernel, layout
 from .dhcpclient import DhcpClient
 from .lan import Lan, new_clients
@@ -222,7 +223,7 @@ class DdhcpPair(Pair):
     def status(self, server: int) -> dict[str, Any]:
         """Return the daemon's status, which is empty while it does not respond."""
         try:
-            return Daemon(self.lan.mesh.nodes[server].socket).ask("status")
+            return dict(Daemon(self.lan.mesh.nodes[server].socket).ask(commands.STATUS))
         except CtlError:
             return {}
 
@@ -241,7 +242,7 @@ class DdhcpPair(Pair):
     def declare_down(self, server: int) -> bool:
         """Send ``peer-down`` for a server to its failover partner; return whether that was accepted."""
         try:
-            Daemon(self.lan.mesh.nodes[1 - server].socket).ask("peer-down", node=self.lan.addresses[server])
+            Daemon(self.lan.mesh.nodes[1 - server].socket).ask(commands.PEER_DOWN, node=self.lan.addresses[server])
         except CtlError:
             return False
         return True

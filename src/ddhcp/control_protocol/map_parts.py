@@ -1,0 +1,27 @@
+"""Join the parts in which the daemon sends a large block map."""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from . import replies
+
+
+def joined_map(parts: Sequence[replies.Map]) -> replies.Map:
+    """Return one map. Each part numbers its owners anew, and a cell can span several parts."""
+    owners = {(owner["address"], owner["node_id"]): owner for part in parts for owner in part["owners"]}
+    numbers = {key: number for number, key in enumerate(owners)}
+    cells: defaultdict[int, Counter[tuple[int, int]]] = defaultdict(Counter)
+    for part in parts:
+        renumbered = [numbers[owner["address"], owner["node_id"]] for owner in part["owners"]]
+        for cell, counts in part["cells"]:
+            for number, state, blocks in counts:
+                cells[cell][renumbered[number], state] += blocks
+    return {
+        **parts[-1],
+        "owners": list(owners.values()),
+        "cells": [[cell, [[*key, blocks] for key, blocks in cells[cell].items()]] for cell in sorted(cells)],
+    }
