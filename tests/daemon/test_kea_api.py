@@ -130,6 +130,24 @@ def test_what_kea_cannot_see_survives_its_changes(kea):
     assert NODE.items() <= kea.ask("reservation-get", by_mac()).items()
 
 
+@pytest.mark.parametrize("host", [NODE, {"subnet-id": LAN_ID, "hw-address": PRINTER, "client-classes": []}])
+def test_the_class_drop_denies_a_host_until_an_update_leaves_it_out(kea, host):
+    def is_offered(xid):
+        sent = len(kea.swarm.answers)
+        kea.swarm.client_sends(0, Message(xid=xid, chaddr=client(1), options={53: bytes((c.DISCOVER,))}))
+        pass_time(kea, 10)
+        return len(kea.swarm.answers) > sent
+
+    classes = [*host["client-classes"], "DROP"]
+    kea.add(host | {"client-classes": classes})
+    shown = kea.ask("reservation-get", by_mac())
+    assert (shown["client-classes"], shown["subnet-id"]) == (classes, LAN_ID)
+    kea.ask("reservation-update", {"reservation": shown})
+    assert not is_offered(1)
+    kea.ask("reservation-update", {"reservation": host})
+    assert is_offered(2)
+
+
 def test_hosts_of_a_nodes_file_are_listed_but_not_changed(kea):
     hosts = f'{{ mac = "{PRINTER}", address = "10.0.3.9" }}, {{ client-id = "01:02:03", address = "10.0.3.10" }}'
     reload(kea.hosts[0], f'reservation = [{hosts}, {{ mac = "{PHONE}", deny = true }}]')

@@ -166,6 +166,7 @@ COMMANDS: Final[Mapping[str, Declaration]] = {
             "next_server": nullable(string("IPv4 address of the boot server")),
             "server_name": nullable(string("Host name of the boot server")),
             "classes": array(string(), "Client classes that the host belongs to"),
+            "deny": boolean("Deny service where the reservation applies; unchanged if omitted"),
             "options": mapping("All of the host's own DHCP options, by name or code"),
             "set_options": mapping("Options to set beside the others; null removes one"),
             "only": string("Fail rather than overwrite (new) or create (existing)", enum=["new", "existing"]),

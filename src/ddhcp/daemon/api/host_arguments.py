@@ -46,7 +46,7 @@ def _identifiers(arguments: Arguments, device: bytes, kind: str) -> dict[str, ob
 
 def _values(arguments: Arguments) -> dict[str, object]:
     values = {}
-    for name, setting in HOST_FIELDS.items():
+    for name, setting in (*HOST_FIELDS.items(), ("deny", dhcp.DENIED)):
         if (value := arguments.get(name)) is None:
             continue
         try:

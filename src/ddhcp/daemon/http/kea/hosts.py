@@ -18,6 +18,7 @@ from .wire import listing, not_found, octets_argument, reply, text_argument, u32
 _FRESH_S: Final = 2.0  # for which a list of all hosts is reused; a change of the shared configuration ends that
 _PAGING_S: Final = 60.0  # the same for later pages
 _NO_ADDRESS: Final = "0.0.0.0"
+_DROP: Final = "DROP"  # Kea's built-in class of clients that get no answer
 # The key of a row's identifiers by Kea's name for them.
 _IDENTIFIERS: Final = {"hw-address": "macs", "client-id": "client_ids", "duid": "duids", "circuit-id": "circuit_ids"}
 # The management API's name of a field by Kea's.
@@ -46,7 +47,7 @@ def _records(row: Object, subnets: Subnets) -> Iterator[Object]:
             "next-server": row["next_server"] or _NO_ADDRESS,
             "boot-file-name": row["boot_file"] or "",
             "server-hostname": row["server_name"] or "",
-            "client-classes": row["classes"] + ["DROP"] * row["deny"],
+            "client-classes": row["classes"] + [_DROP] * row["deny"],
             "option-data": option_data(row["options"]),
         }
 
@@ -140,6 +141,9 @@ async def _write(queries: Queries, arguments: Arguments, *, is_new: bool) -> Non
         raise RequestError('"reservation" must be an object')
     if others := [key for key, value in host.items() if key not in _WRITTEN and value]:
         raise unsupported(f"{others[0][:40]!r} in a reservation")
+    classes = host.get("client-classes") or []
+    if not isinstance(classes, list):
+        raise RequestError('"client-classes" must be a list of names')
     subnets, (kind, identifier) = await Subnets.of(queries), _identifier(host)
     device = _PREFIXES[kind] + identifier
     if (number := subnets.argument(host)) == GLOBAL:
@@ -157,7 +161,8 @@ async def _write(queries: Queries, arguments: Arguments, *, is_new: bool) -> Non
         "reserve-host", mac=device, subnet=subnets.rows[number]["network"], address=address, replace=True, limit=0,
         only="new" if is_new else "existing", **{name: host.get(key, "") for key, name in _TEXTS.items()},
         next_server="" if host.get("next-server") in (None, _NO_ADDRESS) else host["next-server"],
-        classes=host.get("client-classes", []), options=options_argument(host, before[0]["options"] if before else {}),
+        classes=[each for each in classes if each != _DROP], deny=_DROP in classes,
+        options=options_argument(host, before[0]["options"] if before else {}),
     )  # fmt: skip
 
 
