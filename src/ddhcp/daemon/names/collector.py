@@ -17,7 +17,7 @@ from ...core import Node, NodeConfig
 from ...dhcp import host_label
 from ...primitives.identifiers import NodeIdentity
 from ..api.request_queue import Busy
-from ..runtime.files import read_text, replace_text
+from ..runtime.files import read_text
 from .directory import Directory, reserved_addresses
 from .domains import Domains
 from .exchange import NameExchange
@@ -34,6 +34,8 @@ MAX_QUERIES = 16  # about the presence of clients, per update
 QUERY_RETRY_S = 1.5  # while there is no recent result
 QUERY_INTERVAL_S = 30.0  # otherwise; another node's query may have led to a newer result
 UNANSWERED_QUERIES = 8  # after these, as when the peer is of an older version, only the longer interval applies
+FIRST_SWEEP_S = 3600.0  # for departed clients; by then the peers have reported their leases, and the clock is set
+SWEEP_INTERVAL_S = 86400.0  # a sweep may rewrite the file of first-use times
 ETC_HOSTS = Path("/etc/hosts")
 
 T = TypeVar("T")
@@ -77,6 +79,7 @@ class NameCollector:
         self._asked: dict[int, tuple[float, int]] = {}  # by address: the last presence query, unanswered ones
         self.awaits_presence = False  # some holder of a contested name has never been probed
         self._scan_at = self._save_at = 0.0
+        self._sweep_at: float | None = None
         self._configure(node.config)
 
     def update(self, now: float) -> dict[int, Name | None]:
@@ -105,6 +108,11 @@ class NameCollector:
         self.rankings = self._table.rankings()
         with contextlib.suppress(Busy, Empty):  # the changes must not be lost
             self._ask_presence(now)
+        if self._sweep_at is None:
+            self._sweep_at = now + FIRST_SWEEP_S
+        elif now >= self._sweep_at:
+            self._sweep_at = now + SWEEP_INTERVAL_S
+            self._table.forget_departed(int(now + wall_offset))
         if time.monotonic() >= self._save_at:
             self.save()
         return changes
@@ -124,12 +132,11 @@ class NameCollector:
 
     def save(self) -> None:
         """Persist when each client first used its host name, if that changed."""
-        if self._first_use_path is None or not self._first_use.has_changed:
+        if self._first_use_path is None:
             return
         started_at = time.monotonic()
         with contextlib.suppress(OSError):  # the lease store, on the same disk, reports the fault
-            replace_text(self._first_use_path, self._first_use.dump(), 0o600)
-            self._first_use.has_changed = False
+            self._first_use.save(self._first_use_path)
         self._save_at = started_at + IDLE_FACTOR * (time.monotonic() - started_at)
 
     def _configure(self, config: NodeConfig) -> None:

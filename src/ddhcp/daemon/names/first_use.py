@@ -1,32 +1,58 @@
-"""Record when each client first used a host name, so that the first user keeps a name that several request."""
+"""Record when each client first used a host name, so that the first user keeps a name that several request.
+
+The file has a line for each name and client, and new lines are appended. The lines between ``# absent since TIME`` and
+``# present`` are of clients that no longer have the name. Versions before 0.7 skip these headings.
+"""
 
 from __future__ import annotations
 
 import re
 from collections import OrderedDict
+from collections.abc import Container, Iterable
+from pathlib import Path
+
+from ..runtime.files import append_text, replace_text
 
 MAX_HOLDERS = 200_000  # entries; the least recently seen is evicted first
 MAX_PER_MAC = 8  # a client that keeps changing its name evicts only its own entries
+KEEP_ABSENT_S = 30 * 86400  # a device gets its name back after a holiday
+SPARE_LINES = 1000  # obsolete lines that the file may have, besides one for every two entries
+_MODE = 0o600
+_HEADING = re.compile(r"# (?:absent since ([0-9]{1,19})|present)")
 # Version 0.2 stored only the first holder of each name, without a time.
 _LINE = re.compile(r"(\S+) ([0-9a-f]+)(?: ([0-9a-f]*)(?: ([0-9]{1,19}))?)?")
 
 ClientKey = tuple[str, str]  # MAC address and DUID or client identifier ("" if none), in hexadecimal
+_Key = tuple[str, str]  # label and MAC address
 
 
 class FirstUseTimes:
     """When each client first used each host name.
 
-    ``text`` is the output of :meth:`dump`; malformed lines are skipped.
+    ``text`` is what :meth:`save` has written; malformed lines are skipped.
     """
 
     def __init__(self, text: str = "") -> None:
-        self._entries: OrderedDict[tuple[str, str], tuple[str, int]] = OrderedDict()  # (label, MAC): (client, time)
+        self._entries: OrderedDict[_Key, tuple[str, int]] = OrderedDict()  # the client identifier, and the time
         self._by_client: dict[tuple[str, str], int] = {}
         self._labels_of: dict[str, dict[str, None]] = {}
-        for line in text.splitlines():
-            if match := _LINE.fullmatch(line):
+        self._absent_since_s: dict[_Key, int] = {}  # Unix time
+        self._unsaved: dict[_Key, None] = {}
+        *lines, unfinished = text.split("\n")  # a line that a power cut has shortened would have too early a time
+        self._load(lines)
+        self._lines_in_file = len(lines)
+        self._needs_rewrite = bool(unfinished)
+
+    def _load(self, lines: list[str]) -> None:
+        absent_since = None
+        for line in (each.removesuffix("\r") for each in lines):
+            if heading := _HEADING.fullmatch(line):
+                absent_since = heading[1]
+            elif match := _LINE.fullmatch(line):
                 self.record(match[1], (match[2], match[3] or ""), int(match[4] or 0))
-        self.has_changed = False
+                if absent_since is not None:
+                    self._absent_since_s[match[1], match[2]] = int(absent_since)
+        self._unsaved.clear()
 
     def __len__(self) -> int:
         return len(self._entries)
@@ -38,13 +64,14 @@ class FirstUseTimes:
         """
         mac, client = holder
         before = self._entries.get((label, mac))
+        is_saved = (label, mac) not in self._unsaved and (label, mac) not in self._absent_since_s
         first_ms = min(seen_ms, self._by_client.get((label, client), seen_ms))
         if before is not None:
             client, first_ms = client or before[0], min(first_ms, before[1])
             self._forget(label, mac)
         self._entries[label, mac] = (client, first_ms)
-        if before != (client, first_ms):
-            self.has_changed = True
+        if before != (client, first_ms) or not is_saved:
+            self._unsaved[label, mac] = None
         if client:
             self._by_client[label, client] = first_ms
         labels = self._labels_of.setdefault(mac, {})
@@ -55,12 +82,49 @@ class FirstUseTimes:
             self._forget(*next(iter(self._entries)))
         return first_ms
 
+    def forget_departed(self, present: Container[_Key], now_s: int) -> None:
+        """Forget the names that have not been among the ``present`` ones for long. ``now_s`` is Unix time."""
+        for key in [each for each in self._entries if each not in present]:
+            if key not in self._absent_since_s:
+                self._absent_since_s[key] = now_s
+                self._needs_rewrite = True
+            elif now_s - self._absent_since_s[key] >= KEEP_ABSENT_S:
+                self._forget(*key)
+                self._needs_rewrite = True
+        # A forgotten entry may have shared its identifier with another interface of the same machine.
+        for (label, _), (client, first_ms) in self._entries.items():
+            if client:
+                self._by_client.setdefault((label, client), first_ms)
+
+    def save(self, path: Path) -> None:
+        """Bring the file up to date, by appending if possible. Raises OSError."""
+        lines = self._lines_in_file + len(self._unsaved)
+        if self._needs_rewrite or lines > len(self) + len(self) // 2 + SPARE_LINES:
+            replace_text(path, self.dump(), _MODE)
+            lines = len(self)
+        elif self._unsaved:
+            self._needs_rewrite = True  # if the disk takes only a part
+            append_text(path, self._lines(self._unsaved), _MODE)
+        self._lines_in_file = lines
+        self._needs_rewrite = False
+        self._unsaved.clear()
+
     def dump(self) -> str:
-        """Serialise the first-use times of all host names, one per line."""
-        return "".join(f"{label} {mac} {client} {ms}\n" for (label, mac), (client, ms) in self._entries.items())
+        """Return the whole file."""
+        absent: dict[int, list[_Key]] = {}
+        for key, since_s in self._absent_since_s.items():
+            absent.setdefault(since_s, []).append(key)
+        sections = [f"# absent since {since_s}\n{self._lines(keys)}" for since_s, keys in absent.items()]
+        present = self._lines(key for key in self._entries if key not in self._absent_since_s)
+        return "".join([*sections, "# present\n", present])
+
+    def _lines(self, keys: Iterable[_Key]) -> str:
+        return "".join("{} {} {} {}\n".format(*key, *self._entries[key]) for key in keys)
 
     def _forget(self, label: str, mac: str) -> None:
         client, _ = self._entries.pop((label, mac))
+        self._unsaved.pop((label, mac), None)
+        self._absent_since_s.pop((label, mac), None)
         self._by_client.pop((label, client), None)
         del self._labels_of[mac][label]
         if not self._labels_of[mac]:

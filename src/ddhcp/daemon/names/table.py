@@ -163,6 +163,11 @@ class NameTable:
         self._dirty_labels.add(label)
         self._removed.add(address)
 
+    def forget_departed(self, now_s: int) -> None:
+        """Let the first-use times of clients without a lease age. ``now_s`` is Unix time."""
+        present = {(each.lease.label, each.lease.mac.hex()) for each in self._candidates.values()}
+        self._first_use.forget_departed(present, now_s)
+
     def rankings(self) -> list[Ranking]:
         """Return the winner of each host name that several clients request, for peers to :meth:`merge`."""
         return [ranking for rankings in self._contested.values() for ranking in rankings]

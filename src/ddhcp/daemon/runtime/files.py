@@ -1,4 +1,4 @@
-"""Read and atomically replace text files, such as the hosts file."""
+"""Read, extend and atomically replace text files, such as the hosts file."""
 
 from __future__ import annotations
 
@@ -16,6 +16,13 @@ def read_text(path: Path) -> str:
             return file.read(MAX_FILE_SIZE)
     except OSError:
         return ""
+
+
+def append_text(path: Path, text: str, mode: int) -> None:
+    """Append to a file, which gets ``mode`` if it is new. Raises OSError."""
+    handle = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_NOFOLLOW, mode)
+    with os.fdopen(handle, "w", encoding="utf-8") as file:
+        file.write(text)
 
 
 def replace_text(path: Path, text: str, mode: int) -> None:
