@@ -184,12 +184,13 @@ class Dnsmasq:
             cause = "a domain for IPv6 addresses is not imported; set the option domain-name in their subnet"
             self.model.note(location, name, cause, Severity.OPERATION)
             return
-        interface = self.host_network.of_interface(where[0]) if where else None
-        network = interface.network if interface else IPv4Network(where[0], strict=False) if where else _EVERYWHERE
+        domain = option_rule(DOMAIN_NAME, name.rstrip(".").encode()).value or b""
+        if where and "/" not in where[0] and not is_address(where[0]):
+            self._service.stated_domains.append((location, domain, where[0]))
+            return
+        network = IPv4Network(where[0], strict=False) if where else _EVERYWHERE
         last = IPv4Address(where[1]) if where[1:] and is_address(where[1]) else network[-1]
-        domains = self._service.domains
-        domains.append((location, option_rule(DOMAIN_NAME, name.rstrip(".").encode()).value or b"", network[0], last))
-        domains.sort(key=lambda each: each[2] != _EVERYWHERE[0])
+        self._service.stated_domains.append((location, domain, (network[0], last)))
 
     def _interface(self, location: Location, values: list[str]) -> None:
         self.model.interfaces += [value for value in values if value not in ("", "lo")]
@@ -372,7 +373,7 @@ class Dnsmasq:
 
     def domain_at(self, address: IPv4Address) -> str:
         """Return the domain of the client at an address; "" if it has none."""
-        names = [name for _, name, first, last in self._service.domains if first <= address <= last]
+        names = [name for _, name, first, last in self._service.domains() if first <= address <= last]
         return names[-1].decode() if names else ""
 
     def keeps_ipv6(self, location: Location, statement: str, cause: str) -> None:
@@ -405,7 +406,7 @@ class Dnsmasq:
         """Give named hosts their address from the hosts files, as dnsmasq does."""
         hosts, index, subnets6 = self._hosts, SubnetIndex(self.model.subnets), self.model.dhcp6.subnets
         reserved = {host.address for host in hosts}
-        domain = "".join(each[1].decode() for each in self._service.domains[:1])
+        domain = "".join(each[1].decode() for each in self._service.domains()[:1])
         for host, addresses6 in hosts.items():
             name = host.hostname or "".join(host.called)
             address, listed = self.names.address_of(name, domain), self.names.address6_of(name, domain)
@@ -419,7 +420,7 @@ class Dnsmasq:
                 self.model.dhcp6.hosts.append(host6(host, addresses6, subnets6))
             if host.address or not addresses6:
                 self.model.hosts.append(host)
-            if host.address and self._service.domains:
+            if host.address and self._service.stated_domains:
                 host.scopes.insert(0, [Rule(DEFAULT_DOMAIN, self.domain_at(host.address).encode() or None)])
 
 

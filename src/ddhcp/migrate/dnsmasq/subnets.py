@@ -67,9 +67,19 @@ class Service:
     options: list[Tagged] = field(default_factory=list)
     boots: list[Tagged] = field(default_factory=list)
     flags: list[Tagged] = field(default_factory=list)  # evaluated before a range is chosen
-    domains: list[tuple[Location, bytes, IPv4Address, IPv4Address]] = field(default_factory=list)  # the last match wins
+    # Each for an interface, or for a first and last address.
+    stated_domains: list[tuple[Location, bytes, str | tuple[IPv4Address, IPv4Address]]] = field(default_factory=list)
+    networks_on: dict[str, list[IPv4Network]] = field(default_factory=dict)  # by interface, after the last file
     switches: dict[str, bool] = field(default_factory=dict)
     has_dns: bool = True
+
+    def domains(self) -> list[tuple[Location, bytes, IPv4Address, IPv4Address]]:
+        """Return the domains with their first and last addresses. The last match wins."""
+        found: list[tuple[Location, bytes, IPv4Address, IPv4Address]] = []
+        for location, name, where in self.stated_domains:
+            spans = [(x[0], x[-1]) for x in self.networks_on.get(where, ())] if isinstance(where, str) else [where]
+            found += ((location, name, first, last) for first, last in spans)
+        return sorted(found, key=lambda each: not each[2].is_unspecified)
 
 
 class SubnetBuilder:
@@ -92,12 +102,23 @@ class SubnetBuilder:
         for each in service.ranges:
             networks.setdefault(self._network_of(each), []).append(each)
         interfaces = {network: self._interface_of(network, ranges) for network, ranges in networks.items()}
+        self._locate_domains(interfaces)
         model.subnets += (self._subnet(network, ranges, interfaces[network]) for network, ranges in networks.items())
         for setting in (*service.options, *service.boots, *service.flags) if networks else ():
             for tag in sorted({tag.lstrip("!") for tag in setting.tags} - self._set_tags - set(interfaces.values())):
                 cause = "nothing sets this tag; if it names an interface, import on the old server"
                 severity = Severity.OPERATION if all(interfaces.values()) else Severity.OPTIONS
                 model.note(setting.location, f"tag:{tag}", cause, severity)
+
+    def _locate_domains(self, interfaces: dict[IPv4Network, str]) -> None:
+        """Find the networks of each ``domain=NAME,INTERFACE``, by the ranges first: this may be another machine."""
+        for location, name, where in self._service.stated_domains:
+            if isinstance(where, str):
+                served = [network for network, interface in interfaces.items() if interface == where]
+                self._service.networks_on[where] = served or self._host_network.networks_on(where)
+                if not self._service.networks_on[where]:
+                    cause = f"no range is known to be on {where}; set the option domain-name in its subnet"
+                    self._model.note(location, name.decode(), cause)
 
     def _network_of(self, each: Range) -> IPv4Network:
         last = each.last or each.first
@@ -146,7 +167,7 @@ class SubnetBuilder:
         return subnet
 
     def _domain(self, pool: Range) -> bytes | None:
-        for location, name, first, last in reversed(self._service.domains):
+        for location, name, first, last in reversed(self._service.domains()):
             if first <= pool.first and (pool.last or pool.first) <= last:
                 return name
             if first <= (pool.last or pool.first) and pool.first <= last:
