@@ -550,3 +550,26 @@ def test_windows_encodings_and_line_endings(tmp_path: Path, save) -> None:  # ty
     text = "dhcp-range=192.168.1.50,192.168.1.150,12h\ndhcp-host=02:00:5e:00:00:01,192.168.1.9\n"
     plain, _ = imported(tmp_path, {"dnsmasq.conf": text}, LAN)
     assert imported(tmp_path, {"dnsmasq.conf": save(text)}, LAN)[0] == plain
+
+
+@pytest.mark.parametrize("machine", ["vlan01 10.0.1.1/24", "eth0 10.0.1.2/24", "vlan01 10.0.2.2/24"])
+def test_the_domain_of_an_interface_is_found_on_any_machine(tmp_path: Path, machine: str) -> None:
+    text = """\
+        interface=igb1,vlan01
+        domain=lab.example,vlan01
+        domain=lost.example,vlan09
+        domain=office.example
+        dhcp-range=tag:vlan01,10.0.1.64,10.0.1.127,255.255.255.0
+        dhcp-range=tag:igb1,10.0.3.64,10.0.3.127,255.255.255.0
+    """
+    document, notes = imported(tmp_path, {"dnsmasq.conf": text}, machine)
+    options = [document.get("options", {}) | each.get("options", {}) for each in document["subnet"][:2]]
+    assert [each["domain-name"] for each in options] == ["lab.example", "office.example"]
+    assert any("no range is known to be on vlan09" in each for each in notes)
+
+
+def test_an_interface_that_dnsmasq_left_out_is_not_served_automatically(tmp_path: Path) -> None:
+    text = "dhcp-range=192.168.1.50,192.168.1.99\ndhcp-range=10.0.1.50,10.0.1.99\n"
+    for more, expected in (("", None), ("except-interface=eth1\n", False)):
+        document, _ = imported(tmp_path, {"dnsmasq.conf": text + more}, LAN, "eth1 10.0.1.1/24")
+        assert document.get("auto-interfaces") is expected

@@ -114,3 +114,23 @@ def test_a_failure_leaves_nothing_behind(switch: Switch, first: Host) -> None:
     assert '"2h"' in first.run("ddhcpctl config show").stdout
     assert "set up before" in first.run(INIT, status=2).stderr
     assert RELAYED in first.run("ddhcpctl leases --json").stdout
+
+
+def test_an_old_server_in_a_network_that_nobody_has_named_stops_the_switch(switch: Switch, tmp_path: Path) -> None:
+    new = switch.host("attic", FIRST)
+    with contextlib.closing(Switch(tmp_path, "switch1", "10.9.0.1")) as vlan:
+        vlan.add_interface(new, "eth1", "10.9.0.2")
+        firewall = vlan.host("firewall", "10.9.0.254")
+        for host in (new, firewall):
+            host.write("/etc/dnsmasq.conf", DNSMASQ)
+            host.write("/var/lib/misc/dnsmasq.leases", f"0 02:00:5e:10:00:02 {RELAYED} remote *\n")
+        firewall.run("dnsmasq")
+        convert = "ddhcp-import -c eth0 -f -o /run/new.toml /etc/dnsmasq.conf"
+        assert "will also serve eth1" in new.run(convert).stdout
+        assert "10.9.0.254 answers on eth1" in new.run(f"{INIT} /run/new.toml -c eth0 --yes", status=2).stderr
+        assert files(new) == []
+
+        new.run(f"{convert} --network 192.168.1.0/24")
+        assert new.json(f"{INIT} /run/new.toml -c eth0")["import"]["interfaces"] == ["eth0"]
+        assert list(new.json("ddhcpctl status")["client_interfaces"]) == ["eth0"]
+        assert switch.lease(new_clients(1))

@@ -44,8 +44,10 @@ class _Interfaces(Generic[S]):
             self._members.setdefault(subnet.link, []).append(subnet)
         attached: dict[S, str] = {subnet: self._interface_of(subnet) for subnet in subnets}
         self.interfaces = (list(dict.fromkeys(wanted)) or self._choose(attached)) if subnets else []
+        self.leaves_out_interface = False  # of this machine, in an imported subnet
         for subnet, name in attached.items():
             if name and name not in self.interfaces and not wanted:
+                self.leaves_out_interface |= name in here
                 cause = "the subnet's interface is not in client-interfaces, so only relayed clients are served"
                 model.note(subnet.location, f"{subnet.network} on {name}", cause, Severity.SERVICE)
         if subnets and not self.interfaces:

@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import contextlib
 import socket
-from collections.abc import Callable, Iterable, Mapping, Set
+from collections.abc import Callable, Iterable, Mapping, Sequence, Set
 from functools import cache
 from ipaddress import IPv4Address, IPv4Interface, IPv4Network, IPv6Interface, IPv6Network
 from pathlib import Path
 
+from ..core.events import Surroundings
+from ..core.policy import Policy
+from ..daemon.links.auto_interfaces import further_ipv4_interfaces
 from ..daemon.links.host_network import detect_network_defaults
 from ..daemon.links.interfaces import get_interface
 from .options import DNS_SERVERS, ROUTERS
@@ -32,14 +35,16 @@ class HostNetwork:
         addresses6: Iterable[tuple[str, IPv6Interface]] = (),
     ) -> None:
         self._missing_roles = dict(missing_roles or {})
-        self._local = list(addresses)
-        self._all = list(self._local)
-        self.interfaces = list(dict.fromkeys(name for name, _ in self._local))
+        self.local = list(addresses)
+        self._all = list(self.local)
+        self.interfaces = list(dict.fromkeys(name for name, _ in self.local))
         self.resolve = cache(resolve)
         self.addresses6 = list(addresses6)  # with their interfaces
         self.interfaces6 = list(dict.fromkeys(name for name, _ in self.addresses6))
         self.stated6: set[str] = set()  # the interfaces for which the operator has given an IPv6 address
         self.mtus: dict[str, int] = {}
+        self.surroundings: dict[str, Surroundings] = {}  # by local interface
+        self.further_interfaces: Callable[[Policy, Sequence[str]], list[str]] = lambda policy, listed: []
 
     def add6(self, address: IPv6Interface) -> None:
         """Record an IPv6 address of the DHCP server being imported. Its zone, if any, names the interface."""
@@ -71,7 +76,7 @@ class HostNetwork:
 
     def interface_in(self, network: IPv4Network | IPv6Network) -> str:
         """Return the interface with an address in a network, preferring this machine's; "" if there is none."""
-        known = self.addresses6[::-1] if isinstance(network, IPv6Network) else [*self._local, *self._all]
+        known = self.addresses6[::-1] if isinstance(network, IPv6Network) else [*self.local, *self._all]
         return next((name for name, each in known if name and each.ip in network), "")
 
     def networks_on(self, name: str) -> list[IPv4Network]:
@@ -86,19 +91,22 @@ class HostNetwork:
 def local_host_network() -> HostNetwork:
     """Inspect the interfaces of this machine."""
     found, missing_roles, mtus = [], {}, {}
+    surroundings = {}
     for _, name in socket.if_nameindex():
         with contextlib.suppress(OSError):
             interface = get_interface(name)
             mtus[name] = interface.mtu if interface is not None else 0
             if interface is None or interface.ipv4 is None or IPv4Interface(interface.ipv4).is_loopback:
                 continue
-            around = detect_network_defaults(interface)
+            around = surroundings[name] = detect_network_defaults(interface)
             for address in map(IPv4Interface, (interface.ipv4, *interface.more_ipv4)):
                 found.append((name, address))
                 roles = {ROUTERS: around.forwards, DNS_SERVERS: int(address.ip) in around.answers_at}
                 missing_roles[address.ip] = {code for code, is_provided in roles.items() if not is_provided}
     network = HostNetwork(found, missing_roles, _resolve, _local_addresses6())
     network.mtus = mtus
+    network.surroundings = surroundings
+    network.further_interfaces = further_ipv4_interfaces
     return network
 
 

@@ -28,6 +28,7 @@ from .ipv6.following import with_leased_prefixes
 from .ipv6.leases import report as report_leases6
 from .lease_import import import_leases
 from .model import ImportFailed, ImportModel
+from .new_server import NewServer
 from .reader_dispatch import read_all
 from .result import Result
 from .writer import Output, Overrides, write
@@ -152,7 +153,8 @@ def _run(given: argparse.Namespace, progress: output.Progress) -> int:
             what = "only leases" if found else "only captures" if captures else "neither a configuration nor leases"
             raise ImportFailed(f"the files have {what}, and {given.output} does not exist; pass the configuration too")
         config = with_leased_prefixes(_config(settings), model.dhcp6.leases.values())
-    result = Result(model, config, given.output, is_converted=generated is not None)
+    server = NewServer(settings, config.policy, host_network, _overrides(given).client_interfaces)
+    result = Result(model, config, server, given.output, is_converted=generated is not None)
     if captures:
         result.comparison = compare(captures, config, model, given.network)
         progress.clear()

@@ -11,7 +11,8 @@ from .capture import text
 from .capture.comparison import Comparison
 from .lease_import import LeaseCounts
 from .model import ImportModel
-from .report import by_severity, counted
+from .new_server import NewServer
+from .report import by_severity, counted, wrap
 from .writer import summary
 
 
@@ -21,6 +22,7 @@ class Result:
 
     model: ImportModel
     config: NodeConfig
+    server: NewServer
     output: Path
     is_converted: bool
     comparison: Comparison | None = None
@@ -48,6 +50,8 @@ class Result:
             "more_notes": model.more_notes,
             "subnets": [str(each.network) for each in policy.subnets],
             "subnets6": self._subnets6(),
+            "interfaces": self.server.interfaces,
+            "further_interfaces": self.server.further,
             "next_steps": [{"text": step, "lines": lines} for step, lines in model.next_steps.items()],
             "other_services": sorted(model.other_services),
             "unread_lease_files": self._unread_lease_files(),
@@ -70,6 +74,12 @@ class Result:
         if self.is_service_store:
             yield f"  This is the store of ddhcp@{self.output.stem}; otherwise use --store {self.store}"
         yield from summary(model, all_locations=False)
+        if self.server.further:
+            yield ""
+            yield from wrap(
+                f"ddhcp init will also serve {', '.join(self.server.further)}, where this machine has an address in an "
+                "imported subnet. Switch the old server off there too, or import fewer subnets with --network."
+            )
         if self.comparison is not None:
             yield ""
             yield from text.lines(self.comparison)

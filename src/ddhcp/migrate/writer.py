@@ -68,13 +68,14 @@ def write(model: ImportModel, host_network: HostNetwork, overrides: Overrides) -
         "client-interfaces": interfaces,
         "ipv6-only-interfaces": only6,
     }
+    manual = {"auto-interfaces": False} if links.leaves_out_interface or links6.leaves_out_interface else {}
     options, options6 = global_settings.pop("options", {}), global_settings.pop("options6", {})
     model.advise(overrides.network if subnets6 else overrides.network or _ALL_IPV4)
     model.next_steps |= model.dhcp6.next_steps if subnets6 else {}
     name_resolution.add_steps(model, subnets, entries["subnet"], options)
     updates, key = ddns.convert(model, overrides.key_file)
     tables = [
-        ("", {name: value for name, value in top.items() if value}),
+        ("", {name: value for name, value in top.items() if value} | manual),
         ("[dhcp]\n", select_switches(model, subnets, subnets6) | _server_settings(model, entries) | global_settings),
         ("[store]\n", {"path": overrides.store} if overrides.store else {}),
         ("[options]\n", options),

@@ -149,6 +149,11 @@ class AutoInterfaces:
         return any(lease.address in network for found in firsts for lease in found)
 
 
+def further_ipv4_interfaces(policy: Policy, listed: Sequence[str]) -> list[str]:
+    """Return the interfaces that ``auto-interfaces`` adds to the ``listed`` ones for DHCPv4. Raises OSError."""
+    return [interface.name for interface, subnets in _attached(policy, listed, ()) if subnets[4]]
+
+
 def _named(server: IPv4Address) -> str:
     return "a program on this machine" if str(server) == THIS_MACHINE else str(server)
 

@@ -153,12 +153,18 @@ class ChangeOver:
             self._dialogue.say(f"The leases of an earlier import are now in {aside}, which you can remove.")
 
     def _client_links(self) -> list[Link]:
-        settings = load(self._instance.config)
-        names = schema.ipv4_interfaces(settings) if settings.is_given(schema.CLIENT_INTERFACES) else ()
+        """Return all links that the daemon will serve. With imported leases, it holds back on none of them."""
+        further = self.result["further_interfaces"]
+        if further:
+            self._dialogue.say(
+                f"ddhcp will also serve {listed(further)}, where this machine has an address in an imported subnet. "
+                "To leave a subnet to the old server, convert with ddhcp-import --network."
+            )
         try:
-            links = [read_link(name) for name in self._options.client_interface or names]
+            links = [read_link(name) for name in self.result["interfaces"] if name not in further]
         except StartError as error:
             raise StartError(f"{error}\nto serve other interfaces, name each with -c") from None
+        links += map(read_link, further)
         if not links:
             raise StartError(
                 f"name the interface to serve with -c: {', '.join(x.name for x in candidate_interfaces())}"

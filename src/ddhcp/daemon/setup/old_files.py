@@ -18,6 +18,8 @@ from ...ctl.daemon_client import Object
 from ...settings import load, schema
 from .instance import Instance, run_program, write_file
 
+_OF_CONFIGURATION = ("capture", "subnets", "subnets6", "reservations", "classes", "interfaces", "further_interfaces")
+
 
 def _is_converted(path: Path) -> bool:
     """Return whether a file is ddhcp's configuration. Only Pi-hole's is TOML too, and ddhcp has no table [dns]."""
@@ -58,7 +60,7 @@ class OldFiles:
         if text is not None and result["configuration"]:
             write_file(config, text)
             kept = self._import("--keep-config", "--dry-run")
-            result |= {key: kept[key] for key in ("capture", "subnets", "subnets6", "reservations", "classes")}
+            result |= {key: kept[key] for key in _OF_CONFIGURATION}
         if result["capture"]:
             self.paths = [each for each in self.paths if str(each) not in result["capture"]["files"]]
         return result

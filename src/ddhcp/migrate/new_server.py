@@ -1,0 +1,51 @@
+"""Say where this machine will serve DHCPv4. The report, the comparison and ``ddhcp init --from`` share the answer."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from ..core.events import Surroundings
+from ..core.policy import Network, Policy
+from ..settings import Settings, schema
+from .host_network import HostNetwork
+
+
+class NewServer:
+    """This machine as ``ddhcp init`` sets it up from ``settings``. ``wanted``, from ``-c``, replaces their list.
+
+    ``interfaces``: all that get DHCPv4. ``further``: those of them that nobody has named.
+    """
+
+    def __init__(self, settings: Settings, policy: Policy, host_network: HostNetwork, wanted: Sequence[str]) -> None:
+        self._host_network = host_network
+        listed = wanted or (settings[schema.CLIENT_INTERFACES] if settings.is_given(schema.CLIENT_INTERFACES) else ())
+        is_automatic = settings[schema.AUTO_INTERFACES] or not settings.is_given(schema.AUTO_INTERFACES)
+        further = host_network.further_interfaces(policy, listed) if is_automatic and listed else []
+        ipv6_only = settings[schema.IPV6_ONLY_INTERFACES]
+        self.interfaces = [name for name in dict.fromkeys((*listed, *further)) if name not in ipv6_only]
+        self.further = [name for name in self.interfaces if name not in listed]
+
+    def interfaces_in(self, network: Network) -> list[str]:
+        """Return this machine's interfaces in a network, whether or not they are served."""
+        return [name for name, address in self._host_network.local if int(address.ip) in network]
+
+    def ignores(self, network: Network) -> bool:
+        """Return whether this machine serves other networks, but not its interface in this one."""
+        attached = self.interfaces_in(network)
+        is_meant_for_here = not set(self.interfaces).isdisjoint(self._host_network.interfaces)
+        return is_meant_for_here and bool(attached) and set(attached).isdisjoint(self.interfaces)
+
+    def surroundings(self, network: Network) -> Surroundings | None:
+        """Return the source of a network's default options, for a node that has the old server's address.
+
+        To that node, this machine is another host. None if this machine is not in the network.
+        """
+        for name, address in self._host_network.local:
+            own = int(address.ip)
+            around = self._host_network.surroundings.get(name)
+            if around is not None and own in network:
+                return Surroundings(
+                    gateway=own if around.forwards and around.gateway not in network else around.gateway,
+                    name_servers=(own,) if own in around.answers_at else around.name_servers,
+                )
+        return None
