@@ -8,16 +8,20 @@ from hypothesis import strategies as st
 
 from ddhcp.core.effects import (
     Effect,
+    ForgetBlock,
+    ForgetLease,
     Log,
     ProlongLease,
     RunHook,
     SaveLease,
     SendDhcp,
+    SendDhcp6,
     SendMulticast,
     SendUnicast,
     StoreEffect,
 )  # fmt: skip
-from ddhcp.core.outbox import GRANTED, Outbox
+from ddhcp.core.events import SendFailed
+from ddhcp.core.outbox import GRANTED, GRANTED6, Outbox
 from ddhcp.core.records import StoredLease
 
 ADDRESSES = st.integers(1, 4)
@@ -245,3 +249,52 @@ def test_a_failed_commit_cancels_the_announcement_waiting_for_it() -> None:
 def test_the_commit_of_an_earlier_row_does_not_release_the_ack_of_a_later_one() -> None:
     driver = run_steps([("grant", 1), ("begin", 1), ("grant", 1), ("ok", 1), ("renew", 1)])
     assert [effect.payload for effect in driver.executed if isinstance(effect, SendDhcp)] == [b"1"]
+
+
+@pytest.mark.parametrize("row", [lease(1, 1), ForgetLease(1)])
+@pytest.mark.parametrize("binding", [1, None])
+def test_every_kind_of_durable_message_waits_for_the_commit(row: StoreEffect, binding: int | None) -> None:
+    driver = Driver()
+    messages = [
+        SendUnicast(b"leaseack", bytes(16), True, binding),
+        SendDhcp6("client0", b"reply", 1, 546, True, binding),
+        Log(20, GRANTED6, {}),
+        RunHook(("lease6",)),
+    ]
+    driver.perform([row, *messages], 0.0)
+    assert driver.executed == []
+    assert driver.take_batch() == ([row], messages)
+
+
+def test_rows_are_committed_although_nothing_waits_for_them() -> None:
+    driver = Driver()
+    driver.perform([ForgetBlock(1)], 0.0)
+    assert driver.take_batch() == ([ForgetBlock(1)], [])
+    assert driver.take_batch() is None
+
+
+def test_a_failed_announcement_withholds_only_what_grants_a_lease() -> None:
+    driver, factory = Driver(), EffectFactory()
+    release = RunHook(("release",))
+    segment = SendUnicast(b"sync", bytes(16), durable=True)
+    leaseack = SendUnicast(b"leaseack", bytes(16), durable=True, binding=1)
+    driver.link_works = False
+    driver.perform([release, lease(1, 1), segment, leaseack, *factory.claimed(durable=False), ack(1, 1), release], 0.0)
+    assert driver.executed == [release, release]
+    driver.begin()
+    driver.end(is_ok=True)
+    assert driver.executed == [release, release, segment]
+    assert driver.withheld_count == 2
+
+
+def test_the_next_ack_after_a_failed_commit_is_sent() -> None:
+    driver = run_steps([("grant", 1), ("begin", 1), ("grant", 2), ("fail", 1), ("begin", 1), ("ok", 1)])
+    assert [effect.payload for effect in driver.executed if isinstance(effect, SendDhcp)] == [b"2"]
+
+
+def test_a_failed_commit_tells_the_node_how_many_announcements_have_left() -> None:
+    driver = run_steps([("grant", 1), ("claim", 1), ("begin", 1), ("ok", 1)])
+    claim = SendMulticast(b"claim", durable=True)
+    assert driver.failed([claim]) == (1, SendFailed(1))
+    driver.node_was_reset()
+    assert driver.failed([claim]) == (1, SendFailed(0))

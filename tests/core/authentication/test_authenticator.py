@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import pytest
+
 from ddhcp.core.state.peer_authentication import NO_NONCE, Authenticator
-from ddhcp.swarm import Challenge, Key, KeyRing, SwarmCodec
+from ddhcp.swarm import Challenge, DecodeError, Key, KeyRing, Sealer, SwarmCodec, key_id_of
 
 OLD = Key.derive(b"the key before the rotation")
 NEW = Key.derive(b"the key after the rotation")
@@ -83,3 +85,178 @@ def test_an_empty_answer_proves_nothing() -> None:
     recorded = Side(b"a", epoch=b"r")
     receiver.receive(recorded, recorded.seal(receiver, data=CODEC.write(Challenge(NO_NONCE, NO_NONCE, 0))))
     assert receiver.receive(recorded, recorded.seal(receiver)) == []
+
+
+@pytest.mark.parametrize(("delay_s", "accepted"), [(3.0, [CLAIM]), (3.1, [])])
+def test_a_response_counts_for_three_seconds(delay_s: float, accepted: list[bytes]) -> None:
+    sender = Side(b"a")
+    receiver = Side(b"b")
+    receiver.receive(sender, sender.seal(receiver))
+    sender.receive(receiver, receiver.sent.pop())
+    assert not receiver.authenticator.is_trusted(sender.address)
+    assert receiver.receive(sender, sender.sent.pop(), START + delay_s) == [], "the buffered message is too old"
+    assert receiver.receive(sender, sender.seal(receiver, START + delay_s), START + delay_s) == accepted
+
+
+def test_the_response_to_another_challenge_proves_nothing() -> None:
+    sender = Side(b"a")
+    receiver = Side(b"b")
+    message = sender.seal(receiver)
+    receiver.receive(sender, message)
+    sender.receive(receiver, receiver.sent.pop())
+    restarted = Side(b"b", epoch=b"r")
+    assert restarted.receive(sender, message) == restarted.receive(sender, sender.sent[0]) == []
+    receiver.receive(sender, message, START + 0.5)  # the second challenge replaces the first
+    assert receiver.receive(sender, sender.sent[0], START + 0.5) == []
+
+
+def test_a_nonce_serves_one_proof() -> None:
+    receiver = Side(b"b")
+    runs = [Side(b"a"), Side(b"a", epoch=b"r")]
+    receiver.receive(runs[0], runs[0].seal(receiver))
+    for run in runs:
+        run.receive(receiver, receiver.sent[0])
+        receiver.receive(run, run.sent.pop())
+    assert [receiver.receive(run, run.seal(receiver)) for run in runs] == [[CLAIM], []]
+
+
+@pytest.mark.parametrize("step", [1, 2, 1023, 1024, 1025])
+def test_each_message_is_accepted_once_within_a_window_of_1024(step: int) -> None:
+    sender, receiver = acquainted()
+    skipped, first, *between, last = (sender.seal(receiver) for _ in range(step + 2))
+    order = [first, last, *between[:1], *between[1:][-1:]]
+    assert [receiver.receive(sender, each) for each in order] == [[CLAIM]] * len(order)
+    assert [receiver.receive(sender, each) for each in order] == [[]] * len(order)
+    assert receiver.receive(sender, skipped) == ([CLAIM] if step < 1024 else [])
+
+
+@pytest.mark.parametrize("start", [START, 65530.0, 65534.0])  # timestamps wrap at 65535
+@pytest.mark.parametrize(("delay_s", "accepted"), [(5.0, [CLAIM]), (5.1, []), (30000.0, []), (65535.0, [])])
+def test_a_message_may_be_five_seconds_late(start: float, delay_s: float, accepted: list[bytes]) -> None:
+    sender, receiver = acquainted(now=start)
+    message = sender.seal(receiver, start + 1)
+    now = start + 1 + delay_s
+    assert receiver.receive(sender, message, now) + converse(sender, receiver, now) == accepted
+
+
+def test_only_a_faster_message_moves_the_estimate_of_the_senders_clock() -> None:
+    sender, receiver = acquainted()
+    now = START + 20
+    accepted = [receiver.receive(sender, sender.seal(receiver, now - late_s), now) for late_s in (5, 6, -2, 3, 4)]
+    assert accepted == [[CLAIM], [], [CLAIM], [CLAIM], []]
+
+
+@pytest.mark.parametrize(("hours", "challenges", "accepted"), [(3.9, 0, [CLAIM]), (4, 1, [CLAIM]), (8, 1, [])])
+def test_a_proof_lasts_eight_hours_and_is_renewed_after_four(hours: float, challenges: int, accepted: list) -> None:
+    sender, receiver = acquainted()
+    now = START + 3600 * hours
+    assert receiver.receive(sender, sender.seal(receiver, now), now) == accepted
+    assert len(receiver.sent) == challenges
+    assert accepted + converse(sender, receiver, now) == [CLAIM]
+
+
+@pytest.mark.parametrize(("events_s", "count"), [((1,), 1), ((1, 1.9), 1), ((1, 2), 0), ((2,), 0)])
+@pytest.mark.parametrize("is_buffered", [False, True])
+def test_a_proof_admits_only_the_messages_of_the_last_two_seconds(
+    events_s: tuple, count: int, is_buffered: bool
+) -> None:
+    sender = Side(b"a")
+    receiver = Side(b"b")
+    earlier = sender.seal(receiver)
+    later = [sender.seal(receiver, START + each) for each in events_s]
+    now = START + events_s[-1]
+    for message in [earlier] * is_buffered + later * 2:
+        assert receiver.receive(sender, message, now) == []
+    assert converse(sender, receiver, now) + receiver.receive(sender, earlier, now) == [CLAIM] * (len(later) + count)
+
+
+def test_a_proof_admits_no_message_of_another_epoch() -> None:
+    former, receiver = acquainted()
+    recording = former.seal(receiver)
+    restarted = Side(b"a", epoch=b"r")
+    other_run = Side(b"a", epoch=b"o")
+    assert receiver.receive(other_run, other_run.seal(receiver), START + 1) == []
+    restarted.seal(receiver, START + 1)
+    assert converse(restarted, receiver, START + 1) == []
+    assert receiver.drops == ["swarm.drop.replayed"]
+    assert receiver.receive(former, recording, START + 1) == []
+
+
+def test_an_unproved_sender_gets_two_challenges_a_second_and_eight_buffers() -> None:
+    sender = Side(b"a")
+    receiver = Side(b"b")
+    messages = [CODEC.update_claim([(index, 60)]) for index in range(9)]
+    for number, message in enumerate(messages):
+        receiver.receive(sender, sender.seal(receiver, data=message), START + number / 16)
+    assert len(receiver.sent) == 2
+    assert converse(sender, receiver, START + 0.5) == messages[1:]
+    assert receiver.drops == ["swarm.drop.unproved-epoch"]
+
+
+def test_replays_get_two_reports_a_second_and_change_nothing() -> None:
+    sender, receiver = acquainted()
+    first, second = (sender.seal(receiver) for _ in range(2))
+    for message in (first, second, second):
+        receiver.receive(sender, message)
+    assert receiver.sent == []
+    for delay_s in (0, 0.25, 0.5):
+        receiver.receive(sender, first, START + delay_s)
+    assert len(receiver.sent) == 2
+    converse(sender, receiver)
+    assert sender.seal(receiver)[22:30] == b"a" * 8, "the epoch stays"
+
+
+@pytest.mark.parametrize("restarts", [0, 1, 8])
+def test_a_reverted_sender_begins_a_new_epoch(restarts: int) -> None:
+    sender, receiver = acquainted()
+    recordings = [sender.seal(receiver) for _ in range(9)]
+    receiver.receive(sender, recordings[-1])
+    for number in range(1, restarts + 1):
+        run = Side(b"a", epoch=b"%d" % number)
+        receiver.receive(run, run.seal(receiver, START + number), START + number)
+        assert converse(run, receiver, START + number) == [CLAIM]
+    reverted = Side(b"a")
+    now = START + restarts + 1
+    receiver.receive(reverted, reverted.seal(receiver, now), now)
+    assert converse(reverted, receiver, now) == []
+    assert receiver.receive(reverted, reverted.seal(receiver, now), now) == [CLAIM]
+    assert receiver.receive(sender, recordings[-2], now) == []
+
+
+@pytest.mark.parametrize(("paused_s", "accepted"), [(5, [CLAIM]), (6, [])])
+def test_a_receiver_whose_clock_has_stopped_asks_for_a_new_proof(paused_s: int, accepted: list[bytes]) -> None:
+    sender, receiver = acquainted()
+    assert receiver.receive(sender, sender.seal(receiver, START + paused_s)) == accepted
+    assert len(receiver.sent) == 1 - len(accepted)
+
+
+def test_only_mixed_mode_sends_plain_messages_and_never_to_a_proved_peer() -> None:
+    strict, mixed = acquainted(MIXED)
+    assert CLAIM not in strict.authenticator.wrap_multicast(CLAIM)
+    assert strict.seal(Side(b"c")) != CLAIM
+    assert mixed.authenticator.wrap_multicast(CLAIM)[1:] == [CLAIM]
+    assert mixed.seal(strict) != CLAIM
+    mixed.authenticator.forget(strict.address)
+    assert mixed.seal(strict) == CLAIM
+    assert strict.receive(mixed, CLAIM) == []
+
+
+def test_a_multicast_is_verified_as_such() -> None:
+    sender, receiver = acquainted()
+    (multicast,) = sender.authenticator.wrap_multicast(CLAIM)
+    assert receiver.receive(sender, multicast) == []
+    assert receiver.authenticator.incoming(multicast, sender.address, True, START) == [(CLAIM, True)]
+    assert receiver.authenticator.open_without_session(multicast, sender.address) == CLAIM
+    with pytest.raises(DecodeError):
+        receiver.authenticator.open_without_session(CLAIM, sender.address)
+
+
+def test_tags_and_nonces_depend_on_the_secret_which_the_key_id_does_not_show() -> None:
+    sender, receiver = acquainted()
+    assert key_id_of(sender.seal(receiver)) == OLD.key_id
+    assert OLD.key_id not in OLD.secret
+    guessed = Key(NEW.secret, OLD.key_id)
+    ring = KeyRing(guessed, (guessed,))
+    sender.authenticator.renew(ring)
+    assert receiver.receive(sender, sender.seal(receiver)) == []
+    assert Sealer(ring, b"a" * 8).nonce() != Sealer(STRICT, b"a" * 8).nonce()
