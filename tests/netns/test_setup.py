@@ -293,7 +293,7 @@ def test_questions_another_server_and_a_failed_start(switch: Switch) -> None:
             os.close(keyboard)
             os.close(terminal)
 
-    answers = ("eth0", "10.0.0.1-10.0.0.9", "192.168.1.70 - 79", "", "9.9.9.9", "")
+    answers = ("eth0", "10.0.0.1-10.0.0.9", "192.168.1.70 - 79", "", "9.9.9.9", "", "")
     declined = answer(*answers, "")
     assert "is not in 192.168.1.0/24" in declined.stderr
     assert "another DHCP server answers on eth0: 192.168.1.9" in declined.stderr
@@ -303,6 +303,8 @@ def test_questions_another_server_and_a_failed_start(switch: Switch) -> None:
         failed = answer(*answers, "yes")
         assert (failed.returncode, "8067" in failed.stderr) == (2, True)
         assert "192.168.1.9" in host.json(f"ddhcp init --http {FIRST}:8068")["warnings"][0]
+    host.run("ddhcp init --history 7d")
+    assert host.json("ddhcpctl history 192.168.1.70")["kept_s"] == 7 * 86400
     router.close()
     (client,) = clients(1)
     assert switch.lease([client])

@@ -182,7 +182,7 @@ def events(daemon: Daemon, options: argparse.Namespace) -> Printed | None:
     from .formatting import console
 
     try:
-        found: replies.Events = daemon.ask(commands.EVENTS, limit=max(1, min(MAX_PAGE_SIZE, options.lines)))
+        found = daemon.ask(commands.EVENTS, limit=max(1, min(MAX_PAGE_SIZE, options.lines)))
     except UnsupportedByClassic:
         raise UnsupportedByClassic("a classic daemon reports no events; see its log (syslog, or ddhcpd -D)") from None
     if options.json and not options.follow:

@@ -6,7 +6,7 @@ import json
 from collections.abc import Iterator, Mapping
 from ipaddress import IPv4Address, IPv4Network
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, overload
+from typing import TYPE_CHECKING, Any, cast
 
 from ..control_protocol import commands
 from ..control_protocol.classic_responses import parse_blocks, parse_options, parse_statistics
@@ -48,13 +48,7 @@ class Daemon:
         self.path = path
         self._timeout_s = timeout_s
 
-    @overload
-    def ask(self, command: commands.Command[Reply], **arguments: object) -> Reply: ...  # type: ignore[overload-overlap]
-
-    @overload
-    def ask(self, command: str, **arguments: object) -> Object: ...
-
-    def ask(self, command: str, **arguments: object) -> Any:
+    def ask(self, command: commands.Command[Reply], **arguments: object) -> Reply:
         """Send a JSON command to the daemon and return the reply."""
         given = {name: value for name, value in arguments.items() if value is not None}
         timeout_s = max(self._timeout_s, LONG_TIMEOUT_S if command.startswith(_SLOW_PREFIXES) else 0.0)
@@ -67,7 +61,7 @@ class Daemon:
             value = None
         if not isinstance(value, dict):
             raise CtlError(f"the daemon at {self.path} sent a reply that is not a JSON object")
-        return value
+        return cast("Reply", value)
 
     def status(self) -> replies.Status:
         """Fetch the node's status."""
@@ -120,11 +114,9 @@ class Daemon:
 
     def reservations(self, about: str | None = None) -> replies.Reservations:
         """Fetch all host reservations from the daemon, page by page, or at least those ``about`` one host."""
-        found: replies.Reservations = self.ask(commands.RESERVATIONS, about=about, limit=STREAMING_PAGE_SIZE)
+        found = self.ask(commands.RESERVATIONS, about=about, limit=STREAMING_PAGE_SIZE)
         while (following := found.get("next")) is not None:
-            page: replies.Reservations = self.ask(
-                commands.RESERVATIONS, skip=following, about=about, limit=STREAMING_PAGE_SIZE
-            )
+            page = self.ask(commands.RESERVATIONS, skip=following, about=about, limit=STREAMING_PAGE_SIZE)
             found = {
                 **page,
                 "hosts": found["hosts"] + page["hosts"],

@@ -20,7 +20,7 @@ Set up and start the first server: configuration, key, token and service.
 On a terminal it asks for what is not given. It takes over the leases and the
 settings of an earlier ddhcp on the interface. Run it again to see the
 dashboard's address and the command for further servers, or on any server to
-add --domain, --answer-dns, --http, --notify or --tls."""
+add --domain, --answer-dns, --history, --http, --notify or --tls."""
 _INIT_EXAMPLES = """\
 examples:
   ddhcp init
@@ -90,6 +90,12 @@ def add_commands(parser: argparse.ArgumentParser) -> None:
         )  # fmt: skip
     init.add_argument(
         "--lease-time", metavar="TIME", type=_lease_time, help=f"lease time (default {DEFAULT_LEASE_TIME})"
+    )
+    init.add_argument(
+        "--history",
+        metavar="TIME",
+        type=retention,
+        help="record which device had which address, and keep that for TIME, such as 30d (default: off)",
     )
     init.add_argument("--ipv6", action="store_true", help="serve DHCPv6 too, in the prefixes that the interface has")
     init.add_argument(
@@ -162,6 +168,12 @@ def addresses(text: str) -> list[object]:
 
 def _lease_time(text: str) -> str:
     argument_type(dhcp.GLOBAL_LEASE_TIME.kind)(text)
+    return text
+
+
+def retention(text: str) -> str:
+    """Check for how long the lease history is to be kept."""
+    argument_type(schema.HISTORY.kind)(text)
     return text
 
 

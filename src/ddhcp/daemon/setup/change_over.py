@@ -14,6 +14,7 @@ from collections.abc import Callable, Iterator, Sequence
 from ipaddress import IPv4Address, IPv4Network
 from itertools import count
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from ...console.errors import StartError
 from ...ctl.daemon_client import Object
@@ -31,6 +32,9 @@ from .instance import Instance, provide_unit, run, write_file
 from .old_files import OldFiles
 from .old_server import Unit, signs_elsewhere, signs_here, units_reading
 from .predecessor import find_predecessor
+
+if TYPE_CHECKING:
+    from ...control_protocol import replies
 
 _POLICY_FLAGS = ("range", "router", "dns", "lease_time")
 _INTERRUPTS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
@@ -250,7 +254,7 @@ class ChangeOver:
             if self._dialogue.ask(question, "again", str.lower) == "anyway":
                 return
 
-    def require_serving(self, status: Object) -> None:
+    def require_serving(self, status: replies.Status) -> None:
         """Fail unless the new daemon's ``status`` says that it serves clients."""
         if status["health"] == FAILING:
             problems = [each["text"] for each in status["problems"] if each["level"] == FAILING]

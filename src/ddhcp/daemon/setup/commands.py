@@ -15,11 +15,12 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 from ipaddress import IPv4Address, IPv4Network, ip_address
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from ...console.errors import StartError
+from ...control_protocol import commands
 from ...ctl import join_token
 from ...ctl.connection import CtlError
-from ...ctl.daemon_client import Object
 from ...ctl.key_commands import new_secret
 from ...settings import Settings, combine, load, names, parse, schema
 from ...settings.value_types import toml
@@ -48,6 +49,9 @@ from .policy_questions import choose_policy
 from .predecessor import Predecessor, find_predecessor
 from .restore import find_backup, find_export, mark_leases_lost, restore_backup
 from .rotation import Rotation
+
+if TYPE_CHECKING:
+    from ...control_protocol import replies
 
 CHECKS = 4  # at most, while a new server is still being given its free addresses
 READY_TIMEOUT_S = 30.0  # a new node learns and claims for about five seconds
@@ -128,7 +132,7 @@ class _Setup:
             print(summary.text(result, with_join_command=not self._is_join))
         return 0 if result["serving"] else 1
 
-    def _start(self, before_start: Callable[[], None] = lambda: None) -> tuple[bool, Object]:
+    def _start(self, before_start: Callable[[], None] = lambda: None) -> tuple[bool, replies.Status]:
         """Set the server up and start it. Returns whether systemd runs the server, and its status."""
         instance = self._instance
         secret = join_token.read(self._options.token, self._options.token_file) if self._is_join else None
@@ -144,19 +148,19 @@ class _Setup:
         instance.start(has_unit=has_unit)
         return has_unit, self._finish(self._links or [read_link(load(instance.config)[schema.CLIENT_INTERFACES][0])])
 
-    def _replace_old_server(self, change_over: ChangeOver) -> tuple[bool, Object]:
+    def _replace_old_server(self, change_over: ChangeOver) -> tuple[bool, replies.Status]:
         with change_over.undone_on_failure():
             change_over.convert()
             has_unit, status = self._start(change_over.switch)
             change_over.require_serving(status)
         return has_unit, status
 
-    def _check(self) -> Object | None:
+    def _check(self) -> replies.Check | None:
         """Return the answer to ``ddhcpctl check``. Neither its findings nor its failure undo the set-up."""
         self._dialogue.say("Checking the servers and what clients are told ...")
         try:
             for _ in range(CHECKS):
-                found = self._instance.daemon.ask("check")
+                found = self._instance.daemon.ask(commands.CHECK)
                 if not any(x["state"] == UNREADY for each in found["subnets"] for x in each["redundancy"]["servers"]):
                     break
         except CtlError as error:
@@ -203,8 +207,9 @@ class _Setup:
                 instance.unfinished, choose_policy(options, self._dialogue, self._links, Predecessor())[0].encode()
             )
             return has_unit
-        if domain:
-            instance.daemon.ask("config-set", values={names.DOMAIN.key: domain})
+        wanted = {names.DOMAIN.key: domain, schema.HISTORY.key: getattr(options, "history", None)}
+        if shared := {key: value for key, value in wanted.items() if value}:
+            instance.daemon.ask(commands.CONFIG_SET, values=shared)
         if load(instance.config)[schema.HTTP_LISTEN] is None:
             self._dialogue.say("This server has no dashboard. To add it: ddhcp init --http")
         if self._backup is None:
@@ -212,7 +217,7 @@ class _Setup:
         return has_unit
 
     def _has_lost_policy(self) -> bool:
-        def has_any(status: Object) -> bool:
+        def has_any(status: replies.Status) -> bool:
             return bool(status["config"]["entries"]) or not summary.lacks_policy(status)
 
         return not has_any(self._wait(has_any, PEERS_TIMEOUT_S))
@@ -388,12 +393,12 @@ class _Setup:
 
     # --- after the start --------------------------------------------------------------------------
 
-    def _finish(self, links: Sequence[Link]) -> Object:
+    def _finish(self, links: Sequence[Link]) -> replies.Status:
         """Apply or await the policy, and return the status once the server is ready or the time is up."""
         instance = self._instance
         if instance.unfinished.exists():
             if policy := instance.unfinished.read_text():
-                instance.daemon.ask("config-apply", toml=policy, source="ddhcp init")
+                instance.daemon.ask(commands.CONFIG_APPLY, toml=policy, source="ddhcp init")
             else:
                 self._dialogue.say("Waiting for the shared configuration ...")
                 timeout_s = getattr(self._options, "timeout", READY_TIMEOUT_S)
@@ -408,18 +413,18 @@ class _Setup:
             instance.unfinished.unlink()
         return self._wait(lambda status: not status["learning"] and status["health"] != FAILING, READY_TIMEOUT_S)
 
-    def _has_policy(self, status: Object) -> bool:
+    def _has_policy(self, status: replies.Status) -> bool:
         """Return whether the shared configuration names addresses, even if none in this server's network."""
         if not summary.lacks_policy(status):
             return True
-        shared = document.read(self._instance.daemon.ask("config-show")["toml"], "the shared configuration")
+        shared = document.read(self._instance.daemon.ask(commands.CONFIG_SHOW)["toml"], "the shared configuration")
         return first_policy.names_addresses(shared.values)
 
     def _add_own_network(self, link: Link) -> None:
         """Give the interface's network a subnet if the policy has none, so that the server answers relays there."""
         daemon, ranges = self._instance.daemon, [x for x in self._options.range or () if x.first in link.network]
         if (
-            not summary.lacks_policy(status := daemon.ask("status"))
+            not summary.lacks_policy(status := daemon.ask(commands.STATUS))
             or link.interface.name in status["client_interfaces"]
         ):
             if ranges and self._is_join:
@@ -428,19 +433,19 @@ class _Setup:
         fields: dict[str, object] = {"network": str(link.network), "routers": [str(each) for each in link.routers]}
         fields |= {"ranges": [str(each) for each in ranges]} if ranges else {"reservations-only": True}
         subnet = "".join(f"{key} = {toml(value)}\n" for key, value in fields.items())
-        daemon.ask("config-merge", toml=f"[[subnet]]\n{subnet}", source="ddhcp")
+        daemon.ask(commands.CONFIG_MERGE, toml=f"[[subnet]]\n{subnet}", source="ddhcp")
         served = "" if ranges else " Only reserved and relayed clients are served there."
         self._dialogue.say(f"Added the subnet {link.network} to the shared configuration.{served}")
 
-    def _has_found_interfaces(self, status: Object) -> bool:
+    def _has_found_interfaces(self, status: replies.Status) -> bool:
         """Return whether the daemon serves each subnet in which this machine has an address, or says why not."""
         own = [IPv4Address(x[0]) for each in candidate_interfaces() for x in (each.ipv4, *each.more_ipv4) if x]
-        subnets = self._instance.daemon.ask("subnets")["subnets"]
+        subnets = self._instance.daemon.ask(commands.SUBNETS)["subnets"]
         unserved = [IPv4Network(subnet["network"]) for subnet in subnets if not subnet["interfaces"]]
         return bool(summary.held_back(status)) or not any(address in each for each in unserved for address in own)
 
-    def _wait(self, condition: Callable[[Object], bool], timeout_s: float) -> Object:
+    def _wait(self, condition: Callable[[replies.Status], bool], timeout_s: float) -> replies.Status:
         until = time.monotonic() + timeout_s
-        while not condition(status := self._instance.daemon.ask("status")) and time.monotonic() < until:
+        while not condition(status := self._instance.daemon.ask(commands.STATUS)) and time.monotonic() < until:
             time.sleep(_POLL_S)
         return status

@@ -11,17 +11,21 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
-from typing import NoReturn
+from typing import TYPE_CHECKING, NoReturn
 
 from ... import install
 from ...console.errors import StartError
+from ...control_protocol import commands
 from ...control_protocol.protocol import SOCKET_NAME
 from ...ctl.connection import SYSTEM_DIRECTORY, CtlError
-from ...ctl.daemon_client import Daemon, Object
+from ...ctl.daemon_client import Daemon
 from ...ctl.key_commands import SERVICE_GROUP
 from ...settings import Settings, load
 from ...store.location import SERVICE_CONFIGURATIONS, is_in_use, service_store
 from ..process.service_user import SYSTEMD
+
+if TYPE_CHECKING:
+    from ...control_protocol import replies
 
 STOP_TIMEOUT_S = 30.0  # twice what the unit allows
 _POLL_S = 0.1
@@ -82,10 +86,10 @@ class Instance:
         self.container_mark.touch()
         os.execv(sys.executable, _command_line(_DAEMON, "-F", str(self.config), "--stay-drained"))
 
-    def status(self) -> Object | None:
+    def status(self) -> replies.Status | None:
         """Return the daemon's status, or None if it is not running."""
         try:
-            return self.daemon.ask("status")
+            return self.daemon.ask(commands.STATUS)
         except CtlError:
             return None
 
@@ -127,7 +131,7 @@ class Instance:
 
 def drain(daemon: Daemon, store: Path | None) -> bool:
     """Stop a daemon, and return whether it has released its socket and its store in time."""
-    daemon.ask("drain")
+    daemon.ask(commands.DRAIN)
     until = time.monotonic() + STOP_TIMEOUT_S
     while daemon.path.exists() or (store is not None and is_in_use(store)):
         if time.monotonic() > until:

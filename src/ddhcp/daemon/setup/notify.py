@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from ...console.errors import StartError
+from ...control_protocol import commands
 from ...settings import load, schema
 from ...settings.toml_syntax import decode
 from ..alerts.delivery import deliver
@@ -46,7 +47,7 @@ def set_destinations(instance: Instance, destinations: Sequence[Destination]) ->
         text, values = decode(instance.config.read_bytes()), {schema.ALERT_URL_FILE.key: str(path)}
         write_file(instance.config, local_file.with_values(text, values, str(instance.config)).encode())
     if instance.status() is not None:
-        instance.daemon.ask("reload")
+        instance.daemon.ask(commands.RELOAD)
 
 
 def destination_labels(url_file: str | None) -> list[str]:

@@ -6,16 +6,18 @@ import argparse
 from collections.abc import Sequence
 from typing import Any
 
-from ...settings import names
+from ...settings import names, schema
 from ...settings.addresses import RANGE, AddressRange
 from ...store.location import leased_span
 from . import first_policy
-from .arguments import addresses
+from .arguments import addresses, retention
 from .dialogue import Dialogue
 from .first_policy import Served
 from .host import Link, choose_resolvers
 from .ipv6_offer import with_ipv6
 from .predecessor import Predecessor
+
+USUAL_HISTORY = "30d"
 
 
 def choose_policy(
@@ -39,7 +41,12 @@ def choose_policy(
     if not domain and names.DOMAIN.key not in earlier.policy:
         question = "Domain in which to answer DNS for the clients, such as home.arpa"
         domain = dialogue.ask(question, "", lambda text: text and names.DOMAIN.kind.parse(text))
+    history = options.history
+    if not history and is_new:
+        question = f"Record which device had which address? (yes for {USUAL_HISTORY}, no, or a time)"
+        history = dialogue.ask(question, "no", _read_history)
     values = {
+        schema.HISTORY.key: history,
         names.DOMAIN.key: domain,
         first_policy.DNS_SERVERS: [str(each) for each in servers or ()],
         first_policy.LEASE_TIME: lease_time,
@@ -48,6 +55,14 @@ def choose_policy(
     if not any(key.startswith("subnet ") and ":" in key for key in earlier.policy):
         policy = with_ipv6(policy, links[0].interface, dialogue, is_wanted=options.ipv6)
     return policy, bool(domain)
+
+
+def _read_history(answer: str) -> str:
+    if answer.lower() in ("", "n", "no", "off"):
+        return ""
+    if answer.isdigit() and answer != "0":  # the setting would read seconds
+        raise ValueError(f"Add a unit, such as {answer}d for days.")
+    return USUAL_HISTORY if answer.lower() in ("y", "yes") else retention(answer)
 
 
 def _given(options: argparse.Namespace, link: Link) -> Served:

@@ -10,11 +10,13 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from ipaddress import IPv4Network
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from ...console.errors import StartError
+from ...control_protocol import commands
 from ...control_protocol.protocol import SOCKET_NAME
 from ...ctl.connection import SYSTEM_DIRECTORY, CtlError
-from ...ctl.daemon_client import Daemon, Object
+from ...ctl.daemon_client import Daemon
 from ...settings import Settings, load, schema
 from ...settings.render import to_toml_value
 from ...settings.toml_syntax import decode
@@ -23,6 +25,9 @@ from ..shared_config import document
 from ..shared_config.storage import ConfigFile
 from .host import Link
 from .instance import Instance, drain
+
+if TYPE_CHECKING:
+    from ...control_protocol import replies
 
 _CREDENTIALS = struct.Struct("3i")  # struct ucred: process, user and group
 
@@ -87,14 +92,14 @@ def _read_file(path: Path, found: Predecessor) -> None:
     found.settings = {key: to_toml_value(settings.given[key]) for key in parsed.ignored}
 
 
-def _status(daemon: Daemon) -> Object | None:
+def _status(daemon: Daemon) -> replies.Status | None:
     try:
-        return daemon.ask("status")
+        return daemon.ask(commands.STATUS)
     except CtlError:
         return None
 
 
-def _interfaces(status: Object) -> set[str]:
+def _interfaces(status: replies.Status) -> set[str]:
     return {*status["client_interfaces"], *status["clients_missing"]}
 
 
@@ -109,10 +114,12 @@ def _read_daemon(daemon: Daemon, found: Predecessor) -> None:
         with contextlib.suppress(FileNotFoundError):
             if (target := os.readlink(descriptor)).endswith(".lock"):
                 found.store = Path(target.removesuffix(".lock"))
-    peers = daemon.ask("peers")["peers"]
-    found.peers = [peer.get("name") or peer["address"] for peer in peers if peer.get("state", "up") == "up"]
+    peers = daemon.ask(commands.PEERS)["peers"]
+    found.peers = [peer.get("name") or str(peer["address"]) for peer in peers if peer.get("state", "up") == "up"]
     with contextlib.suppress(CtlError):  # releases before 0.3 cannot show their policy
-        found.policy |= document.read(daemon.ask("config-show", effective=True)["toml"], "the running ddhcp").values
+        found.policy |= document.read(
+            daemon.ask(commands.CONFIG_SHOW, effective=True)["toml"], "the running ddhcp"
+        ).values
 
 
 def _stopped_store(instance: Instance, link: Link, configured: object) -> Path | None:

@@ -5,7 +5,9 @@ from __future__ import annotations
 import textwrap
 from ipaddress import ip_address
 from pathlib import Path
+from typing import TYPE_CHECKING
 
+from ...control_protocol import commands
 from ...ctl import join_token
 from ...ctl.daemon_client import Object
 from ...ctl.formatting import safe
@@ -20,34 +22,37 @@ from .host import Link
 from .instance import Instance
 from .notify import destination_labels
 
+if TYPE_CHECKING:
+    from ...control_protocol import replies
+
 _COLUMNS = 79
 
 
-def lacks_policy(status: Object) -> bool:
+def lacks_policy(status: replies.Status) -> bool:
     """Return whether a daemon's status says that it waits for its policy."""
     return any(problem["name"] == "policy-missing" for problem in status["problems"])
 
 
-def held_back(status: Object) -> list[str]:
+def held_back(status: replies.Status) -> list[str]:
     """Return what a daemon's status says about the interfaces on which a foreign DHCP server answers."""
     return [problem["text"] for problem in status["problems"] if problem["name"] == "interface-held-back"]
 
 
-def collect(instance: Instance, settings: Settings, link: Link, status: Object, *, has_unit: bool) -> Object:
+def collect(instance: Instance, settings: Settings, link: Link, status: replies.Status, *, has_unit: bool) -> Object:
     """Return the result as ``--json`` prints it."""
     token = join_token.encode(signing_secret(Path(str(settings[schema.KEY_FILE]))))
-    subnets = instance.daemon.ask("subnets")["subnets"] if status["health"] != FAILING else []
-    peers = instance.daemon.ask("peers")["peers"]
-    own: Object = next((subnet for subnet in subnets if subnet["network"] == str(link.network)), {})
+    subnets = instance.daemon.ask(commands.SUBNETS)["subnets"] if status["health"] != FAILING else []
+    peers = instance.daemon.ask(commands.PEERS)["peers"]
+    own = next((subnet for subnet in subnets if subnet["network"] == str(link.network)), None)
     flags = {" --answer-dns": settings[names.LISTEN], " --tls": settings[schema.HTTP_CERT_FILE]}
     return {
         "serving": status["health"] != FAILING,
         "problems": [problem["text"] for problem in status["problems"] if problem["level"] == FAILING],
         "interface": link.interface.name,
         "network": str(link.network),
-        "ranges": own.get("ranges", []),
-        "routers": own.get("routers", []),
-        "dns_servers": own.get("dns_servers", []),
+        "ranges": own["ranges"] if own else [],
+        "routers": own["routers"] if own else [],
+        "dns_servers": own["dns_servers"] if own else [],
         "further_subnets": [
             {name: subnet[name] for name in ("network", "ranges", "interfaces")}
             for subnet in subnets
@@ -78,7 +83,7 @@ def _dashboard(instance: Instance, settings: Settings, link: Link) -> str | None
     return dashboard_url(settings, address) + (f"#token={unnamed[0]}" if unnamed else "")
 
 
-def _check_lines(check: Object) -> list[str]:
+def _check_lines(check: replies.Check) -> list[str]:
     proven = [each["network"] for each in check["subnets"] if each["redundancy"]["state"] == REDUNDANT]
     verdict = counted(len(check["findings"]), "finding") if check["findings"] else "no findings"
     lines = [f"Redundant  {listed(proven)}"] if proven else []
