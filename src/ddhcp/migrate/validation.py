@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Iterator
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
 from typing import TypeVar
 
@@ -111,10 +112,28 @@ def select_hosts(
     model: ImportModel, subnets: list[Subnet], within: IPv4Network | IPv6Network | None
 ) -> dict[Host, list[Subnet]]:
     """Return the valid reservations, each with the subnets in which it applies."""
-    index, served = SubnetIndex(subnets), set(subnets)
     found: dict[Host, list[Subnet]] = {}
     links = Counter(subnet.link for subnet in subnets)
     claimed = set[tuple[str, object, str]]()
+    for host, applies in _located_hosts(model, subnets, within):
+        if applies:
+            is_local = host.subnets is not None or len(applies) == 1
+            validate_identifiers(host, applies[0].link if is_local else "", claimed, model)
+        if len(found) >= MAX_RESERVATIONS:
+            model.note(host.location, "", f"the limit is {MAX_RESERVATIONS} reservations", Severity.SERVICE)
+        elif applies and host.identity != NEVER:
+            found[host] = applies
+            if not host.address and _is_part_of_a_link(applies, links):
+                model.note(host.location, host.hostname, "the reservation may now apply in the whole shared network")
+    return {host: found[host] for host in _merge_by_address([x for x in model.hosts if x in found], model)}
+
+
+def _located_hosts(
+    model: ImportModel, subnets: list[Subnet], within: IPv4Network | IPv6Network | None
+) -> Iterator[tuple[Host, list[Subnet]]]:
+    """Yield the reservations in the order of their precedence, with their subnets. Report those that are misplaced."""
+    index = SubnetIndex(subnets)
+    served = set(subnets)
     for host in reversed(model.hosts) if model.last_host_wins else model.hosts:
         if host.address and within and host.address not in within:
             continue
@@ -122,19 +141,15 @@ def select_hosts(
         if host.address and (home is None or host.address in (home.network[0], home.network[-1])):
             model.note(host.location, host.address, "the reserved address is in no served subnet", Severity.SERVICE)
             continue
-        applies = [home] if home else subnets if host.subnets is None else [x for x in host.subnets if x in served]
-        if applies:
-            is_local = home or host.subnets is not None or len(applies) == 1
-            validate_identifiers(host, applies[0].link if is_local else "", claimed, model)
-        if len(found) >= MAX_RESERVATIONS:
-            model.note(host.location, "", f"the limit is {MAX_RESERVATIONS} reservations", Severity.SERVICE)
-        elif applies and host.identity != NEVER:
-            found[host] = applies
-            if not home and any(
-                count < links[link] for link, count in Counter(x.link for x in applies if x.shared_network).items()
-            ):
-                model.note(host.location, host.hostname, "the reservation may now apply in the whole shared network")
-    return {host: found[host] for host in _merge_by_address([x for x in model.hosts if x in found], model)}
+        if home:
+            yield host, [home]
+        else:
+            yield host, subnets if host.subnets is None else [x for x in host.subnets if x in served]
+
+
+def _is_part_of_a_link(subnets: list[Subnet], links: Counter[str]) -> bool:
+    """Return whether these are only some subnets of a shared network. ``links``: how many subnets each link has."""
+    return any(count < links[link] for link, count in Counter(x.link for x in subnets if x.shared_network).items())
 
 
 def validate_identifiers(host: Host, link: str, claimed: set[tuple[str, object, str]], model: ImportModel) -> None:

@@ -221,6 +221,24 @@ def _by_answers(name: str, identifiers: list[str], askers: Iterable[_Seen]) -> S
     return Server(name, PROVEN, BY_CHECK, latest) if latest > -math.inf else Server(name, UNPROVEN)
 
 
+def _seen_in(network: str, reports: Mapping[NodeIdentity, Dated], now: float) -> dict[NodeIdentity, _Seen]:
+    return {peer: _Seen(x, x.subnets[network], now) for peer, x in reports.items() if network in x.subnets}
+
+
+def _possible_servers(
+    subnet: SubnetReach,
+    serving: list[NodeIdentity],
+    partners: Iterable[NodeIdentity],
+    seen: Mapping[NodeIdentity, _Seen],
+) -> list[NodeIdentity]:
+    """Return the servers that may have clients in a subnet. ``serving``: the peers that announce the subnet."""
+    servers = [NO_PEER] * subnet.is_served + serving
+    is_on_a_link = subnet.links or any(each.is_on_link for each in seen.values())
+    if servers and subnet.takes_any_relay and not is_on_a_link:  # the others may just not have heard the relay
+        servers += [NO_PEER, *partners]
+    return servers
+
+
 class SubnetRedundancy:
     """Judges the subnets of ``node`` by the latest ``evidence``."""
 
@@ -241,8 +259,7 @@ class SubnetRedundancy:
     def judge(self, reports: Mapping[NodeIdentity, Dated], now: float) -> dict[str, Judgement]:
         """Judge each subnet by the reports of one round."""
         node, inspect = self._node, self._node.inspect
-        partners = {peer.address: peer.state == "up" for peer in inspect.known_peers(now) if peer.is_partner}
-        others = [peer.address for peer in inspect.peers(now) if peer.state == "up" and peer.address not in partners]
+        partners, others = self._peers(now)
         subnets = node.subnets.reach.subnets()
         serving = node.subnets.reach.servers(subnets, [*partners, *others])
         compared = {peer: reports[peer] for peer in (NO_PEER, *partners) if peer in reports}
@@ -253,31 +270,38 @@ class SubnetRedundancy:
             if subnet.key is None:
                 continue
             network = subnet.network
-            seen = {peer: _Seen(x, x.subnets[network], now) for peer, x in compared.items() if network in x.subnets}
+            seen = _seen_in(network, compared, now)
             gone = [_Seen(x, x.subnets[network], now) for x in last if network in x.subnets]
-            servers = [NO_PEER] * subnet.is_served + serving[network]
-            is_on_a_link = subnet.links or any(each.is_on_link for each in seen.values())
-            if servers and subnet.takes_any_relay and not is_on_a_link:  # the others may just not have heard the relay
-                servers += [NO_PEER, *partners]
+            servers = _possible_servers(subnet, serving[network], partners, seen)
             for peer in list(dict.fromkeys([NO_PEER, *partners, *servers]))[:MAX_SERVERS]:
                 name = names[peer]
                 if not partners.get(peer, True):
                     server = Server(name, ABSENT)
                 elif peer not in servers:
                     server = Server(name, NOT_SERVING)
-                elif peer in seen:
-                    server = _compared(name, seen[peer], [each for other, each in seen.items() if other != peer], gone)
-                elif peer in partners:  # one of an older version still answers trial requests
-                    server = _by_answers(name, [node.inspect.client_address(peer)], seen.values())
+                elif peer in seen or peer in partners:
+                    server = self._in_round(name, peer, seen, gone)
                 else:
                     server = self._elsewhere(name, peer, network, now)
                 found[network].servers.append(server)
         return found
 
+    def _peers(self, now: float) -> tuple[dict[NodeIdentity, bool], list[NodeIdentity]]:
+        """Return whether each partner is up, and the other servers that are up."""
+        inspect = self._node.inspect
+        partners = {peer.address: peer.state == "up" for peer in inspect.known_peers(now) if peer.is_partner}
+        others = [peer.address for peer in inspect.peers(now) if peer.state == "up" and peer.address not in partners]
+        return partners, others
+
+    def _in_round(self, name: str, peer: NodeIdentity, seen: Mapping[NodeIdentity, _Seen], gone: list[_Seen]) -> Server:
+        """Judge this server or a partner by its report. An older version has none, but answers trial requests."""
+        if peer in seen:
+            return _compared(name, seen[peer], [each for other, each in seen.items() if other != peer], gone)
+        return _by_answers(name, [self._node.inspect.client_address(peer)], seen.values())
+
     def _elsewhere(self, name: str, peer: NodeIdentity, network: str, now: float) -> Server:
         """Judge a server that is no partner by the last check. It may have clients of its own, as in a mesh."""
-        reports = self._evidence.checked
-        seen = {node: _Seen(x, x.subnets[network], now) for node, x in reports.items() if network in x.subnets}
+        seen = _seen_in(network, self._evidence.checked, now)
         return _by_answers(name, seen[peer].identifiers if peer in seen else [], seen.values())
 
     def counts(self, now: float) -> replies.SubnetCounts:

@@ -130,6 +130,17 @@ class ConfigSync:
         current = (hash(self._manager.shared.digests), None)
         return [peer for peer in peers if self._reported.get(peer, 0) not in current]
 
+    def _likely_to_differ(
+        self, peers: Sequence[NodeIdentity], returned: list[NodeIdentity], *, is_urgent: bool
+    ) -> list[NodeIdentity]:
+        """Return the peers to compare with now; in a large swarm, one at most. A start or a change is urgent."""
+        behind = self._outdated_peers(peers)
+        if len(peers) <= SMALL_SWARM:
+            return [peer for peer in behind if is_urgent or peer in returned or peer in self._reported]
+        if is_urgent or RETURNED_SHARE * len(returned) >= len(peers):
+            return [self._rng.choice(returned or behind or peers)]
+        return []
+
     def _check(self, now: float) -> None:
         peers = self._peers(now)
         returned = [peer for peer in peers if peer not in self._known]
@@ -146,14 +157,7 @@ class ConfigSync:
             self._manager.refresh()
         if not self._manager.is_enabled or not peers:
             return
-        behind = self._outdated_peers(peers)
-        is_recent = now < self._changed_at + RECENT_S
-        if is_small:
-            targets = [p for p in behind if is_starting or is_recent or p in returned or p in self._reported]
-        elif is_starting or is_recent or RETURNED_SHARE * len(returned) >= len(peers):
-            targets = [self._rng.choice(returned or behind or peers)]
-        else:
-            targets = []
+        targets = self._likely_to_differ(peers, returned, is_urgent=is_starting or now < self._changed_at + RECENT_S)
         if targets or now >= self._compare_at:
             self._compare_at = now + IDLE_INTERVAL_S * self._rng.uniform(0.5, 1.5)
             for peer in targets or [self._rng.choice(peers)]:

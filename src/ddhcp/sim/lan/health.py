@@ -28,25 +28,40 @@ def check_health(observer: Observer, availability: Availability, excused: int) -
 
 def _misreport(view: RedundancyView, number: int, availability: Availability, excused: int) -> str:
     """Describe what is wrong in a server's redundancy report; "" if nothing is."""
+    connected = sorted(peer for server, peer in availability.connected_since if server == number)
+    if error := _misreported_peers(view, connected, availability) or _false_alarm(view, availability, excused):
+        return error
+    return "" if connected else _missing_alarm(view, availability)
+
+
+def _misreported_peers(view: RedundancyView, connected: list[int], availability: Availability) -> str:
     shown_up = {peer.address for peer in view.peers if peer.state == "up"}
     # A clone has the identity of its original until it has worked for a moment.
     working_last = sorted(availability.hosts, key=lambda host: host.number in availability.working_since)
     by_identity = {host.identity: host.number for host in working_last}
     reported = sorted(by_identity[identity] for identity in shown_up if identity in by_identity)
-    connected = sorted(peer for server, peer in availability.connected_since if server == number)
     if reported != connected:
         return f"reports the peers {reported} as up, but can replicate to {connected}"
     existing = availability.replaced.union(host.identity for host in availability.hosts) - availability.retired
     if availability.is_all_current and (ghosts := [x.address for x in view.peers if x.address not in existing]):
         return f"lists {describe(ghosts)}, which is retired or never was another server"
+    return ""
+
+
+def _false_alarm(view: RedundancyView, availability: Availability, excused: int) -> str:
     if availability.is_complete and view.unreplicated > excused:
         return f"reports {view.unreplicated} leases without replicas, although all servers work"
     is_intact = availability.is_complete and availability.is_all_current and not availability.disk_lost_at
     if is_intact and (view.recovering_s or view.takeover_s or any(peer.phase != "normal" for peer in view.peers)):
         return "reports a wait, although all servers have compared their intact disks"
+    return ""
+
+
+def _missing_alarm(view: RedundancyView, availability: Availability) -> str:
+    """Judge the report of a server that is connected to no other."""
     is_forgotten = availability.changed_at + availability.stable_s > FORGOTTEN_AFTER_S
     are_retired = bool(availability.retired) and len(availability.declared_down_at) == len(availability.hosts) - 1
     is_single = not view.peers and (is_forgotten or are_retired)
-    if not connected and not is_single and view.unreplicated < view.leases:
+    if not is_single and view.unreplicated < view.leases:
         return f"is alone, but reports only {view.unreplicated} of {view.leases} leases without replicas"
     return ""

@@ -100,13 +100,23 @@ class PoolChoice(Component):
         is_known = known in pools and (lease is not None or known in ready)
         if association.ia.kind != c.OPT_IA_PD:
             return known if is_known else (ready or pools)[0]
-        # RFC 8168 3.2: the prefix that the router names, else the length that it hints at, whatever it had before.
+        return self._for_prefix(association, hint, known if is_known else None, pools, ready)
+
+    def _for_prefix(
+        self, association: Association, hint: Address, known: int | None, pools: list[int], ready: list[int]
+    ) -> int:
+        """Choose by the prefix that a router names, else by its length hint, whatever it had before (RFC 8168 3.2).
+
+        ``known``: the pool of its binding or hint, if that can serve it. ``ready``: those of ``pools`` that have room.
+        """
+        slots = self._slots
+        hinted = slots.pool_at(hint)
         named = self._leases.at(hint) if hint else None
-        if slots.pool_at(hint) in ready and (named is None or named.state not in TAKEN):
-            return known if is_known and slots.pools[known].length == slots.leased_at(hint)[1] else slots.pool_at(hint)
-        if named is not None and named.identity == association.identity and slots.pool_at(hint) in pools:
-            return slots.pool_at(hint)
-        candidates = [known, *ready] if is_known else ready or pools
+        if hinted in ready and (named is None or named.state not in TAKEN):
+            return known if known is not None and slots.pools[known].length == slots.leased_at(hint)[1] else hinted
+        if named is not None and named.identity == association.identity and hinted in pools:
+            return hinted
+        candidates = [known, *ready] if known is not None else ready or pools
         wanted = _wanted_length(association.ia)
         if not wanted:
             return candidates[0]
