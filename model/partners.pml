@@ -1,4 +1,5 @@
-/* The rules for two failover partners (docs/protocol.md, rules 8 and 10 to 13), for one address and two clients.
+/* The rules for two failover partners, for one address and two clients: Reservations, Handover, Return, Belief and
+ * Rank in docs/protocol.md.
  *
  * Property: the address is never leased to two clients at once, unless a run is excused (see below).
  *

@@ -175,7 +175,7 @@ class Liveness:
         simulation.leases.check_replicas(clients, [host for host in simulation.ddhcp_hosts() if host.is_up])
         if all(client.is_served or client.state is ClientState.OFF for client in clients):
             return
-        # A node that failed as the faults ended is noticed, declared down and waited for (rules 5 and 6).
+        # A node that failed as the faults ended is noticed, declared down and waited for (Down and Takeover rules).
         if self._advance("supply", healed_at + 2 * setup.claim_lifetime_s + 2 * setup.lease_s + MAX_WAIT_S):
             simulation.leases.check_supply(clients)
 

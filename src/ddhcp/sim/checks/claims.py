@@ -13,7 +13,7 @@ MARGIN_S = 1.0  # at the moment of granting; the nodes keep a wider one for tran
 class ClaimChecker:
     """Compares every lease that a ddhcp node grants with the claims announced for its address block.
 
-    A node needs no claim for an address that it reserves, since no node gives it to another client (rule 8).
+    A reserved address needs no claim, since no node gives it to another client (the Reservations rule).
     """
 
     def __init__(self, observer: Observer, classic: frozenset[int], configurations: Configurations) -> None:

@@ -113,7 +113,10 @@ class AllocationChecker:
         return reserved if max(others, default=0.0) <= self._complete_at else None
 
     def _unchanged_reservation(self, client: Client) -> int | None:
-        """Return a reserved address, unless it is in a range and servers were parted while they differed (rule 8)."""
+        """Return a reserved address, unless it is in a range and servers were parted while they differed.
+
+        The Reservations rule makes that exception.
+        """
         reserved, segments = self._segment.reserved_for(client.number), self._configurations.in_force(client.number)
         if reserved is None or self._parted_alike or self._availability.is_settled:
             return reserved
@@ -203,7 +206,7 @@ class AllocationChecker:
         return free - len(missing) * max(KEPT_AT_LEAST, math.ceil(KEPT_SHARE * len(self._open())))
 
     def _were_lost_apart(self, missing: list[int]) -> bool:
-        """Return whether the survivors had time for a takeover between one loss and the next (rule 6)."""
+        """Return whether the survivors had time for a takeover between one loss and the next (the Takeover rule)."""
         availability = self._availability
         lost = sorted((availability.absent_since.get(number, -math.inf), number) for number in missing)
         pause_s = self._lead_s + availability.sync_s
