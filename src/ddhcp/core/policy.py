@@ -131,6 +131,7 @@ class Policy:
     ``subnets6``, ``relays6``: as ``subnets`` and ``relays``, for DHCPv6. ``slots``: their layout; None without any.
     ``serves_options6``: DHCPv6 clients get options also on a link without an IPv6 subnet.
     ``followed6``: the subnets ``::/64``. A node adds one to ``subnets6`` for each prefix that they follow.
+    ``accepted_servers``: the IPv4 addresses and DUIDs of foreign servers that are meant to serve the same clients.
     ``hosts``: the indices of ``reservations``; built anew unless the given table is of that very tuple.
     """
 
@@ -158,6 +159,7 @@ class Policy:
     hosts: HostTable = field(default_factory=HostTable, repr=False, compare=False)
     serves_options6: bool = False
     followed6: tuple[Subnet6, ...] = ()
+    accepted_servers: tuple[int | bytes, ...] = ()
     slots: SlotPlan | None = field(init=False, repr=False, compare=False)
 
     def __post_init__(self) -> None:

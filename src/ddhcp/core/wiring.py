@@ -64,6 +64,7 @@ from .membership.address_usage import AddressUsage
 from .membership.claim_sync import ClaimSync
 from .membership.discovery import PeerDiscovery
 from .membership.failure_detection import FailureDetector
+from .membership.foreign_servers import ForeignServers
 from .membership.peer_activity import PeerActivity
 from .membership.peer_log import PeerLog
 from .membership.persisted_claims import PersistedClaims
@@ -142,7 +143,8 @@ class Components(State):
         detector = self.detector = FailureDetector(self, standing, partners)
         self.persisted_peers = PersistedPeers(self, partners, detector)
         self.peer_log = PeerLog(self)
-        self.strangers = Strangers(self, discovery, learning)
+        self.foreign_servers = ForeignServers(self, learning)
+        self.strangers = Strangers(self, discovery, learning, self.foreign_servers)
         activity = self.activity = PeerActivity(self, partners, sync, self.peer_log)
 
         # ownership: block claims
@@ -301,7 +303,7 @@ class Components(State):
         while_running = self._while_running = Schedule(
             lambda: not context.stopping, self.identity, self.absences, roster, ack_gate, detector,
             balancer, discovery, self.subnet_exchange, self.usage,
-            self.strangers, self.first_contact,
+            self.foreign_servers, self.strangers, self.first_contact,
             directory, lookup.pending, borrowing.pending, release_forwarding.pending, self.persisted_peers,
             termination, self.server, conflicts, self.wait_queue, ownership, learning, own_blocks, persisted_claims,
             while_linked, self.peer_log, Step(self.settle), Step(self.ensure_supply),

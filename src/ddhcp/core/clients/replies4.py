@@ -98,8 +98,10 @@ class Exchange4(Exchange):
         policies = self._replies.policies
         link = policies.links.get(self.link)
         policy = policies.resolve(self.request, link, self.is_unicast) if link is not None else None
-        if policy is None or policy is self.policy:
-            return None if policy is None else self
+        if policy is None or policy.denied:
+            return None
+        if policy is self.policy:
+            return self
         current = Exchange4(self._replies, self.request, policy, self.key, self.source, self.is_unicast)
         current.is_discover, current.is_selecting = self.is_discover, self.is_selecting
         current.requested, current.repeater = self.requested, self.repeater

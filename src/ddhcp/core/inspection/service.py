@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from ...primitives.identifiers import Address
+from ..membership.foreign_servers import ForeignServerView
 from ..membership.strangers import StrangerView
 from ..pool import FIRST_SLOT
 from ..state.component import Component
@@ -73,6 +74,11 @@ class ServiceInspection(Component):
         self._outcomes = components.decisions.outcomes
         self._learning = components.learning
         self._strangers = components.strangers
+        self._foreign_servers = components.foreign_servers
+
+    def foreign_servers(self, now: float) -> list[ForeignServerView]:
+        """Return the DHCP servers outside the swarm that have recently won clients."""
+        return self._foreign_servers.view(now)
 
     def strangers(self, now: float) -> list[StrangerView]:
         """Return the servers that lease from this node's ranges without being its peers."""

@@ -24,16 +24,14 @@ from ..policy import network_of
 from ..pool import dotted
 from ..state.component import Component, State
 from ..state.internal_events import OtherServerChosen
-from ..state.lease import LeaseState
 from ..state.limits import remember
 from .discovery import PeerDiscovery
 from .failure_detection import MAX_PARTNERS, beacon_sender
+from .foreign_servers import CHECK_AFTER_S, ForeignServers
 from .startup_learning import Learning
 
 MAX_STRANGERS: Final = 16  # per table; the one with the oldest sign is evicted
 MAX_SELECTIONS: Final = 4  # REQUESTs per server that await their check
-CHECK_AFTER_S: Final = 5.0  # by then a peer's lease has been replicated, and a starting node knows its peers
-DISCOVERED_WITHIN_S: Final = 60.0  # a selection follows its DISCOVER sooner
 ASK_EVERY_S: Final = 20.0
 MAX_UNANSWERED: Final = 3  # notices to a server that never answers, since it does not run ddhcp
 ANSWER_S: Final = 1.0  # the wait for an answer, and the shortest interval between two
@@ -93,10 +91,11 @@ class _Rejections:
 class Strangers(Component):
     """Collects the signs of strangers, and exchanges notices with them."""
 
-    def __init__(self, state: State, discovery: PeerDiscovery, learning: Learning) -> None:
+    def __init__(self, state: State, discovery: PeerDiscovery, learning: Learning, foreign: ForeignServers) -> None:
         super().__init__(state)
         self._discovery = discovery
         self._learning = learning
+        self._foreign = foreign
         self._servers: OrderedDict[int, _Server] = OrderedDict()  # by IPv4 address
         self._rejected: OrderedDict[bytes, _Rejections] = OrderedDict()  # by source address on the server link
         self._due_at = math.inf
@@ -108,9 +107,13 @@ class Strangers(Component):
 
     def on_selection(self, event: OtherServerChosen, now: float) -> None:
         """Note a REQUEST that selects another server, to check later whether a peer accounts for the lease."""
-        if self._is_partner(event.server) or not self._leases.plan.is_dynamic(event.address):
+        address = event.server
+        known = self._servers.get(address) if isinstance(address, int) else None
+        if known is None or known.notice is None:
+            self._foreign.on_selection(event, now)
+        if not isinstance(address, int) or self._is_partner(address) or not self._leases.plan.is_dynamic(event.address):
             return
-        server = self._server(event.server, event.link, event.source, now)
+        server = self._server(address, event.link, event.source, now)
         if server is not None and len(server.selections) < MAX_SELECTIONS:
             server.selections.append((event, now))
 
@@ -136,6 +139,8 @@ class Strangers(Component):
         server = self._server(event.source, event.link, event.destination, now)
         if server is None:
             return
+        if server.notice is None:
+            self._foreign.forget(event.source)
         server.notice, server.sender, server.address = notice, notice.sender, notice.address
         server.until, server.unanswered = now + NOTICE_LASTS_S, 0
         server.shown_from = min(server.shown_from, now + ANSWER_S)
@@ -256,29 +261,14 @@ class Strangers(Component):
     def _check_selections(self, server: _Server, now: float) -> None:
         while server.selections and now >= server.selections[0][1] + CHECK_AFTER_S:
             event, at = server.selections.pop(0)
-            if self._is_leased_by_peer(event, at):
+            if self._foreign.is_leased_by_swarm(event.chaddr, event.address, at):
                 continue
-            # A client that has moved here may still name the server of its last network.
-            has_discovered = any(
-                x.message == "DISCOVER" and at - DISCOVERED_WITHIN_S <= x.at <= at
-                for x in self._decisions.of(event.chaddr)
-            )
             if server.notice is None:
                 server.until = now + SELECTION_LASTS_S
-            if has_discovered or server.suspect not in (b"", event.chaddr):
+            # A client that has moved here may still name the server of its last network.
+            if event.has_discovered or server.suspect not in (b"", event.chaddr):
                 server.address, server.shown_from = event.address, min(server.shown_from, now + ANSWER_S)
             server.suspect = event.chaddr
-
-    def _is_leased_by_peer(self, event: OtherServerChosen, at: float) -> bool:
-        """Return whether a peer may have granted the selected lease, whatever its server identifier."""
-        index = self._context.pool.index_of(event.address)
-        if not self._leases.has_block(index):
-            block = self._table.get(index)
-            return block is not None and self._peers.get(block.owner_address) is not None
-        lease = self._leases.at(event.address)
-        if lease is None or lease.chaddr != event.chaddr:
-            return False
-        return lease.renewed_at >= at - ANSWER_S or lease.state is LeaseState.RELEASED
 
     def _is_stranger(self, address: int, server: _Server) -> bool:
         if server.address and not self._leases.plan.is_dynamic(server.address):

@@ -13,6 +13,7 @@ from .outcomes import Outcomes
 MAX_CLIENTS: Final = 4096  # the least recently seen client is evicted first
 KEPT_PER_CLIENT: Final = 8  # decisions; some 150 bytes each, so that all together stay below 6 MB
 MAX_NAME_BYTES: Final = 64
+DISCOVERED_WITHIN_S: Final = 60.0  # a selection follows its DISCOVER sooner
 
 
 @dataclass(slots=True, init=False, unsafe_hash=True)  # not frozen: created on the packet path
@@ -24,7 +25,7 @@ class Decision:
         (for a conflict) or "ended".
     ``reason``: a stable name, or "". ``address``: the address concerned, or 0.
     ``times``: the number of consecutive occurrences, the last of them at ``at``.
-    ``wanted_in``: for a client that found no free address, an address that identifies its scope; else 0.
+    ``wanted_in``: for a client that got no address, an address that identifies its scope; else 0.
     ``lease_s``, ``length_reason``: the length of an offered or granted lease, and the limit that decided it.
     """
 
@@ -103,7 +104,7 @@ class Decisions:
             del kept[0]
 
     def note_scope(self, chaddr: bytes, wanted_in: Address) -> None:
-        """Add to the outcome that was just noted where the client has found no free address."""
+        """Add to the outcome that was just noted where the client has got no address."""
         self._latest[chaddr][-1].wanted_in = wanted_in
 
     def note_name(self, chaddr: bytes, name: bytes) -> None:
@@ -124,6 +125,15 @@ class Decisions:
         """Return the outcome of a client's most recent request, if any."""
         kept = self._latest.get(chaddr)
         return kept[-1] if kept else None
+
+    def is_discovering(self, chaddr: bytes, now: float) -> bool:
+        """Return whether a client's latest message was a recent DISCOVER or Solicit."""
+        latest = self.latest(chaddr)
+        return latest is not None and latest.message == "DISCOVER" and now <= latest.at + DISCOVERED_WITHIN_S
+
+    def since(self, at: float) -> list[tuple[bytes, Decision]]:
+        """Return the latest outcome of each client that was heard since ``at``, the most recent first."""
+        return [(chaddr, kept[-1]) for chaddr, kept in self._latest.items() if kept[-1].at >= at][::-1]
 
     def of(self, chaddr: bytes) -> list[Decision]:
         """Return the recorded request outcomes for a client, oldest first."""

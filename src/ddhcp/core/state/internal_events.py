@@ -61,16 +61,16 @@ class PeerChanged:
 
 @dataclass(slots=True)
 class OtherServerChosen:
-    """A client has requested ``address`` from a ``server`` that no peer has advertised.
+    """A client of either family has requested ``address`` from a server that no peer has advertised."""
 
-    ``source``: this node's address on ``link``.
-    """
-
-    server: int
+    server: int | bytes  # an IPv4 address, or a DUID
     chaddr: bytes
     address: Address
     link: str
-    source: int
+    source: int  # this node's IPv4 address on that link
+    device: bytes  # the client's MAC address, or else its identifier
+    name: bytes
+    has_discovered: bool  # this node heard it ask for offers just before; a roaming client may have asked elsewhere
 
 
 @dataclass(slots=True)

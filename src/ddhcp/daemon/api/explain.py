@@ -58,7 +58,9 @@ _REASONS = {
     "denied": "the configuration denies this hardware address (dhcp.deny)",
     "denied-host": "the configuration denies this host (deny of its [[reservation]])",
     "denied-class": "the configuration denies clients of its class (deny of a [[class]])",
-    "no-subnet": "no subnet matches the client's interface, relay and classes",
+    "no-subnet": "no subnet matches the client's interface or relay",
+    "no-reservation": "its subnet serves only reserved addresses, and none is reserved for this client",
+    "not-in-class": "its subnet's ranges are only for other classes, and no address is reserved for this client",
     "own-giaddr": "its giaddr is this server's own address",
     "relay-elsewhere": "the route to its relay uses another interface: giaddr is forged, or routing is asymmetric",
     "relay-not-allowed": "its relay is not listed in the configuration",
@@ -91,7 +93,18 @@ _LENGTH_REASONS = {
     lease_time.OTHER_SERVER: "as another server has decided",
 }
 # Reasons that apply regardless of how many addresses are free.
-_DENIALS = frozenset({"denied", "denied-host", "denied-class", "no-subnet", "own-giaddr", "relay-not-allowed"})
+_DENIALS = frozenset(
+    {
+        "denied",
+        "denied-host",
+        "denied-class",
+        "no-subnet",
+        "no-reservation",
+        "not-in-class",
+        "own-giaddr",
+        "relay-not-allowed",
+    }
+)
 
 
 def explain_address(node: Node, pool: Pool, address: Address, now: float, row: LeaseRow) -> dict[str, object]:

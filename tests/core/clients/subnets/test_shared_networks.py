@@ -205,7 +205,7 @@ def test_subnets_can_be_restricted_to_classes() -> None:
 def test_a_client_excluded_from_all_subnets_gets_no_offer() -> None:
     segment = on_links(link(0), policy=Policy(reservations=(KNOWN_HOST,), subnets=(Subnet(FIRST, only=(KNOWN,)),)))
     assert offer(segment, 2) is None
-    assert segment.why(2) == ("ignored", "no-subnet")
+    assert segment.why(2) == ("ignored", "not-in-class")
 
 
 @pytest.mark.parametrize("subnets", [(), (Subnet(FIRST),)], ids=["no subnet", "in a subnet"])

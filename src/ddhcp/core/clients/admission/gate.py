@@ -68,14 +68,25 @@ class Admission(Component):
         elif not reason:
             policy = self._policies.resolve(request, link, is_unicast)
             reason = policy.denied if policy is not None else "no-subnet"
-            if policy is None and request.giaddr and not self._policies.subnets.networks(request, link):
+            if policy is None and request.giaddr:
                 self._relays.note_dropped(request.giaddr, link.name, reason, now)
-        if policy is None or reason:
+        if policy is None:
             self._replies.ignore(request, link.name, reason, now)
             return None
         exchange = Exchange4(self._replies, request, policy, key, event.source, is_unicast)
+        if reason:
+            self._refuse(exchange, reason, now)
+            return None
         exchange.repeater = event.repeater
         return exchange
+
+    def _refuse(self, exchange: Exchange4, reason: str, now: float) -> None:
+        """Drop the message of a client that its subnet does not serve. A foreign server wins such clients first."""
+        request = exchange.request
+        if request.message_type == c.REQUEST and self._policies.names_other_server(request, exchange.policy):
+            self._load_balancer.on_server_selected(exchange, request.server_identifier or 0, now)
+        exchange.on_ignored(reason, NO_ADDRESS, now)
+        self._decisions.note_scope(exchange.chaddr, self._leases.plan.address_in(exchange.policy.scope))
 
     def _note_arrival(self, request: Message, link: ClientLink, now: float) -> None:
         self._context.absence.broadcast_heard_at = now
@@ -110,7 +121,7 @@ class Admission(Component):
         request = exchange.request
         if not self._policies.names_other_server(request, exchange.policy):
             return True
-        self._load_balancer.on_server_selected(exchange, request.server_identifier or 0)
+        self._load_balancer.on_server_selected(exchange, request.server_identifier or 0, now)
         self._load_balancer.note_served_elsewhere(request.requested_address or NO_ADDRESS, now)
         self._context.count("dhcp.other_server_chosen")
         self._decisions.note(

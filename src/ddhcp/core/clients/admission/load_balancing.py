@@ -16,6 +16,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from ....dhcp import constants as c
+from ....dhcp import keys
 from ....primitives.digests import blake2b
 from ....primitives.identifiers import NO_ADDRESS, Address, NodeIdentity
 from ....swarm import ServedLink
@@ -26,7 +27,9 @@ from ...identity.peer import Peer
 from ...membership.failure_detection import SLOT_ALONE, is_own_slot
 from ...pool import FIRST_SLOT, dotted
 from ...state.component import Component, State
+from ...state.decision_log import MAX_NAME_BYTES
 from ...state.internal_events import OtherServerChosen, UnknownPartnerServes
+from ...state.lease import OFFERED
 from ..replies4 import Exchange4
 from ..subnets.client_policy import PolicyResolver
 
@@ -219,7 +222,7 @@ class LoadBalancer(Component):
         ]
         return higher if len(higher) < 2 else _by_rank(higher, device)
 
-    def on_server_selected(self, exchange: Exchange4, server_id: int) -> None:
+    def on_server_selected(self, exchange: Exchange4, server_id: int, now: float) -> None:
         """Drop the deferred DISCOVER of a client that selected ``server_id``, and mark that server as answering."""
         waiting = self._deferred.pop(self._key(exchange), None)
         if waiting is not None:  # also if the server identifier is not an address that the peer advertises
@@ -232,9 +235,25 @@ class LoadBalancer(Component):
                 server.links.add(exchange.link)
                 server.misses.count = 0
         if not selected:
-            address = exchange.request.requested_address or NO_ADDRESS
-            chosen = OtherServerChosen(server_id, exchange.chaddr, address, exchange.link, exchange.policy.source)
-            self._context.internal_events.append(chosen)
+            self._report_unknown(exchange, server_id, waiting is not None or self._awaits_offer(exchange, now))
+
+    def _awaits_offer(self, exchange: Exchange4, now: float) -> bool:
+        lease = self._leases.in_scope(exchange.policy.scope, exchange.key, exchange.chaddr)
+        is_held = lease is not None and lease.state is OFFERED  # during its conflict probe, no decision is noted
+        return is_held or self._decisions.is_discovering(exchange.chaddr, now)
+
+    def _report_unknown(self, exchange: Exchange4, server_id: int, has_discovered: bool) -> None:
+        chosen = OtherServerChosen(
+            server=server_id,
+            chaddr=exchange.chaddr,
+            address=exchange.request.requested_address or NO_ADDRESS,
+            link=exchange.link,
+            source=exchange.policy.source,
+            device=exchange.mac if any(exchange.mac) else keys.client_id(exchange.key),
+            name=exchange.name()[:MAX_NAME_BYTES],
+            has_discovered=has_discovered,
+        )
+        self._context.internal_events.append(chosen)
 
     def note_served_elsewhere(self, address: Address, now: float) -> None:
         """Note that a client of either family has accepted another server's offer of an address."""

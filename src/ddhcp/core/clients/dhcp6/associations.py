@@ -34,7 +34,7 @@ from ..exchange import Exchange
 from ..handlers.discover import DiscoverHandler
 from ..handlers.release_decline import ReleaseDeclineHandler
 from ..handlers.request import RequestHandler
-from ..subnets.client_policy import ClientPolicy
+from ..subnets.client_policy import ClientPolicy, exclusion
 from .client_policy import Policies6
 from .clones import Clones
 from .forwarded_grants import ForwardedGrants
@@ -70,8 +70,7 @@ class IaExchange(Exchange):
         self._step = step
 
     def name(self) -> bytes:
-        fqdn = self._transaction.request.fqdn
-        return fqdn.labels[0] if fqdn is not None and fqdn.labels else b""
+        return self._transaction.name
 
     def fqdn_flags(self) -> int:
         fqdn = self._transaction.request.fqdn
@@ -258,6 +257,8 @@ class Associations(Component):
         pool = self._pools.for_new(transaction, association, hint, reserved)
         if pool is None and transaction.client.pools[association.group]:  # left to a partner with other lengths
             self._decisions.note(association.chaddr, now, "DISCOVER", "asking", "other-node")
+        elif pool is None:
+            self._note_exclusion(transaction, association, now)
         if pool is None or self._is_over_limit(transaction, association, now):
             self._refuse(transaction, association, unavailable(association), now)
             return
@@ -266,6 +267,16 @@ class Associations(Component):
         exchange.requested = hint or None
         if not self._context.stopping and self._admission.check_rate(exchange, "discover-rate", now):
             self._discovers.handle(exchange, now)
+
+    def _note_exclusion(self, transaction: Transaction, association: Association, now: float) -> None:
+        """Record why no pool serves an IA."""
+        slots = self._slots
+        is_address = association.ia.kind == c.OPT_IA_NA
+        pools = [x for subnet in transaction.client.subnets for x in slots.pools_of[subnet] if slots.dynamic[x]]
+        has_ranges = any((slots.pools[pool].length == BITS) == is_address for pool in pools)
+        reason = exclusion(has_ranges=has_ranges) if has_ranges or is_address else "no-prefix-pool"
+        self._decisions.note(association.chaddr, now, "DISCOVER", "ignored", reason)
+        self._decisions.note_name(association.chaddr, transaction.name)
 
     def _is_over_limit(self, transaction: Transaction, association: Association, now: float) -> bool:
         is_over = self.holders.has_too_many(transaction, association)

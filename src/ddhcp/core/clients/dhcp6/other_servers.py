@@ -6,10 +6,13 @@ import logging
 from typing import Final
 
 from ....dhcp6 import IaLease
+from ....primitives.identifiers import NO_ADDRESS
 from ...formatting import mac_text
+from ...identity.duid import duid_of
 from ...ipv6.prefix import lease_text
 from ...ipv6.slots import slot_of
 from ...state.component import Component, State
+from ...state.internal_events import OtherServerChosen
 from ...state.limits import RateLimiter
 from ..admission.load_balancing import LoadBalancer
 from .transaction import Transaction
@@ -32,6 +35,11 @@ class OtherServers(Component):
         named = [each for ia in request.ias for each in ia.leases if each.address and each.length]
         if named:
             self._load_balancer.note_served_elsewhere(slot_of(named[0].address, named[0].length), now)
+        is_partner = any(duid_of(partner) == request.server_id for partner in self._peers.partners)
+        if is_partner or request.server_id in self._context.config.policy.accepted_servers:
+            return
+        if transaction.associations:
+            self._report_unknown(transaction, now)
         is_foreign = bool(named) and not any(self._may_be_from_peer(each, now) for each in named)
         if is_foreign and self._reports.allows(request.server_id, now):
             self._context.log(
@@ -39,6 +47,20 @@ class OtherServers(Component):
                 address=lease_text(named[0].address, named[0].length), mac=mac_text(transaction.mac) or "-",
                 link=transaction.event.link,
             )  # fmt: skip
+
+    def _report_unknown(self, transaction: Transaction, now: float) -> None:
+        chaddr = transaction.associations[0].chaddr
+        chosen = OtherServerChosen(
+            server=transaction.request.server_id,
+            chaddr=chaddr,
+            address=NO_ADDRESS,  # the DUID alone tells a peer from a foreign server
+            link=transaction.event.link,
+            source=0,
+            device=transaction.mac or transaction.duid,
+            name=transaction.name,
+            has_discovered=self._decisions.is_discovering(chaddr, now),
+        )
+        self._context.internal_events.append(chosen)
 
     def _may_be_from_peer(self, lease: IaLease, now: float) -> bool:
         slot, pool = slot_of(lease.address, lease.length), self._context.pool

@@ -7,9 +7,9 @@ from typing import Final
 
 from ....dhcp6 import Ia, IaLease, build_reply, fqdn_reply, reply_port
 from ....dhcp6 import constants as c
-from ....primitives.digests import blake2b
 from ....primitives.identifiers import NO_PEER
 from ...effects import Log, RunHook, SendDhcp6
+from ...identity.duid import duid_of
 from ...ipv6.prefix import lease_text
 from ...outbox import GRANTED6
 from ...policy import INFINITE_LEASE_S
@@ -21,12 +21,9 @@ from .link_prefixes import LinkPrefixes
 from .retries import UNSERVED_RETRY_S, Retries
 from .transaction import Association, Transaction
 
-_DUID_UUID: Final = b"\0\4"  # RFC 6355
 _HIGHEST_PREFERENCE: Final = b"\xff"  # the client need not wait for other servers (RFC 8415 18.2.1)
 _HTTP_CLIENT: Final = b"HTTPClient"
 _HTTP_BOOT_CLASS: Final = c.UEFI_ENTERPRISE.to_bytes(4, "big") + len(_HTTP_CLIENT).to_bytes(2, "big") + _HTTP_CLIENT
-_UUID_FIXED_BITS: Final = 0xF << 76 | 3 << 62
-_UUID_VERSION_8: Final = 8 << 76 | 2 << 62  # RFC 9562 5.8
 
 
 class Replies6(Component):
@@ -44,8 +41,7 @@ class Replies6(Component):
         """This node's DUID. It follows from the stored identity, so it outlasts a new MAC but not a cloning."""
         if self._duid_of != self._context.address:
             self._duid_of = self._context.address
-            digest = int.from_bytes(blake2b(self._duid_of, digest_size=16).digest(), "big")
-            self._duid = _DUID_UUID + (digest & ~_UUID_FIXED_BITS | _UUID_VERSION_8).to_bytes(16, "big")
+            self._duid = duid_of(self._duid_of)
         return self._duid
 
     def bindings(self, transaction: Transaction, now: float) -> None:

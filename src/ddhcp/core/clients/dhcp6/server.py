@@ -195,8 +195,8 @@ class Server6(Component):
         if server_id and server_id not in (self._replies.server_id, self._context.config.server_duid):
             self._context.count("dhcp6.other_server_chosen")
             if request.kind == c.REQUEST and client.subnets:
-                self.associations.on_other_server_chosen(transaction, now)
                 self._other_servers.on_chosen(transaction, now)
+                self.associations.on_other_server_chosen(transaction, now)
             return
         if request.kind == c.RENEW and self._is_for_all_partners(request):
             request.kind = c.REBIND  # whose rules make it safe for several servers to answer
@@ -259,6 +259,7 @@ class Server6(Component):
             self._decisions.note(
                 each.chaddr, now, "DISCOVER" if request.kind == c.SOLICIT else "REQUEST", "ignored", reason
             )
+            self._decisions.note_name(each.chaddr, transaction.name)
         fields = client_fields6("-", transaction.duid, request.ias[0].iaid if request.ias else 0, transaction.mac)
         if request.link_address:
             fields["relay"] = address_text(request.link_address)

@@ -80,6 +80,12 @@ class Transaction:
         self.event = Dhcp6Received(event.link, b"", event.source, event.port, event.is_multicast)
 
     @property
+    def name(self) -> bytes:
+        """The client's host name, b"" if it sent none."""
+        fqdn = self.request.fqdn
+        return fqdn.labels[0] if fqdn is not None and fqdn.labels else b""
+
+    @property
     def key(self) -> bytes:
         """What a retransmission has in common with this message."""
         return (self.request.kind << 24 | self.request.xid).to_bytes(4, "big") + self.duid

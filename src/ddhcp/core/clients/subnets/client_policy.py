@@ -89,7 +89,7 @@ class PolicyResolver(Component):
         self.subnets = SubnetSelector(state)
         self._lacking: dict[tuple[str, str], str] = {}  # missing options already logged, by link and network
         self._plain: dict[str, ClientPolicy] = {}
-        self._known: dict[tuple[str, int, Reservation | None, int], ClientPolicy] = {}
+        self._known: dict[tuple[str, int, Reservation | None, int, str], ClientPolicy] = {}
         self.configure()
 
     def configure(self) -> None:
@@ -180,7 +180,7 @@ class PolicyResolver(Component):
         return suboptions(lease.relay_info)
 
     def resolve(self, request: Message, link: ClientLink, is_unicast: bool = True) -> ClientPolicy | None:
-        """Return the policy for the sender of ``request``; None if no subnet serves it."""
+        """Return the policy for the sender of ``request``; None if it is in no subnet."""
         if self._is_plain and not request.giaddr:
             return self._plain[link.name]
         networks = self.subnets.networks(request, link, is_unicast)
@@ -197,7 +197,7 @@ class PolicyResolver(Component):
         request.ciaddr, request.options[c.OPT_HOSTNAME] = lease.address, lease.hostname
         return None if network is None else self._resolve_in((network,), request, link)
 
-    def _resolve_in(self, networks: tuple[ScopeNumber, ...], request: Message, link: ClientLink) -> ClientPolicy | None:
+    def _resolve_in(self, networks: tuple[ScopeNumber, ...], request: Message, link: ClientLink) -> ClientPolicy:
         relay = self._relay_info(request) if self._uses_relay_info else _NO_RELAY_INFO
         reservation = reserved = None
         if self._hosts is not None:
@@ -209,14 +209,17 @@ class PolicyResolver(Component):
                     break
         memberships = self.subnets.classes.memberships(request, reservation, relay)
         scope = self.subnets.scope(request, networks, memberships, reserved)
+        lack = ""
         if scope is None:
-            return None
-        key = (link.name, scope, reservation, memberships)
+            scope = networks[0]
+            lack = exclusion(has_ranges=self.subnets.has_ranges(networks))
+        key = (link.name, scope, reservation, memberships, lack)
         policy = self._known.get(key)
         if policy is None:
             if len(self._known) >= MAX_CACHED + 2 * self._plan.scope_count:
                 self._known.clear()
             policy = self._known[key] = self._make(link, scope, reservation, self.subnets.classes.named(memberships))
+            policy.denied = policy.denied or lack
         return policy
 
     def _reserved(self, host: Reservation, network: ScopeNumber) -> Address | None:
@@ -365,6 +368,11 @@ def denial(reservation: Reservation | None, classes: tuple[ClientClass, ...]) ->
     if reservation is not None:
         return "denied-host" if reservation.deny else ""  # a reservation overrides the classes
     return "denied-class" if any(each.deny for each in classes) else ""
+
+
+def exclusion(*, has_ranges: bool) -> str:
+    """Return why no range of its subnets serves a client. ``has_ranges``: there are some, for other clients."""
+    return "not-in-class" if has_ranges else "no-reservation"
 
 
 def _with_nul(options: Mapping[int, bytes], codes: tuple[int, ...]) -> dict[int, bytes]:

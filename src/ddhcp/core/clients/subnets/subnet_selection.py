@@ -226,6 +226,10 @@ class SubnetSelector(Component):
         to_come = (scope for scope in scopes if scope not in self._demand.full)
         return next(ready, next(to_come, scopes[0]))
 
+    def has_ranges(self, networks: tuple[ScopeNumber, ...]) -> bool:
+        """Return whether any of these subnets leases addresses without a reservation, if only to some classes."""
+        return any(self._plan.scopes[scope].is_dynamic for network in networks for scope in self._scopes[network])
+
     def _is_worth_waiting(self, scope: ScopeNumber) -> bool:
         """Return whether a class's address range has room, so that its clients wait rather than use another range."""
         if self._plan.scopes[scope].network == scope:

@@ -37,10 +37,12 @@ _OUTCOMES: Final = OUTCOMES | {
     "granted": "granted",
     "refused": "refused",
     "waiting": "not served",
+    "ignored": "not served",
 }
 _REASONS: Final = {
     "no-free-address": "this server had no free address or prefix",
     "no-subnet": "no IPv6 subnet matches the client's interface or relay, or the relay is not listed",
+    "no-prefix-pool": "its subnet has no prefix pool, and no prefix is reserved for this client",
     "relay-elsewhere": "its relay's message came by an interface that does not lead to that relay",
     "wrong-network": "it is outside the ranges and prefix pools of the client's subnet",
     "too-many-identities": "the client has reached the limit on addresses or prefixes",

@@ -1,0 +1,139 @@
+"""Record the DHCP servers outside the swarm that win clients, whatever their family and range. Affects no lease.
+
+Their offers are not heard, but a client that accepts one names the server in a request to all. That request counts
+only if this node has also heard the DISCOVER or Solicit, so the offer was made on this network. The request is judged
+a few seconds later, when the lease of a peer with an unknown server identifier would have been replicated.
+"""
+
+from __future__ import annotations
+
+import logging
+import math
+from collections import OrderedDict, deque
+from dataclasses import dataclass, field
+from typing import Final
+
+from ...primitives.identifiers import Address
+from ..identity.duid import duid_of
+from ..pool import dotted
+from ..state.component import Component, State
+from ..state.internal_events import OtherServerChosen
+from ..state.lease import LEASED, LeaseState
+from ..state.limits import RateLimiter, remember
+from .startup_learning import Learning
+
+MAX_SERVERS: Final = 16  # the one with the oldest win is evicted
+MAX_WINS: Final = 256  # devices per server; the oldest is evicted
+MAX_UNJUDGED: Final = 1024  # requests; further ones are dropped
+MAX_LOOKUPS: Final = 32  # of a server's latest wins in the lease table; each takes time for every subnet
+CHECK_AFTER_S: Final = 5.0  # by then a peer's lease has been replicated, and a starting node knows its peers
+WIN_LASTS_S: Final = 3600.0  # renewals go to that server alone, so only new clients show that it still runs
+_SAME_TIME_S: Final = 1.0
+
+
+@dataclass(frozen=True, slots=True)
+class ForeignServerView:
+    """A server outside the swarm. ``server``: its IPv4 address or its DUID."""
+
+    server: str
+    link: str
+    devices: list[tuple[bytes, bytes]]  # hardware address or DUID, and host name; the latest first
+
+
+@dataclass(slots=True)
+class _Server:
+    won_at: float = -math.inf
+    wins: OrderedDict[bytes, tuple[OtherServerChosen, float]] = field(default_factory=OrderedDict)  # by device
+
+
+class ForeignServers(Component):
+    """Judges the requests that select an unknown server."""
+
+    def __init__(self, state: State, learning: Learning) -> None:
+        super().__init__(state)
+        self._learning = learning
+        self._unjudged: deque[tuple[OtherServerChosen, float]] = deque()
+        self._due_at = math.inf
+        self._servers: OrderedDict[int | bytes, _Server] = OrderedDict()
+        self._log_rate = RateLimiter(1 / WIN_LASTS_S, 1, 1 / 60, MAX_SERVERS)  # any host can invent servers
+
+    def on_selection(self, event: OtherServerChosen, now: float) -> None:
+        """Note a request that selects another server."""
+        if event.has_discovered and len(self._unjudged) < MAX_UNJUDGED:
+            self._unjudged.append((event, now))
+            self._due_at = min(self._due_at, now + CHECK_AFTER_S)
+
+    def forget(self, server: int) -> None:
+        """Drop the wins of a server that has turned out to run ddhcp. It is reported with the cause of the split."""
+        self._servers.pop(server, None)
+        self._unjudged = deque([each for each in self._unjudged if each[0].server != server])
+
+    def deadline(self) -> float:
+        """Return when :meth:`run` must next judge requests, infinity if never."""
+        return self._due_at
+
+    def run(self, now: float) -> None:
+        """Judge the requests that are old enough."""
+        if now < self._due_at:
+            return
+        expected = self._expected()
+        while self._unjudged and now >= self._unjudged[0][1] + CHECK_AFTER_S and not self._learning.is_running:
+            event, at = self._unjudged.popleft()
+            if event.server not in expected and not self.is_leased_by_swarm(event.chaddr, event.address, at):
+                self._add(event, at, now)
+        self._due_at = now + CHECK_AFTER_S if self._unjudged else math.inf
+
+    def _expected(self) -> set[int | bytes]:
+        """Return the identifiers of the peers, and of the servers that the operator has accepted."""
+        found: set[int | bytes] = set(self._context.config.policy.accepted_servers)
+        for peer in self._peers:
+            found.add(peer.partner_address)
+            found.add(duid_of(peer.address))
+        return found
+
+    def is_leased_by_swarm(self, chaddr: bytes, address: Address, at: float) -> bool:
+        """Return whether a node may have granted the lease that a client selected, whatever its server identifier."""
+        if address not in self._context.pool:
+            return False
+        index = self._context.pool.index_of(address)
+        if not self._leases.has_block(index):
+            block = self._table.get(index)
+            return block is not None and self._peers.get(block.owner_address) is not None
+        lease = self._leases.at(address)
+        if lease is None or lease.chaddr != chaddr:
+            return False
+        return lease.renewed_at >= at - _SAME_TIME_S or lease.state is LeaseState.RELEASED
+
+    def _add(self, event: OtherServerChosen, at: float, now: float) -> None:
+        server = self._servers.get(event.server)
+        if server is None or at >= server.won_at + WIN_LASTS_S:
+            server = _Server()
+        server.won_at = at
+        remember(server.wins, event.device, (event, at), MAX_WINS)
+        remember(self._servers, event.server, server, MAX_SERVERS)
+        is_logged_elsewhere = isinstance(event.server, bytes) or self._leases.plan.is_dynamic(event.address)
+        if not is_logged_elsewhere and self._log_rate.allows(event.server, now):
+            self._context.log(logging.WARNING, "foreign-dhcp-server", address=_text(event.server), link=event.link)
+
+    def view(self, now: float) -> list[ForeignServerView]:
+        """Return the servers that have recently won a client which has not come back."""
+        recent = [key for key, server in self._servers.items() if now < server.won_at + WIN_LASTS_S]
+        if not recent:
+            return []
+        expected = self._expected()
+        found = []
+        for key in recent:
+            wins = list(self._servers[key].wins.values())[::-1]
+            lost = [event for event, at in wins[:MAX_LOOKUPS] if not self._has_returned(event.chaddr, at)]
+            if lost and key not in expected:
+                lost += [event for event, _ in wins[MAX_LOOKUPS:]]
+                found.append(ForeignServerView(_text(key), lost[0].link, [(x.device, x.name) for x in lost]))
+        return found
+
+    def _has_returned(self, chaddr: bytes, since: float) -> bool:
+        lease = self._leases.of(b"", chaddr)
+        return lease is not None and lease.state is LEASED and lease.renewed_at > since
+
+
+def _text(server: int | bytes) -> str:
+    return server.hex(":") if isinstance(server, bytes) else dotted(server)
