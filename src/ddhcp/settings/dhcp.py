@@ -10,6 +10,7 @@ from ..core import policy
 from ..core.ipv6.prefix import Range6
 from .addresses import ADDRESS, MAC, NETWORK, OCTETS, PARTIAL_MAC, RANGE, RESERVED_ADDRESS, ROUTER, SOURCE, AddressRange
 from .addresses6 import ADDRESS6, NETWORK6, PREFIX_POOL, RANGE6, SOURCE6, SUBNET6, EitherFamily, PrefixPool
+from .duid import SERVER_IDENTIFIER
 from .durations import LeaseTime, Seconds
 from .option_match import PORT, SENT, Port
 from .options import OPTION_NAME, OPTIONS
@@ -181,6 +182,14 @@ SINGLE_SERVER_SUBNETS: Setting[_Networks] = Setting(
     "Subnets that have one server on purpose, and so cause no warning `subnet-not-redundant`",
     example=["10.0.9.0/24"], reloadable=True,
 )  # fmt: skip
+ACCEPTED_SERVERS: Setting[tuple[IPv4Address | bytes, ...]] = Setting(
+    "dhcp.accepted-servers",
+    ListOf(SERVER_IDENTIFIER, MAX_LIST),
+    (),
+    "Other DHCP servers that serve the same networks on purpose, and so cause no warning `other-dhcp-server`",
+    example=["10.0.0.9"],
+    reloadable=True,
+)
 LEASEQUERY_SOURCES: Setting[tuple[IPv4Network, ...]] = Setting(
     "dhcp.leasequery-sources", ListOf(SOURCE, MAX_LIST), (), "Hosts allowed to send DHCPLEASEQUERY (RFC 4388)",
     example=["10.0.0.9"], reloadable=True,
@@ -237,7 +246,7 @@ LIMITS: dict[str, Setting[float]] = {
 
 SETTINGS: tuple[Setting[object], ...] = (
     RANGES, *_GLOBAL_PROFILE, IGNORE_CLIENT_ID, ECHO_CLIENT_ID, AUTHORITATIVE, RAPID_COMMIT, DENY, RELAYS,
-    SUBNET_SELECTION, RELAY_INTERFACES, TRUST_OPTION_82, LEASEQUERY_SOURCES, SINGLE_SERVER_SUBNETS,
+    SUBNET_SELECTION, RELAY_INTERFACES, TRUST_OPTION_82, LEASEQUERY_SOURCES, SINGLE_SERVER_SUBNETS, ACCEPTED_SERVERS,
     GLOBAL_OPTIONS, GLOBAL_OPTIONS6, PROBE, PROBE_TIMEOUT, PROBES_PER_SECOND, PROBATION, DECLINES_PER_CLIENT,
     MAX_DECLINED_SHARE, *LIMITS.values(),
 )  # fmt: skip

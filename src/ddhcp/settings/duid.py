@@ -1,9 +1,11 @@
-"""The value type of a DHCPv6 server's DUID."""
+"""The value types that identify a DHCP server."""
 
 from __future__ import annotations
 
-from .addresses import OCTETS
-from .value_types import BadValue
+from ipaddress import IPv4Address
+
+from .addresses import ADDRESS, OCTETS
+from .value_types import BadValue, excerpt
 
 MIN_DUID, MAX_DUID = 3, 130  # bytes: a type code, and 1 to 128 more (RFC 8415 11.1)
 
@@ -24,4 +26,22 @@ class _Duid:
         return f"{MIN_DUID} to {MAX_DUID} bytes in hexadecimal"
 
 
+class _ServerIdentifier:
+    metavar = "SERVER"
+
+    def read(self, value: object) -> IPv4Address | bytes:
+        text = str(value)
+        if "::" in text:
+            raise BadValue(f"{excerpt(value)} is an IPv6 address; give the server's DUID, as the status shows it")
+        is_duid = "." not in text and (":" in text or text.lstrip().startswith("0"))  # as all its type codes do
+        return DUID.read(value) if is_duid else ADDRESS.read(value)
+
+    def parse(self, text: str) -> IPv4Address | bytes:
+        return self.read(text)
+
+    def describe(self) -> str:
+        return "an IPv4 address, or a DUID in hexadecimal"
+
+
 DUID = _Duid()
+SERVER_IDENTIFIER = _ServerIdentifier()

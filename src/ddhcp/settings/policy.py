@@ -151,6 +151,7 @@ def _read(settings: Settings) -> _Result:
             authoritative=settings[dhcp.AUTHORITATIVE],
             rapid_commit=settings[dhcp.RAPID_COMMIT],
             trusts_option_82=settings[dhcp.TRUST_OPTION_82],
+            accepted_servers=tuple(x if isinstance(x, bytes) else int(x) for x in settings[dhcp.ACCEPTED_SERVERS]),
             subnet_selection=settings[dhcp.SUBNET_SELECTION],
             leasequery_sources=_networks(settings[dhcp.LEASEQUERY_SOURCES]),
             conflicts=core.Conflicts(

@@ -146,10 +146,11 @@ def test_a_foreign_server_in_the_range_is_reported_and_left_in_peace():
     assert lan.causes() == [[]]
 
 
-def stays_quiet(lan):
+def stays_quiet(lan, *, but_for_foreign_servers=False):
     for _ in range(60):
         lan.run_for(5)
         assert not any(lan.causes())
+        assert but_for_foreign_servers or not any(node.service.foreign_servers(lan.now) for node in lan.nodes)
     return not lan.notices
 
 
@@ -157,7 +158,7 @@ def test_a_foreign_server_with_another_range_is_no_stranger():
     lan = Lan({})
     for client in range(5):
         lan.select(client, FOREIGN, OUTSIDE + client)
-    assert stays_quiet(lan)
+    assert stays_quiet(lan, but_for_foreign_servers=True)
 
 
 def test_one_client_that_names_the_server_of_its_last_network_is_no_sign():
@@ -182,7 +183,7 @@ def test_one_client_that_names_the_server_of_its_last_network_is_no_sign():
 def test_ordinary_servers_are_no_strangers(settings):
     lan = Lan(*settings)
     assert len(lan.arrive(12)) == 12
-    assert stays_quiet(lan)
+    assert stays_quiet(lan, but_for_foreign_servers="pool" in settings[1])
 
 
 def test_partners_in_a_partition_are_no_strangers():

@@ -249,7 +249,8 @@ class Server(Component):
             mac=mac_text(event.data[CHADDR_AT:]) or "-", bytes=len(event.data),
         )  # fmt: skip
         is_own = any(link.has(event.source) for link in self._policies.links.values())
-        if reason == "reply" and not is_own and self._foreign_rate.allows(event.link.encode(), now):
+        is_expected = is_own or event.source in self._context.config.policy.accepted_servers
+        if reason == "reply" and not is_expected and self._foreign_rate.allows(event.link.encode(), now):
             self._context.log(logging.WARNING, "foreign-dhcp-server", address=dotted(event.source), link=event.link)
 
     def _on_inform(self, exchange: Exchange4, now: float) -> None:

@@ -113,7 +113,9 @@ class ForeignServers(Component):
         remember(self._servers, event.server, server, MAX_SERVERS)
         is_logged_elsewhere = isinstance(event.server, bytes) or self._leases.plan.is_dynamic(event.address)
         if not is_logged_elsewhere and self._log_rate.allows(event.server, now):
-            self._context.log(logging.WARNING, "foreign-dhcp-server", address=_text(event.server), link=event.link)
+            self._context.log(
+                logging.WARNING, "foreign-dhcp-server", address=server_text(event.server), link=event.link
+            )
 
     def view(self, now: float) -> list[ForeignServerView]:
         """Return the servers that have recently won a client which has not come back."""
@@ -127,7 +129,7 @@ class ForeignServers(Component):
             lost = [event for event, at in wins[:MAX_LOOKUPS] if not self._has_returned(event.chaddr, at)]
             if lost and key not in expected:
                 lost += [event for event, _ in wins[MAX_LOOKUPS:]]
-                found.append(ForeignServerView(_text(key), lost[0].link, [(x.device, x.name) for x in lost]))
+                found.append(ForeignServerView(server_text(key), lost[0].link, [(x.device, x.name) for x in lost]))
         return found
 
     def _has_returned(self, chaddr: bytes, since: float) -> bool:
@@ -135,5 +137,6 @@ class ForeignServers(Component):
         return lease is not None and lease.state is LEASED and lease.renewed_at > since
 
 
-def _text(server: int | bytes) -> str:
+def server_text(server: int | bytes) -> str:
+    """Format a server identifier of either family."""
     return server.hex(":") if isinstance(server, bytes) else dotted(server)

@@ -70,8 +70,9 @@ class Episodes:
         """Compare the current findings, worst first, with the earlier ones."""
         present: dict[Key, Alert] = {}
         for each in problems:
+            text = f"{each.text} {each.example}".rstrip() if FINDINGS[each.name].names_clients else each.text
             for subject in each.subjects or ("",):
-                present.setdefault((each.name, subject), Alert(each.name, subject, each.level, each.text, unix_time))
+                present.setdefault((each.name, subject), Alert(each.name, subject, each.level, text, unix_time))
         changes = Changes()
         for episode in [each for key, each in self._episodes.items() if key not in present]:
             if episode.gone_at is None:

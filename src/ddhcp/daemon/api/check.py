@@ -7,6 +7,7 @@ from typing import Final
 
 from ...core import Node
 from ...core.inspection.reach import MAX_SERVERS
+from ...core.membership.foreign_servers import server_text
 from ...primitives.identifiers import NO_PEER, NodeIdentity
 from ..cluster.evidence import Dated, Evidence
 from ..cluster.reports import Offered, Trial
@@ -92,7 +93,7 @@ class Check:
         found += _silent_routers(trials)
         found += self._resolvers_on_one_server(offered, reports, judged)
         if all(peer.address in reports for peer in self._node.inspect.peers(now) if peer.state != "stopped"):
-            found += _foreign_servers(reports, self._name)  # otherwise the reply may be a peer's
+            found += _foreign_servers(reports, self._known_servers(now), self._name)  # else the reply may be a peer's
         if unchecked := [self._name(peer) for peer, state in states.items() if state == NO_ANSWER]:
             text = f"{listed(unchecked)} did not take part. It has just failed, or is older than version 0.5."
             found.append(finding("not-checked", text))
@@ -106,6 +107,12 @@ class Check:
             ],
             "findings": [problem.as_json() for problem in found],
         }
+
+    def _known_servers(self, now: float) -> list[str]:
+        """Return the foreign servers that are accepted or in the status already, as reports identify servers."""
+        accepted = map(server_text, self._node.config.policy.accepted_servers)
+        reported = (each.server for each in self._node.service.foreign_servers(now))
+        return [each.replace(":", "") for each in (*accepted, *reported)]
 
     def _problems_of_peers(self, trials: Mapping[NodeIdentity, Trial], own: list[Problem]) -> Iterator[Problem]:
         said = {problem.text for problem in own}
@@ -187,18 +194,18 @@ def _failing_resolvers(trials: Mapping[NodeIdentity, Trial]) -> Iterator[Problem
         )
 
 
-def _foreign_servers(reports: Reports, name_of: Callable[[NodeIdentity], str]) -> Iterator[Problem]:
+def _foreign_servers(reports: Reports, known: list[str], name_of: Callable[[NodeIdentity], str]) -> Iterator[Problem]:
     ours = [each for dated in reports.values() for each in dated.report.identifiers]
     found = {
         f"a program on {name_of(peer)} itself" if answer.source == THIS_MACHINE else answer.source: subnet.network
         for peer, dated in reports.items()
         for subnet in dated.report.subnets
         for answer in subnet.answers
-        if not is_from(answer, ours)
+        if not is_from(answer, ours) and not is_from(answer, known)
     }
     for source, network in list(found.items())[:MAX_NAMED]:
         yield finding(
             "other-dhcp-server",
-            f"Another DHCP server answers the clients in {network}: {source}. Switch it off, or make it a partner if "
-            "it runs ddhcp.",
+            f"Another DHCP server answers the clients in {network}: {source}. Switch it off, make it a partner if "
+            "it runs ddhcp, or list it in `accepted-servers`.",
         )

@@ -27,6 +27,7 @@ class Finding:
     follows: tuple[str, ...] = ()  # findings that explain this one, which then needs no message of its own
     is_quiet: bool = False  # it ends by itself or may be intended, so it needs no message
     page: str = ""  # where the manual says more
+    names_clients: bool = False  # its message has the occurrence's ``example`` too
 
 
 _LOST_CONTACT: Final = ("peer-missing", "peer-partitioned", "server-link-down")
@@ -100,6 +101,14 @@ STATUS_FINDINGS: Final = (
         "A server that is no partner leases from the same range.",
         "Make the two partners, stop one, or separate the ranges.",
         page="how-to/troubleshooting.md#another-server-leases-from-the-same-range",
+    ),
+    Finding(
+        "other-dhcp-server",
+        "Foreign DHCP server",
+        "A DHCP server that is no partner has won a client in the last hour, or answers `check`.",
+        "Switch that server off, or list it in `accepted-servers`.",
+        page="how-to/troubleshooting.md#a-foreign-dhcp-server",
+        names_clients=True,
     ),
     Finding(
         "other-swarm",
@@ -392,12 +401,6 @@ STATUS_FINDINGS: Final = (
 
 # Only ``check`` looks for these.
 CHECK_FINDINGS: Final = (
-    Finding(
-        "other-dhcp-server",
-        "Foreign DHCP server",
-        "Another DHCP server answers the clients of a subnet.",
-        "Switch that server off.",
-    ),
     Finding(
         "address-conflict",
         "Server address in use",

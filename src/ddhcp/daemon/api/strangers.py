@@ -1,12 +1,14 @@
-"""The health problem of servers that lease from this node's ranges without being its peers."""
+"""The health problems of servers that are no peers: they lease from this node's ranges, or win its clients."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 
 from ...core import Node, dotted
+from ...core.membership.foreign_servers import MAX_WINS, ForeignServerView, server_text
 from ...core.membership.strangers import StrangerView
-from .health import MAX_NAMED, Problem, finding
+from .device_names import device_text
+from .health import MAX_NAMED, Problem, counted, finding, listed
 
 _PORTS = "UDP ports 1234 and 1235"
 _ROUTED_PORT = "UDP port 1236 (swarm.routed-port)"
@@ -29,9 +31,26 @@ _CAUSES = {
 
 
 def stranger_problems(node: Node, now: float) -> Iterator[Problem]:
-    """Yield one problem for each of the first few strangers."""
+    """Yield one problem for each of the first few strangers, and for each foreign server."""
     for stranger in node.service.strangers(now)[:MAX_NAMED]:
         yield finding("other-server", _text(stranger))
+    accepted = [server_text(each) for each in node.config.policy.accepted_servers]
+    for server in node.service.foreign_servers(now):
+        yield _foreign(server, accepted)
+
+
+def _foreign(found: ForeignServerView, accepted: list[str]) -> Problem:
+    server = f"The DHCPv6 server with the DUID {found.server}" if ":" in found.server else f"Server {found.server}"
+    won = len(found.devices)
+    names = [device_text(x.hex(":").upper(), name.decode(errors="replace")) for x, name in found.devices[:MAX_NAMED]]
+    return finding(
+        "other-dhcp-server",
+        f"{server} is no partner, but has given addresses to {'at least ' if won == MAX_WINS else ''}"
+        f"{counted(won, 'device')} heard on {found.link}. Switch its DHCP service off, and reconnect the devices. If "
+        f"that server is intended, run `ddhcpctl config set accepted-servers={','.join([*accepted, found.server])}`.",
+        f"Devices: {listed(names, won)}.",
+        subjects=[found.server],
+    )
 
 
 def _text(stranger: StrangerView) -> str:

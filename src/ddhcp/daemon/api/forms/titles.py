@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 _TITLES: Final = {
+    "accepted-servers": "Other DHCP servers that are intended",
     "address": "Fixed address",
     "all-of": "In all of these classes",
     "any-of": "In any of these classes",

@@ -1,0 +1,17 @@
+"""Name a device in a sentence that may reach mail or chat."""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+from ...core.state.decision_log import MAX_NAME_BYTES
+
+# Chat services differ in their escapes, and make links of dotted names. So all but words is left out.
+_WORD: Final = re.compile(r"[^\W_]+(?:[-_'’][^\W_]+)*")
+
+
+def device_text(identifier: str, name: str) -> str:
+    """Return ``"name" (identifier)``. The device chose its name, which must not become markup, a mention or a link."""
+    words = " ".join(_WORD.findall(name[:MAX_NAME_BYTES]))
+    return f'"{words}" ({identifier})' if words else identifier
