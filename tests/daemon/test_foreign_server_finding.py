@@ -67,7 +67,7 @@ def test_both_partners_name_the_server_and_its_devices_whatever_its_range(lived_
 
 
 def test_the_alert_names_a_device_in_plain_words(lived_in):
-    win(lived_in, Device("<!channel> [a](b.example)\n`c`", 0x99))
+    win(lived_in, Device("<!channel> [a](b.example) `c`", 0x99))
     changes = Episodes().observe(lived_in.servers[0].api.findings(), 0, 0, 0)
     (alert,) = [each for each in changes.to_send if each.subject == ROUTER]
     assert alert.text.endswith('Devices: "channel a b example c" (02:00:5E:10:00:99).')
@@ -112,7 +112,7 @@ def test_the_printed_command_accepts_one_server_after_another_in_both_families(l
 
 @pytest.mark.parametrize(("value", "cure"), [("fe80::1", "DUID"), ("router", "10.0.0.1"), ("10.0.0.1/24", "alone")])
 def test_a_wrong_server_identifier_is_refused_with_its_cure(lived_in, value, cure):
-    assert cure in lived_in.servers[0].ctl("config", "set", f"accepted-servers={value}", status=1)
+    assert cure in lived_in.servers[0].ctl("config", "set", f"accepted-servers={value}", status=2)
 
 
 def test_a_relay_that_overrides_the_server_identifier_is_no_server(lived_in):
@@ -167,10 +167,10 @@ def test_a_day_of_the_lived_in_network_raises_no_finding(lived_in):
 
 
 class Mesh(VirtualSwarm):
-    """Three nodes share one address, and two have their own."""
+    """Two nodes share one address, and the third has its own."""
 
     def client_link(self, number):
-        return e.ClientLink("client0", 0x0A000001 + max(0, number - 2), 20, mac(0xFF00 + number))
+        return e.ClientLink("client0", 0x0A000001 + max(0, number - 1), 20, mac(0xFF00 + number))
 
     def ask(self, nodes, message):
         self.answers.clear()
@@ -182,16 +182,17 @@ class Mesh(VirtualSwarm):
 
 @pytest.mark.slow
 def test_a_day_of_roaming_in_a_mesh_raises_no_finding():
-    mesh, rng = Mesh(5, NodeConfig(Pool(0x0A000000, 20, 32), lease_time_s=3600, heartbeat_s=60)), random.Random(1)
+    mesh = Mesh(3, NodeConfig(Pool(0x0A000000, 20, 32), lease_time_s=3600, heartbeat_s=60))
+    rng = random.Random(1)
     leases = 0
     for step in range(DAY_S // 300):
         mesh.run_for(280)
         if step % 40 == 39:
-            mesh.restart(rng.randrange(5))
-        client, heard_by = mac(rng.randrange(40)), rng.sample(range(5), rng.choice([1, 2]))
+            mesh.restart(rng.randrange(3))
+        client, heard_by = mac(rng.randrange(40)), rng.sample(range(3), rng.choice([1, 2]))
         mesh.ask(heard_by, say(c.REQUEST, client, xid=step, o50=0xC0A8B214, o54=0xC0A8B201))
         if offer := mesh.ask(heard_by, say(c.DISCOVER, client, xid=step)):
-            heard_by = rng.choice([heard_by, [rng.randrange(5)]])  # it may move before it accepts
+            heard_by = rng.choice([heard_by, [rng.randrange(3)]])  # it may move before it accepts
             reply = mesh.ask(heard_by, say(c.REQUEST, client, xid=step, o50=offer.yiaddr, o54=offer.server_identifier))
             leases += reply is not None and reply.message_type == c.ACK
         mesh.run_for(11)

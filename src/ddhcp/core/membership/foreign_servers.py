@@ -18,7 +18,7 @@ from ..identity.duid import duid_of
 from ..pool import dotted
 from ..state.component import Component, State
 from ..state.internal_events import OtherServerChosen
-from ..state.lease import LEASED, LeaseState
+from ..state.lease import LeaseState
 from ..state.limits import RateLimiter, remember
 from .startup_learning import Learning
 
@@ -134,7 +134,7 @@ class ForeignServers(Component):
 
     def _has_returned(self, chaddr: bytes, since: float) -> bool:
         lease = self._leases.of(b"", chaddr)
-        return lease is not None and lease.state is LEASED and lease.renewed_at > since
+        return lease is not None and lease.renewed_at > since
 
 
 def server_text(server: int | bytes) -> str:

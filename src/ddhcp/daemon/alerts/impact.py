@@ -29,4 +29,6 @@ def impact_of(problems: Sequence[Problem], running_partners: Sequence[str]) -> s
         return "Some devices may not be served."
     if names & _NO_NEW_DEVICES:
         return "Devices with a lease are still served, but new devices may get no address."
+    if "other-dhcp-server" in names:
+        return "Devices are still served, but some by a foreign server."
     return "Devices are still served."
