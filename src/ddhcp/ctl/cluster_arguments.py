@@ -138,7 +138,11 @@ def add_config_commands(add: AddCommand, common: argparse.ArgumentParser) -> Non
         f"  ddhcpctl key generate\n  ssh NODE ddhcpctl key import < {key_commands.DEFAULT_PATH}",
     )  # fmt: skip
     key.set_defaults(offline_handler=key_commands.key)
-    key.add_argument("action", choices=("generate", "import"), help="create a new key, or read one from standard input")
+    key.add_argument(
+        "action",
+        choices=("generate", "import"),
+        help="create a new key, or read a key or join token from standard input",
+    )
     key.add_argument(
         "file",
         nargs="?",

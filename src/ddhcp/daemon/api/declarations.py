@@ -250,6 +250,9 @@ COMMANDS: Final[Mapping[str, Declaration]] = {
     commands.RETIRE: Declaration(_PEER | DRY_RUN, required=("node",)),
     commands.END_WAIT: Declaration(DRY_RUN),
     commands.TEST_ALERT: Declaration(),
+    commands.ROTATE_KEY: Declaration(
+        {"step": string(enum=["begin", "check", "sign", "revoke", "discard"])}, required=("step",)
+    ),
     commands.DRAIN: Declaration(DRY_RUN),
     commands.RELOAD: Declaration(DRY_RUN),
 }
