@@ -38,6 +38,7 @@ nav:
       - how-to/install.md
       - how-to/setup.md
       - how-to/two-servers.md
+      - how-to/containers.md
       - how-to/two-locations.md
       - how-to/mesh.md
       - how-to/sites.md
@@ -58,6 +59,8 @@ nav:
       - metrics.md
       - how-to/alerts.md
       - how-to/troubleshooting.md
+      - how-to/backup.md
+      - how-to/rotate-key.md
       - how-to/upgrade.md
       - security.md
   - Reference:

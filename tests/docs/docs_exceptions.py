@@ -81,8 +81,14 @@ NOT_RUN = {
     "PIPX_HOME=/opt/pipx PIPX_BIN_DIR=/usr/local/bin pipx uninstall ddhcp": WHEEL,
     "rm -r /etc/ddhcp /var/lib/ddhcp": WHEEL,
     "userdel ddhcp": WHEEL,
-    "docker compose -f packaging/container/compose.yaml up --detach --build": ENGINE,
-    "docker compose -f packaging/container/compose.yaml exec ddhcp ddhcpctl status": ENGINE,
+    "docker compose -f compose.lan.yaml up --detach --build": ENGINE,
+    "docker logs ddhcp": ENGINE,
+    "docker exec ddhcp ddhcp init": ENGINE,
+    "docker exec ddhcp ddhcpctl status": ENGINE,
+    "(umask 077; docker exec ddhcp ddhcp backup - > /root/ddhcp.backup)": ENGINE,
+    "docker compose -f compose.lan.yaml run --rm -v /root/ddhcp.backup:/backup:ro ddhcp init --from /backup": ENGINE,
+    "docker compose -f compose.yaml up --detach --build": ENGINE,
+    "ddhcp init --from ddhcp.toml": "it needs another fresh install; tests/netns/test_backup.py runs it",
     "echo 'src-link ddhcp /path/to/ddhcp/packaging' >> feeds.conf": ROUTER,
     "./scripts/feeds update -a": ROUTER,
     "./scripts/feeds install ddhcp": ROUTER,
@@ -108,6 +114,12 @@ RUN_INSTEAD = {
         "switch_over ddhcp init --from /etc/dnsmasq.conf /root/ddhcp.toml"
     ),
     "ddhcp join 192.168.1.2 ddhcp1.TOKEN": "second $(ddhcp init --json | field join_command)",
+    "ddhcp init --from /mnt/usb/ddhcp.backup": "lose_both_servers; ddhcp init --from /mnt/usb/ddhcp.backup",
+    "ddhcpctl retire cellar": "eventually ddhcpctl retire cellar",
+    "ssh NODE ddhcp rotate-key ddhcp1.TOKEN": "second ddhcp rotate-key $(ddhcp rotate-key --json | field join_token)",
+    "ssh NODE ddhcp rotate-key --force ddhcp1.TOKEN": (
+        "second ddhcp rotate-key --force $(ddhcp init --json | field join_token)"
+    ),
     "ddhcp-sim --seeds 1000 --jobs 4": "ddhcp-sim --seeds 2 --jobs 2",
     "ddhcp-sim --family rush --seeds 500 --jobs 4": "ddhcp-sim --family rush --seeds 2 --jobs 2",
     "ddhcp-sim --family full --seeds 20 --json /tmp/old": "ddhcp-sim --family full --seeds 2 --json $WORK/old",
@@ -127,6 +139,7 @@ RUN_INSTEAD = {
 NO_LAN_PAIR = "it is about a mesh or about many sites"
 WITHOUT_PAIR = {
     "how-to/classic-swarm.md": NO_LAN_PAIR,
+    "how-to/containers.md": ENGINE,
     "how-to/mesh.md": NO_LAN_PAIR,
     "how-to/openwrt.md": NO_LAN_PAIR,
     "how-to/sites.md": NO_LAN_PAIR,
