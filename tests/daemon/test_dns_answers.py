@@ -131,6 +131,7 @@ def port() -> Iterator[int]:
     thread.start()
     yield port
     stopping.set()
+    server.wake()
     thread.join()
     server.close()
 

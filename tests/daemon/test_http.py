@@ -14,6 +14,7 @@ import socket
 import ssl
 import time
 from collections.abc import Callable, Iterator
+from email.utils import parsedate_to_datetime
 from pathlib import Path
 from typing import Any
 
@@ -245,6 +246,12 @@ def test_a_browser_is_told_how_to_allow_its_name(server: HttpServer) -> None:
 def test_addresses_localhost_and_configured_host_names_are_accepted(server: HttpServer, host: str) -> None:
     assert ask(server, "/api/v1/status", Host=host)[0] == 200
     assert host_is_known(host, {"mesh.example"})
+
+
+def test_a_response_has_the_date_of_its_request(server: HttpServer) -> None:
+    before = int(time.time())
+    date = ask(server, "/healthz")[2]["date"]
+    assert before <= parsedate_to_datetime(date).timestamp() <= time.time()
 
 
 def test_every_response_has_security_headers(server: HttpServer) -> None:

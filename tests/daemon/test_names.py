@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 from hypothesis import given
@@ -373,6 +374,21 @@ def test_only_changed_leases_are_read_between_scans(
     assert " renamed\n" in text
     assert " host3\n" not in text
     assert asked == []
+
+
+def test_idle_names_wake_the_event_loop_once_per_scan(
+    daemon: Daemon, make_file: Callable[..., NameService], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    daemon.lease(1, b"printer")
+    names = make_file()
+    names.publish()
+    call = Mock(wraps=daemon.request_queue.call)
+    monkeypatch.setattr(daemon.request_queue, "call", call)
+    names.publish()
+    assert call.call_count == 0
+    daemon.wait(600)
+    names.publish()
+    assert call.call_count == 1
 
 
 def test_an_unwritable_hosts_file_is_logged_once(

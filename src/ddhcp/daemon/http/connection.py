@@ -6,6 +6,7 @@ import asyncio
 import socket
 import struct
 from collections.abc import Callable
+from email.utils import formatdate
 from typing import Any
 
 from uvicorn.protocols.http.h11_impl import H11Protocol
@@ -34,6 +35,10 @@ class Connection(H11Protocol, Evictable):
         self._waiting_since: float | None = self.loop.time()
         self._stuck_since: float | None = None
         self._timer: asyncio.TimerHandle | None = None
+
+    def handle_events(self) -> None:
+        self.server_state.default_headers = [(b"date", formatdate(usegmt=True).encode())]  # RFC 9110 6.6.1
+        super().handle_events()
 
     def send_400_response(self, msg: str) -> None:
         self._count_malformed()

@@ -43,6 +43,7 @@ class _Server(uvicorn.Server):
         self._count_malformed = count_malformed
         self._report = report
         self._acceptor = acceptor
+        self.stopping = asyncio.Event()
 
     async def startup(self, sockets: list[socket.socket] | None = None) -> None:
         """Start the acceptor instead of uvicorn's listeners, which have no connection limit."""
@@ -53,6 +54,10 @@ class _Server(uvicorn.Server):
 
     def _connect(self, on_close: Callable[[Evictable], None]) -> Evictable:
         return Connection(self.config, self.server_state, self._count_malformed, on_close)
+
+    async def main_loop(self) -> None:
+        """Sleep until the end. uvicorn's own loop wakes ten times a second, for its exit flag and the Date header."""
+        await self.stopping.wait()
 
     async def shutdown(self, sockets: list[socket.socket] | None = None) -> None:
         """Stop accepting HTTP connections and close the open ones."""
@@ -150,3 +155,4 @@ class UvicornRunner:
         self._server.should_exit = True
         if self._loop is not None and not self._loop.is_closed():
             self._loop.call_soon_threadsafe(self._streams.stop)
+            self._loop.call_soon_threadsafe(self._server.stopping.set)

@@ -14,6 +14,7 @@ from queue import Empty
 from typing import Protocol, TypeVar
 
 from ...core import Node, NodeConfig
+from ...core.views import PeerView
 from ...dhcp import host_label
 from ...primitives.identifiers import NodeIdentity
 from ..api.request_queue import Busy
@@ -91,7 +92,7 @@ class NameCollector:
             self._directory.set_remote(self.peer_listings.pop(), now)
         if now >= self._scan_at:
             self._scan(now)
-        has_more = True
+        has_more = self._leases.has_changes
         while has_more:
             leases, has_more = self._on_loop(self._leases.take_changed)
             self._directory.update_local(leases)
@@ -169,23 +170,21 @@ class NameCollector:
 
     def _scan(self, now: float) -> None:
         started_at = time.monotonic()
-        self._protect_names(now)
+        peers, pages = self._on_loop(lambda: (self._node.inspect.peers(now), self._leases.pages(0)))
+        self._protect_names(peers)
+        while cursor := pages[-1].cursor:
+            pages += self._on_loop(partial(self._leases.pages, cursor))
         leases: dict[int, NamedLease] = {}
         released: list[int] = []
-        cursor = 0
-        while True:
-            page = self._on_loop(partial(self._leases.page, cursor))
+        for page in pages:
             for lease in page.leases:
                 leases.setdefault(lease.address, lease)
             released += page.released
-            if not (cursor := page.cursor):
-                break
         self._directory.set_local(leases, released)
         self._scan_at = now + max(SCAN_INTERVAL_S, IDLE_FACTOR * (time.monotonic() - started_at))
 
-    def _protect_names(self, now: float) -> None:
+    def _protect_names(self, peers: list[PeerView]) -> None:
         """Keep clients from taking the names of nodes, reservations and entries in /etc/hosts."""
-        peers = self._on_loop(partial(self._node.inspect.peers, now))
         nodes = (socket.gethostname(), self._config.name, *(peer.name for peer in peers))
         nobody = frozenset[int]()
         self._table.protect(

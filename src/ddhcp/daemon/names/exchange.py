@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import math
 from collections.abc import Callable, Sequence
+from functools import partial
 from ipaddress import IPv4Address, IPv6Address
 
 from ...core import Node
@@ -15,7 +16,7 @@ from ...primitives.identifiers import NO_PEER, NodeIdentity
 from ..cluster.requests import TokenBucket
 from ..links.interfaces import Interface, get_interface
 from . import messages as m
-from .leases import REPLICAS, LocalLeases, table_number
+from .leases import PART_CURSORS, REPLICAS, LocalLeases, table_number
 from .presence import PresenceChecks, probe_clients
 
 REPLIES_PER_S = 200  # to all peers together
@@ -164,13 +165,17 @@ class NameExchange:
 
     def _page(self, request: m.NamesRequest, now: float) -> m.NamesReply:
         # An owner that is up answers for itself; the replicas stand in for one that is not.
-        page = self.leases.page(
-            request.cursor, _LEASES_PER_REPLY, skip_owners=self._up(now), with_ipv6=request.with_ipv6
+        read = partial(
+            self.leases.page, limit=_LEASES_PER_REPLY, skip_owners=self._up(now), with_ipv6=request.with_ipv6
         )
+        page = read(request.cursor)
         size = 0
         for count, lease in enumerate(page.leases):
             size += m.encoded_size(lease)
             if size > m.REPLY_CAPACITY:
                 cursor = (request.cursor & REPLICAS) + table_number(lease.address)
                 return m.NamesReply(request.number, cursor, tuple(page.leases[:count]))
-        return m.NamesReply(request.number, page.cursor, tuple(page.leases))
+        cursor = page.cursor
+        while cursor in PART_CURSORS and not (following := read(cursor)).leases:  # an empty part needs no request
+            cursor = following.cursor
+        return m.NamesReply(request.number, cursor, tuple(page.leases))

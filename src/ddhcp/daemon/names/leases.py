@@ -23,6 +23,7 @@ MAX_CHANGED = 100_000  # addresses; the next full scan finds any further changes
 SILENT_REPLICA_WAIT_S = 10.0  # after the start, for a replica to be heard
 COMPARISON_WAIT_S = 60.0  # after the start, for a replica that is up to compare its leases
 REPLICAS = MAX_SLOT + 1  # added to an address or slot in a cursor: own leases are done, replicas follow
+PART_CURSORS = (FIRST_SLOT, REPLICAS, REPLICAS + FIRST_SLOT)  # where the parts after the own IPv4 leases begin
 FIRST_IPV6 = 1 << 32  # addresses of both families are integers here; no leased IPv6 address is lower
 DUID_PREFIX = b"\xff\0\0\0\0"  # type and IAID of a client identifier that holds a DUID (RFC 4361 6.1)
 _LEASE_HOOKS = frozenset({"lease", "release", "lease6", "release6"})
@@ -117,6 +118,11 @@ class LocalLeases:
         if arguments[0] in _LEASE_HOOKS and "/" not in arguments[1] and len(self._changed) < MAX_CHANGED:
             self._changed[arguments[1]] = None
 
+    @property
+    def has_changes(self) -> bool:
+        """Whether :meth:`take_changed` has anything. Safe in any thread."""
+        return bool(self._changed)
+
     def take_changed(self) -> tuple[dict[int, NamedLease | None], bool]:
         """Return a batch of changed leases by address (None: no name any more), and whether more are pending."""
         changes: dict[int, NamedLease | None] = {}
@@ -151,6 +157,13 @@ class LocalLeases:
             [address for lease in leases if lease.state in _ENDED_EARLY and (address := _address_of(lease))],
             part + following if following is not None else 0 if part else REPLICAS,
         )
+
+    def pages(self, cursor: int) -> list[Page]:
+        """Return the next page, or all parts of a small table, which then takes only one turn of the event loop."""
+        pages = [self.page(cursor)]
+        while pages[-1].cursor in PART_CURSORS and sum(len(each.leases) for each in pages) < PAGE_SIZE:
+            pages.append(self.page(pages[-1].cursor))
+        return pages
 
     def _has_slots(self, *, copies: bool) -> bool:
         """Return whether the node stores DHCPv6 leases, which a replica does whatever its configuration."""

@@ -120,16 +120,19 @@ class NameService:
         self._collector.default_domain = self._config.domain
 
     def start(self) -> None:
-        """Start the threads that collect and publish host names, unless they run already."""
+        """Start the threads that the current settings need, unless they run already."""
         if self._threads["names"].ident is None:
             shorten_switch_interval()
             self._discovered_at = self._clock() + DISCOVERY_S
-            for thread in self._threads.values():
+        for name, thread in self._threads.items():
+            if thread.ident is None and (name != "ddns" or self._config.ddns is not None):
                 thread.start()
 
     def close(self) -> None:
         """Stop publishing host names. Hosts file and DNS records stay, since the leases outlive the daemon."""
         self._stopping.set()
+        if self._answers is not None:
+            self._answers.server.wake()
         if self._has_ended("names"):  # the other threads hold nothing that is not yet persisted
             self._collector.save()
         if self._answers is not None and self._has_ended("dns"):

@@ -23,7 +23,7 @@ MAX_QUERIES_PER_S = 1000  # from one address, so that one host cannot crowd out 
 MAX_SOURCES = 4096  # addresses per second
 CPU_SHARE = 0.25  # of one core; the kernel drops the datagrams that do not fit
 CPU_BURST_S = 0.1
-_WAIT_S = 1.0
+_TIMEOUT_CHECK_S = 1.0  # while there are TCP connections
 _IP_FREEBIND = 15  # ip(7)
 _CURES = {
     errno.EADDRINUSE: f"another program, such as a resolver, has that port; choose another, such as {SUGGESTED_PORT}",
@@ -48,7 +48,7 @@ class DnsServer:
     """Listens on ``addresses`` from construction until :meth:`close`. Raises :class:`StartError`.
 
     ``counts``: the queries that were "answered" and "dropped". Any thread may set ``further``: addresses on which to
-    listen as well. ``warn`` is called with the reason if that fails.
+    listen as well, after :meth:`wake`. ``warn`` is called with the reason if that fails.
     """
 
     def __init__(
@@ -59,6 +59,8 @@ class DnsServer:
         self.counts = {"answered": 0, "dropped": 0}
         self._respond = respond
         self._selector = selectors.DefaultSelector()
+        self._woken, self._waker = socket.socketpair()
+        self._selector.register(self._woken, selectors.EVENT_READ, lambda now: self._woken.recv(MAX_QUERY_BYTES))
         self._listeners: dict[tuple[str, int], list[socket.socket]] = {}
         self._further_open: frozenset[tuple[str, int]] = frozenset()
         self._connections: dict[socket.socket, _Connection] = {}  # in the order of their timeouts
@@ -114,10 +116,10 @@ class DnsServer:
         self._selector.register(listener, selectors.EVENT_READ, handler)
 
     def serve(self) -> float:
-        """Wait up to a second for DNS queries and answer them. Returns the pause before the next call."""
+        """Answer DNS queries, after waiting for one or for :meth:`wake`. Returns the pause before the next call."""
         started_at = time.thread_time()
         self.follow_further()
-        ready = self._selector.select(_WAIT_S)
+        ready = self._selector.select(_TIMEOUT_CHECK_S if self._connections else None)
         now = time.monotonic()
         if now >= self._second_ends_at:
             self._second_ends_at = now + 1
@@ -130,9 +132,14 @@ class DnsServer:
         self._cpu_repaid_at = max(now, self._cpu_repaid_at) + (time.thread_time() - started_at) / CPU_SHARE
         return max(0.0, self._cpu_repaid_at - now - CPU_BURST_S / CPU_SHARE)
 
+    def wake(self) -> None:
+        """Make :meth:`serve` return. Safe in any thread."""
+        with contextlib.suppress(OSError):  # woken already, or closed
+            self._waker.send(b"\0", socket.MSG_DONTWAIT)
+
     def close(self) -> None:
         """Close all DNS sockets."""
-        for each in (*chain.from_iterable(self._listeners.values()), *self._connections):
+        for each in (*chain.from_iterable(self._listeners.values()), *self._connections, self._woken, self._waker):
             each.close()
         self._selector.close()
 

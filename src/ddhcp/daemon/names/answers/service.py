@@ -70,7 +70,10 @@ class DnsAnswers:
         """Apply changed host names. ``is_complete``: the peers have been polled."""
         self._zones.publish(changes)
         if now >= self._refresh_at or changes:
-            own, self.server.further = self._exchange.server_name(), self._ipv6_addresses()
+            if (further := self._ipv6_addresses()) != self.server.further:
+                self.server.further = further
+                self.server.wake()
+            own = self._exchange.server_name()
             networks, peers = self._on_loop(lambda: (served_networks(self._node, own), self._poll_peers(now)))
             if (sources := (domains, networks, own, peers)) != self._sources:
                 self._zones.authority, self._sources = authority(*sources), sources
