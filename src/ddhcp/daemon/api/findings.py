@@ -325,6 +325,12 @@ STATUS_FINDINGS: Final = (
         follows=_LOST_CONTACT,
     ),
     Finding(
+        "rotation-unfinished",
+        "Key rotation unfinished",
+        "This server has a new key, and still accepts the former one.",
+        "Give the new key to every server, and run `ddhcp rotate-key --finish`.",
+    ),
+    Finding(
         "config-not-saved",
         "Configuration not saved",
         "The shared configuration is in force, but cannot be written to this server's disk.",
