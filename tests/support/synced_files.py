@@ -20,6 +20,7 @@ class SyncedFiles:
         self._names: dict[Path, dict[str, int]] = {}
         for path in (root, *root.rglob("*")):
             self._keep(path)
+        self.renamed: list[Path] = []  # the new names, in order
         self._replace = os.replace
         monkeypatch.setattr(os, "fsync", self._sync)
         monkeypatch.setattr(os, "replace", self._rename)
@@ -43,3 +44,4 @@ class SyncedFiles:
         source = Path(source)
         assert self._contents.get(source.stat().st_ino) == source.read_bytes(), f"{source} is renamed before its sync"
         self._replace(source, target)
+        self.renamed.append(Path(target))

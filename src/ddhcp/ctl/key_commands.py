@@ -13,6 +13,7 @@ import sys
 from pathlib import Path
 
 from ..console.errors import StartError
+from ..system.durable_files import sync_directory
 from .connection import CtlError
 from .daemon_client import Object
 
@@ -81,6 +82,7 @@ def _write(path: Path, content: bytes) -> None:
         file.write(content)
         file.flush()
         os.fsync(file.fileno())
+    sync_directory(path.parent)
     with contextlib.suppress(LookupError, OSError):  # without the packaged service, the owner alone reads it
         shutil.chown(path, group=SERVICE_GROUP)
         path.chmod(0o640)

@@ -13,6 +13,7 @@ from pathlib import Path
 from ..console.errors import StartError
 from ..core.pool import FIRST_SLOT, Pool
 from ..settings import Settings, load, schema
+from ..system.durable_files import replacing, sync_directory
 
 SYSTEM_STORES = Path("/var/lib/ddhcp")
 SERVICE_CONFIGURATIONS = Path("/etc/ddhcp")
@@ -136,17 +137,14 @@ def move_store(source: Path, target: Path) -> None:
     owner = target.parent.stat()
     beside = [each for each in source.parent.iterdir() if re.fullmatch(rf"{re.escape(source.name)}[.-].+", each.name)]
     for file in (*beside, source):
-        temporary = target.with_name(".moving")
-        shutil.copy2(file, temporary)
-        os.chown(temporary, owner.st_uid, owner.st_gid)
-        with temporary.open("rb") as copy:
-            os.fsync(copy.fileno())
-        temporary.replace(target.with_name(target.name + file.name.removeprefix(source.name)))
-    directory = os.open(target.parent, os.O_RDONLY | os.O_DIRECTORY)
-    try:
-        os.fsync(directory)
-    finally:
-        os.close(directory)
+        moved = target.with_name(target.name + file.name.removeprefix(source.name))
+        with file.open("rb") as original, replacing(moved) as copy:
+            shutil.copyfileobj(original, copy)
+            copy.flush()
+            status = file.stat()
+            os.utime(copy.fileno(), ns=(status.st_atime_ns, status.st_mtime_ns))  # shows a clock that is behind
+            os.fchown(copy.fileno(), owner.st_uid, owner.st_gid)
+    sync_directory(target.parent.parent)
     links = [each for each in source.parent.glob("*.sqlite") if each.is_symlink() and each.resolve() == source]
     for file in (source, *beside, *links):
         file.unlink()

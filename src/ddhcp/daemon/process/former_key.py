@@ -7,12 +7,12 @@ accepts fewer keys, never more.
 
 from __future__ import annotations
 
-import os
 import struct
 from pathlib import Path
 from typing import Final
 
 from ...swarm import Key
+from ...system.durable_files import replacing, sync_directory
 
 _LAYOUT: Final = struct.Struct("!?4s32s")  # whether the key still signs, its ID, its secret
 
@@ -33,25 +33,11 @@ class FormerKey:
 
     def save(self, key: Key, *, signs: bool) -> None:
         """Store the key atomically and durably."""
-        temporary = Path(f"{self._path}.new")
-        with open(temporary, "wb", opener=lambda name, flags: os.open(name, flags | os.O_NOFOLLOW, 0o600)) as file:
+        with replacing(self._path) as file:
             file.write(_LAYOUT.pack(signs, key.key_id, key.secret))
-            file.flush()
-            os.fsync(file.fileno())
-        temporary.replace(self._path)
-        sync_directory(self._path.parent)
 
     def remove(self) -> None:
         """Delete the key durably, if there is one."""
         if self._path.exists():
             self._path.unlink()
             sync_directory(self._path.parent)
-
-
-def sync_directory(path: Path) -> None:
-    """Make the renames and deletions in a directory durable. Raises OSError."""
-    directory = os.open(path, os.O_RDONLY | os.O_DIRECTORY)
-    try:
-        os.fsync(directory)
-    finally:
-        os.close(directory)

@@ -16,8 +16,8 @@ from pathlib import Path
 from ...console.errors import StartError
 from ...settings import Settings, schema
 from ...store.backup import copy_database
+from ...system.durable_files import rename
 from ..core_config import node_name
-from ..process.former_key import sync_directory
 from ..process.swarm_keys import signing_secret
 from ..shared_config.storage import ConfigFile
 from . import backup_file
@@ -89,7 +89,6 @@ def _write(directory: Path, manifest: Manifest, path: Path) -> None:
             backup_file.pack(directory, manifest, file)
             file.flush()
             os.fsync(descriptor)
-        os.replace(temporary, path)
-        sync_directory(path.parent)
+        rename(Path(temporary), path)
     finally:
         Path(temporary).unlink(missing_ok=True)

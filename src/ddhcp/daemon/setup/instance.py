@@ -22,6 +22,7 @@ from ...ctl.daemon_client import Daemon
 from ...ctl.key_commands import SERVICE_GROUP
 from ...settings import Settings, load
 from ...store.location import SERVICE_CONFIGURATIONS, is_in_use, service_store
+from ...system.durable_files import replacing
 from ..process.service_user import SYSTEMD
 
 if TYPE_CHECKING:
@@ -163,14 +164,9 @@ def provide_unit(warn: Callable[[str], None] = print) -> bool:
 def write_file(path: Path, content: bytes) -> None:
     """Replace a file atomically and durably. Only root and the service can read it. Raises OSError."""
     path.parent.mkdir(parents=True, exist_ok=True)
-    temporary = path.with_name(f".{path.name}.new")
-    temporary.unlink(missing_ok=True)
-    with open(temporary, "xb", opener=lambda name, flags: os.open(name, flags, 0o600)) as file:
+    with replacing(path) as file:
         file.write(content)
-        file.flush()
-        os.fsync(file.fileno())
-    _let_service_read(temporary)
-    temporary.replace(path)
+        _let_service_read(Path(file.name))
 
 
 def _let_service_read(path: Path) -> None:

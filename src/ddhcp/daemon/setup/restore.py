@@ -23,9 +23,9 @@ from ...settings import dhcp, parse, schema
 from ...settings.toml_syntax import decode
 from ...store.backup import mark_restored
 from ...store.location import move_store
+from ...system.durable_files import rename
 from ..api.health import counted, listed
 from ..links.other_servers import find_dhcp_servers
-from ..process.former_key import sync_directory
 from ..shared_config import document
 from ..shared_config.entries import DENY, RESERVATION
 from ..shared_config.records import EMPTY
@@ -147,8 +147,7 @@ def restore_backup(path: Path, options: argparse.Namespace, instance: Instance, 
                     write_file(instance.file(suffix), secret.read_bytes())
             shutil.rmtree(instance.store.parent, ignore_errors=True)
             move_store(store, instance.store)
-            pending.replace(instance.config)
-            sync_directory(instance.config.parent)
+            rename(pending, instance.config)
             instance.start(has_unit=has_unit)
     dialogue.warn("the backup lacks later leases, so new devices must wait; `ddhcpctl status` says for how long.")
     if partners := [safe(x.name) for x in stored.peers if x.partner_address and x.retired_at is None]:

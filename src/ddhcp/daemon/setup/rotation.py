@@ -17,9 +17,10 @@ from ...ctl.key_commands import new_secret
 from ...settings import schema
 from ...settings.toml_syntax import decode
 from ...swarm import Key
+from ...system.durable_files import rename, replacing
 from ..api.health import counted, listed
 from ..http.tokens import read_tokens
-from ..process.former_key import FormerKey, sync_directory
+from ..process.former_key import FormerKey
 from ..process.swarm_keys import key_files, signing_secret
 from .dialogue import Dialogue
 from .instance import Instance
@@ -97,8 +98,7 @@ class Rotation:
             self._replace_token(signing_secret(self._staged), signing_secret(self._key_file))
         _write_like(self._key_file, self._staged, secret + b"\n")
         self._replace_token(signing_secret(self._key_file), secret)
-        self._staged.replace(self._key_file)
-        sync_directory(self._key_file.parent)
+        rename(self._staged, self._key_file)
 
     def _replace_token(self, old_secret: bytes, secret: bytes) -> None:
         old = join_token.dashboard_token(old_secret)
@@ -160,13 +160,7 @@ class Rotation:
 def _write_like(model: Path, path: Path, content: bytes) -> None:
     """Replace a file atomically and durably, with the owner and mode of ``model``, which the daemon can read."""
     status = model.stat()
-    temporary = path.with_name(f".{path.name}.new")
-    temporary.unlink(missing_ok=True)
-    with open(temporary, "xb", opener=lambda name, flags: os.open(name, flags, 0o600)) as file:
+    with replacing(path) as file:
         os.fchown(file.fileno(), status.st_uid, status.st_gid)
         os.fchmod(file.fileno(), status.st_mode)
         file.write(content)
-        file.flush()
-        os.fsync(file.fileno())
-    temporary.replace(path)
-    sync_directory(path.parent)

@@ -15,6 +15,7 @@ from typing import Final
 
 from ...console.errors import StartError
 from ...store.database import config_path
+from ...system.durable_files import replacing
 from .records import EMPTY, MAX_RECORDS, Record, RecordMap, decode_first, encode, is_plausible
 
 MAX_APPENDED: Final = 1024  # records after the snapshot; more would slow the start, so a new snapshot is written
@@ -101,17 +102,9 @@ class ConfigFile:
         return True
 
     def _replace(self, path: Path, shared: RecordMap) -> None:
-        data, temporary = encode(shared.records.values()), Path(f"{path}.new")
-        with open(temporary, "wb", opener=lambda name, flags: os.open(name, flags | os.O_NOFOLLOW, 0o600)) as file:
+        data = encode(shared.records.values())
+        with replacing(path) as file:
             file.write(data)
-            file.flush()
-            os.fsync(file.fileno())
-        temporary.replace(path)
-        directory = os.open(path.parent, os.O_RDONLY | os.O_DIRECTORY)
-        try:
-            os.fsync(directory)
-        finally:
-            os.close(directory)
         self._size, self._appended, self._appended_bytes = len(data), 0, 0
 
 
