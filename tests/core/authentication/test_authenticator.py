@@ -19,18 +19,23 @@ START = 1000.0
 class Side:
     """One node's authenticator. ``sent``: its challenges and responses that are not delivered yet."""
 
-    def __init__(self, name: bytes, ring: KeyRing = STRICT, epoch: bytes = b"") -> None:
+    def __init__(self, name: bytes, ring: KeyRing | None = STRICT, epoch: bytes = b"") -> None:
         self.address = name * 16
         self.sent: list[bytes] = []
+        self.locators: list[bytes] = []
         self.drops: list[str] = []
         self.authenticator = Authenticator(
             ring,
             (epoch or name) * 8,
             own_address=lambda: self.address,
             write=CODEC.write,
-            send=lambda data, locator: self.sent.append(data),
+            send=self._send,
             count=self.drops.append,
         )
+
+    def _send(self, data: bytes, locator: bytes) -> None:
+        self.sent.append(data)
+        self.locators.append(locator)
 
     def seal(self, receiver: Side, now: float = START, data: bytes = CLAIM) -> bytes:
         self.authenticator.catch_up(now)
@@ -260,3 +265,49 @@ def test_tags_and_nonces_depend_on_the_secret_which_the_key_id_does_not_show() -
     sender.authenticator.renew(ring)
     assert receiver.receive(sender, sender.seal(receiver)) == []
     assert Sealer(ring, b"a" * 8).nonce() != Sealer(STRICT, b"a" * 8).nonce()
+
+
+@pytest.mark.interpreted
+def test_the_whole_tag_is_compared_in_constant_time(monkeypatch: pytest.MonkeyPatch) -> None:
+    sender, receiver = acquainted()
+    sizes = []
+    monkeypatch.setattr("ddhcp.swarm._authentication.compare_digest", lambda *tags: sizes.extend(map(len, tags)))
+    assert receiver.receive(sender, sender.seal(receiver)) == []
+    assert sizes == [16, 16]
+
+
+def test_a_gap_in_the_window_admits_no_replay_from_outside_it() -> None:
+    sender, receiver = acquainted()
+    first, *_, last = (sender.seal(receiver) for _ in range(1030))
+    assert [receiver.receive(sender, each) for each in (first, last, last, first)] == [[CLAIM], [CLAIM], [], []]
+
+
+@pytest.mark.parametrize(("age_s", "accepted"), [(599, [CLAIM]), (600, [])])
+def test_the_proof_of_a_sender_without_timestamps_lasts_ten_minutes(age_s: int, accepted: list[bytes]) -> None:
+    sender, receiver = acquainted()
+    unstamped = Sealer(STRICT, b"a" * 8)
+    unstamped.number = 100
+    assert receiver.receive(sender, unstamped.seal(CLAIM, sender.address, receiver.address), START + age_s) == accepted
+
+
+def test_only_a_new_authentic_message_redirects_challenges() -> None:
+    sender, receiver = acquainted()
+    first, second = (sender.seal(receiver) for _ in range(2))
+    early = sender.seal(receiver, START + 60)
+    receiver.locators.clear()
+    for data, locator in ((first, b"moved"), (second, b"moved"), (first, b"replay"), (early, b"early")):
+        receiver.authenticator.incoming(data, sender.address, False, START, locator)
+    assert receiver.locators == [b"moved"] * 2
+
+
+def test_a_key_has_sixteen_bytes_or_more() -> None:
+    key = Key.derive(bytes(16))
+    assert Side(b"a", KeyRing(key, (key,))).authenticator.has_key
+    with pytest.raises(ValueError, match="too few"):
+        Key.derive(bytes(15))
+
+
+def test_without_a_key_messages_pass_unchanged() -> None:
+    plain = Side(b"a", None)
+    assert plain.receive(plain, plain.seal(plain)) == [CLAIM]
+    assert plain.authenticator.open_without_session(CLAIM, plain.address) == CLAIM
