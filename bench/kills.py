@@ -1,8 +1,8 @@
 """Kill the daemon at random times under load, and check that every acknowledged lease was persisted.
 
 After each SIGKILL, a copy of the lease store is checked and the daemon restarts on the original. It must resume its
-blocks without waiting for the learning phase. This tests process crashes only; durability across power loss relies on
-SQLite's full sync.
+blocks without waiting for the learning phase. This tests process crashes only; tests/emulated/test_power_cut.py
+cuts the power.
 
 Usage: python -m bench.kills [--kills 1000] [--seed 1]
 """
