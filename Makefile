@@ -30,7 +30,7 @@ export PATH := $(CURDIR)/build/programs/bin:$(PATH):/usr/sbin:/sbin
 # The tests start hundreds of Python processes.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: bench-setup deb-python evaluation flood fuzz kill-test performance
+.PHONY: bench-setup deb-python evaluation flood fuzz kill-test mutation performance
 .PHONY: help venv venv-dev demo test check format lint types docs site sim scenarios bench soak lock wheel pages deb clean
 .PHONY: test-newest compiled test-all test-slow test-network test-emulated test-packages test-compiled
 .PHONY: test-models test-flood
@@ -148,7 +148,7 @@ test-network: venv-dev build/automation.stamp
 	@tools/unpack test slow
 	@$(PYTEST) -n $(NETNS_JOBS) -m "slow and netns" tests/netns --ignore $(FLOOD_TEST) $(PYTEST_ARGS)
 
-test-emulated: venv-dev ## run the tests that need batman-adv, VLANs, bonds or WireGuard, under an emulated kernel
+test-emulated: venv-dev ## run the tests that need batman-adv, VLANs, bonds, WireGuard or a power cut, under an emulated kernel
 	@tools/unpack test
 	@$(BIN)/python -m pytest tests/emulated $(PYTEST_ARGS)
 
@@ -237,6 +237,14 @@ fuzz: venv-dev ## fuzz every parser, guided by coverage (FUZZ_ARGS="--minutes 30
 	@$(BIN)/pip install --quiet --disable-pip-version-check --require-hashes -r requirements/fuzz.lock
 	@$(BIN)/python tests/fuzz/guided.py $(FUZZ_ARGS)
 
+build/mutmut.stamp: requirements/mutation.lock $(VENV)/dev.stamp
+	@$(BIN)/pip install --quiet --disable-pip-version-check --require-hashes --upgrade --target build/mutmut -r $<
+	@touch $@
+
+MUTATION_ARGS ?=
+mutation: build/mutmut.stamp ## plant small bugs, and list those that no test finds (MUTATION_ARGS="outbox store")
+	@PYTHONPATH=$(CURDIR)/build/mutmut $(BIN)/python tools/mutate.py --jobs $(JOBS) $(MUTATION_ARGS)
+
 PACKETS ?= 1000000
 flood: venv-dev ## send a daemon a million malformed packets (PACKETS=20000 for fewer; as root)
 	@$(BIN)/python -m bench.flood --debug --packets $(PACKETS)
@@ -282,6 +290,7 @@ lock: venv-dev ## bring the lock files up to date with pyproject.toml
 	@$(LOCK) --extra docs pyproject.toml -o requirements/docs.lock
 	@$(LOCK) --extra evaluation pyproject.toml -o requirements/evaluation.lock
 	@$(LOCK) --extra fuzz pyproject.toml -o requirements/fuzz.lock
+	@echo mutmut | $(LOCK) --constraint requirements/dev.lock - -o requirements/mutation.lock
 	@echo podman-compose | $(LOCK) - -o requirements/compose.lock
 	@printf 'ansible-core\nkea-exporter\nnetbox-kea-ng\n' | $(LOCK) - -o requirements/automation.lock
 

@@ -163,6 +163,9 @@ def test_keys_are_rotated_without_dropping_messages() -> None:
         statistics = swarm.nodes[number].statistics()
         assert "swarm.drop.unknown-key" not in statistics
         assert "swarm.drop.bad-seal" not in statistics
+    swarm.feed(1, e.Reconfigure(STRICT))
+    swarm.run_for(60)
+    assert swarm.nodes[0].statistics()["swarm.drop.unknown-key"], "the removed key is refused"
 
 
 # -- mixed mode ----------------------------------------------------------------------------------
