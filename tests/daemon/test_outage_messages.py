@@ -2,15 +2,11 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 
 from ddhcp.core import dotted
-from ddhcp.core.views import ReplicaPeerView
 from ddhcp.ctl import views
 from ddhcp.ctl.formatting import console
-from ddhcp.daemon.api.redundancy import new_ranges_warning
 from ddhcp.daemon.runtime.deferred import Deferred
 from support.api_host import Host, configure, problems
 from support.cluster import KEYED, PRINTER, Cluster
@@ -60,27 +56,6 @@ def test_a_dead_partner_is_not_blamed_on_its_configuration_or_the_firewall(lan):
     assert "firewall" not in str(problems(lan))
 
 
-def test_new_ranges_come_with_a_warning_while_a_partner_is_interrupted(monkeypatch):
-    cluster = Cluster()
-    inspect = cluster.hosts[0].node.inspect
-
-    def edit(ranges):
-        return cluster.run(0, "set-subnet", network="10.0.5.0/24", ranges=[ranges]).get("warning")
-
-    def partner_is(state, phase):
-        peer = ReplicaPeerView(inspect.address, "cellar", state, 30, True, False, phase)
-        view = replace(inspect.redundancy(cluster.swarm.now), peers=(peer,))
-        monkeypatch.setattr("ddhcp.daemon.api.config_commands.new_ranges_warning", lambda _: new_ranges_warning(view))
-
-    assert edit("10.0.5.10-10.0.5.99") is None
-    partner_is("unreachable", "interrupted")
-    assert edit("10.0.5.10-10.0.5.50") is None
-    assert "`ddhcpctl peer-down cellar`" in edit("10.0.5.100-10.0.5.150")
-    assert "warning" in cluster.run(0, "config-set", values={"ranges": "10.0.3.10-10.0.3.99"}, dry_run=True)
-    partner_is("down", "partner-down")
-    assert edit("10.0.5.10-10.0.5.99") is None
-
-
 def answered(lan, host, command, **arguments):
     answer = host.api.answer({"command": command, **arguments})
     while isinstance(answer, Deferred):
@@ -88,6 +63,23 @@ def answered(lan, host, command, **arguments):
         host.api.cluster.run(lan.now)
         answer = answer.unwrapped()
     return answer
+
+
+def test_new_ranges_come_with_a_warning_while_a_partner_is_interrupted():
+    lan = VirtualLan(keys=KEYED.keys)
+    host = Host(lan, 0)
+
+    def edit(ranges):
+        return answered(lan, host, "set-subnet", network="10.0.5.0/24", ranges=[ranges]).get("warning")
+
+    assert edit("10.0.5.10-10.0.5.99") is None
+    lan.kill(1)
+    assert edit("10.0.5.10-10.0.5.50") is None
+    assert "`ddhcpctl peer-down " in edit("10.0.5.100-10.0.5.150")
+    assert "warning" in answered(lan, host, "config-merge", toml='[[subnet]]\nnetwork = "10.0.6.0/24"', dry_run=True)
+    declare_down(lan)
+    lan.run_for(620)
+    assert edit("10.0.5.10-10.0.5.99") is None
 
 
 def test_changes_that_a_stopped_partner_would_contradict_come_with_a_warning():

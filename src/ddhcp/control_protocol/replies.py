@@ -404,12 +404,16 @@ class Leases(TypedDict):
     left_out: NotRequired[Annotated[Count, 'The leases beyond "up_to"']]
 
 
-class Released4(TypedDict):
+class Delayed(TypedDict, total=False):
+    warning: Annotated[str, "Why no other client can get the address yet, until when, and what helps"]
+
+
+class Released4(Delayed):
     released: Ipv4
     mac: Mac
 
 
-class Released6(Client6):
+class Released6(Client6, Delayed):
     released: Leased6
 
 
@@ -708,7 +712,7 @@ class Override(TypedDict):
 class Change(Difference, total=False):
     superseded: Annotated[list[str], "Keys that a concurrent change overwrote"]
     nodes: Annotated[Confirmations, "Absent after a dry run"]
-    warning: Annotated[str, "What the absence of a partner means for the change"]
+    warning: Annotated[str, "What of the change must wait, what helps, and the risks of a missing partner"]
     warnings: Annotated[list[str], "What the change makes worse for clients, and what of it has no effect"]
     overrides: Annotated[list[Override], "Entries whose own values take precedence over a changed global one"]
     clients_affected: Annotated[Count, "Running leases whose address the change takes away"]

@@ -35,6 +35,7 @@ from ..views import (
     Wait,
 )
 from ..wiring import Components
+from .forecast import ForecastInspection
 from .redundancy import RedundancyInspection
 from .slots import SlotInspection
 from .waits import WaitInspection
@@ -86,6 +87,7 @@ class Inspection(Component):
         self._authority = components.authority
         self._partners = components.partners
         self._redundancy = RedundancyInspection(components)
+        self.forecast = ForecastInspection(components, self._redundancy.waits)
         self._channels = components.channels
         self._claims = components.claims
         self._policies = components.policies

@@ -3,21 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass, replace
-from functools import cached_property
-from ipaddress import IPv4Network, ip_network
+from dataclasses import dataclass
+from ipaddress import ip_network
 from typing import TYPE_CHECKING, Any, Final
 
-from ...core import Node
-from ...core.policy import Network, Reservation
-from ...core.state.address_plan import AddressPlan
+from ...core.policy import Reservation
 from ...dhcp import keys
 from ...primitives.identifiers import Address
 from ...settings import dhcp, schema
 from ..runtime.deferred import Deferred, both, settled
 from ..shared_config.entries import DENY, TABLES
-from ..shared_config.overlay import Effective
 from ..shared_config.records import IPV6
+from .applied_config import AppliedConfig
 from .arguments import Arguments
 
 if TYPE_CHECKING:
@@ -58,27 +55,14 @@ def may_take_addresses(keys: Iterable[str]) -> bool:
 
 
 class _Entitlement:
-    """What one configuration says about the holder of a lease, on the links of ``node``."""
+    """What one configuration says about the holder of a lease."""
 
-    def __init__(self, effective: Effective, node: Node) -> None:
-        self._effective = effective
-        self.policy = node.with_link_prefixes(effective.config.policy)
-        self._links = [IPv4Network(each.network) for each in node.client_networks()]
-
-    @cached_property
-    def _plan(self) -> AddressPlan:
-        settings, config, policy = self._effective.settings, self._effective.config, self.policy
-        if settings[schema.WAIT_FOR_POLICY] and settings[schema.NETWORK_SETTING] is None and not policy.ranges:
-            return AddressPlan(config.pool, replace(policy, serves_prefix=False))
-        taken = [each.network for each in policy.subnets]
-        taken += [Network(config.pool.prefix, config.pool.prefix_len)] if policy.serves_prefix else []
-        links = [Network(Address(int(each.network_address)), each.prefixlen) for each in self._links]
-        implied = [each for each in links if not any(each.prefix in x or x.prefix in each for x in taken)]
-        return AddressPlan(config.pool, policy, tuple(implied) if policy.serves_links or policy.ranges else ())
+    def __init__(self, applied: AppliedConfig) -> None:
+        self._applied = applied
 
     def classes(self, row: Row) -> frozenset[str] | None:
         """Return the classes that may have the lease's address, empty for all; None if its client may not."""
-        plan, policy = self._plan, self.policy
+        plan, policy = self._applied.plan, self._applied.policy
         mac, address = bytes.fromhex((row["mac"] or "").replace(":", "")), self._address(row)
         hosts = policy.hosts.with_mac(mac)
         scope = None if address is None else plan.scope_at(address)
@@ -90,7 +74,7 @@ class _Entitlement:
         return None if has_other or not plan.is_dynamic(address) else frozenset(plan.scopes[scope].only)
 
     def _address(self, row: Row) -> Address | None:
-        leased, slots = ip_network(row["address"]), self._plan.slots
+        leased, slots = ip_network(row["address"]), self._applied.plan.slots
         if leased.version == 4:
             return Address(int(leased.network_address))
         return None if slots is None else slots.slot_of(int(leased.network_address), leased.prefixlen)
@@ -108,11 +92,9 @@ class AffectedClients:
     A lease does not record its client's classes, so an address that becomes restricted to other classes counts as lost.
     """
 
-    def __init__(
-        self, before: Effective, after: Effective, node: Node, leases: ListLeases, background: Background
-    ) -> None:
-        self._before, self._after = _Entitlement(before, node), _Entitlement(after, node)
-        self._families = (4, 6) if self._before.policy.subnets6 else (4,)
+    def __init__(self, before: AppliedConfig, after: AppliedConfig, leases: ListLeases, background: Background) -> None:
+        self._before, self._after = _Entitlement(before), _Entitlement(after)
+        self._families = (4, 6) if before.policy.subnets6 else (4,)
         self._leases = leases
         self._background = background
 

@@ -27,6 +27,7 @@ from .arguments import (
     string_argument,
 )
 from .config_commands import CONFIRM_BULK_S, ConfigCommands
+from .delays import release_warning
 from .families import leasable_argument
 from .host_arguments import device_argument, host_argument, label_argument, reserved_argument, subnet_argument
 from .reservation_list import ReservationList
@@ -214,14 +215,19 @@ class ClientCommands:
                 is_meant = mac in (None, held.mac) and (duid in ("", who) or read_duid(duid) == held.duid)
             if not is_meant:
                 raise RequestError(f"{text} is leased to another client by now: {who}", "conflict")
+            answer = _released_fields(client)
+            if warning := release_warning(self._node, address, self._clock()):
+                answer["warning"] = warning
             if arguments["dry_run"]:
-                return settled(_released_fields(client))
+                return settled(answer)
             released = self._cluster.release_lease(holder, client, self._clock())
-            return released.chain(lambda is_done: self._released(holder, client, is_done=is_done))
+            return released.chain(lambda is_done: self._released(holder, client, answer, is_done=is_done))
 
-        return self._cluster.find_lease(address, self._clock()).chain(end)
+        return self._cluster.find_releasable(address, self._clock()).chain(end)
 
-    def _released(self, holder: NodeIdentity, client: Client, *, is_done: bool) -> Deferred[replies.Released]:
+    def _released(
+        self, holder: NodeIdentity, client: Client, answer: replies.Released, *, is_done: bool
+    ) -> Deferred[replies.Released]:
         if not is_done:
             raise RequestError(
                 f"{node_text(self._node.inspect, holder)} did not confirm; release the lease there", "conflict"
@@ -229,7 +235,7 @@ class ClientCommands:
         (self._cluster.lease_query if client.address < FIRST_SLOT else self._cluster.lease_query6).forget(
             client.address
         )
-        return settled(_released_fields(client))
+        return settled(answer)
 
 
 def _subject(device: bytes, subnet: edits.Network | None) -> str:

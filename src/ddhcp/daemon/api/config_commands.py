@@ -5,15 +5,14 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Mapping
 from functools import partial
-from ipaddress import IPv4Address, IPv4Network, IPv6Network
+from ipaddress import IPv4Network, IPv6Network
 from itertools import islice
 from typing import TYPE_CHECKING, Any, Final, cast
 
 from ...core import Node
-from ...core.ipv6.prefix import Prefix
 from ...dhcp import option_text
 from ...dhcp.constants import OPT_DNS
-from ...primitives.identifiers import Address, NodeIdentity
+from ...primitives.identifiers import NodeIdentity
 from ...settings import Settings, dhcp
 from ...settings.options import ipv6_addresses
 from ...settings.options6 import DNS_SERVERS
@@ -25,14 +24,15 @@ from ..shared_config import change_log, document, edits, entries, labels
 from ..shared_config.change_log import Change, Difference, Origin
 from ..shared_config.manager import NEEDS_KEY, ConfigManager, Edit, NotEditable
 from ..shared_config.overrides import overrides_of
-from ..shared_config.records import CONFLICT, IPV6, LABEL, ORDER, Changes, Record, RecordMap, Values, is_entry
+from ..shared_config.records import CONFLICT, LABEL, ORDER, Changes, Record, RecordMap, Values, is_entry
 from . import edit_rules
+from .applied_config import AppliedConfig
 from .arguments import (
     Arguments,
     RequestError,
 )
 from .config_status import HOST_KEYS, config_status
-from .redundancy import lease_time_warning, new_ranges_warning, reservation_warning, stale_partner_warning
+from .delays import Effects, edit_warning, effects_of
 from .rows import address_text
 from .subnets import node_name
 from .upload import Upload
@@ -102,19 +102,18 @@ class ConfigCommands:
             return changes if is_document else edit_rules.with_ranges_in_subnets(shared.values, changes)
 
         def report(edit: Edit) -> Deferred[replies.Change]:
-            losses = self._count_clients(edit) if counts_clients or dry_run else None
-            confirmed = self.manager.runtime.background(partial(_describe, edit)).chain(lambda x: confirm(edit, *x))
+            applied = [AppliedConfig(each, self._node) for each in edit.configurations or ()]
+            losses = self._count_clients(edit, applied) if counts_clients or dry_run else None
+            described = self.manager.runtime.background(partial(_describe, edit, applied))
+            confirmed = described.chain(lambda x: confirm(edit, *x))
             warnings = self._review(edit, objections, dry_run=dry_run)
             answer: Deferred[replies.Change] = both(confirmed, warnings).map(lambda x: {**x[0], "warnings": x[1]})
             return answer if losses is None else both(losses, answer).map(lambda x: x[0].added_to(x[1]))
 
-        def confirm(
-            edit: Edit, changed: Difference, difference: replies.Difference, adds_ranges: bool
-        ) -> Deferred[replies.Change]:
+        def confirm(edit: Edit, difference: replies.Difference, effects: Effects | None) -> Deferred[replies.Change]:
             answer = cast("replies.Change", difference)  # which only adds optional keys
-            if warning := self._warning(changed, adds_ranges):
-                answer["warning"] = warning
-            return settled(answer) if dry_run else self._poll(timeout_s).map(partial(self._with_outcome, answer, edit))
+            done = settled(answer) if dry_run else self._poll(timeout_s).map(partial(self._with_outcome, answer, edit))
+            return done.map(partial(self._with_warning, effects))  # last, since a partner may fail during the poll
 
         edited = self.manager.edit(make_on_base, origin, dry_run=dry_run, may_be_inactive=may_be_inactive)
         return edited.map_error(_as_request_error).chain(report)
@@ -141,34 +140,18 @@ class ConfigCommands:
         found[node_name(node, node.inspect.address)] = self._evidence.addresses()
         return found if len(found) == len(peers) + 1 else {}
 
-    def _warning(self, changed: Difference, adds_ranges: bool) -> str | None:
-        """Say what the absence of a partner means for a change, if anything."""
-        inspect, now = self._node.inspect, self._clock()
-        if adds_ranges and (warning := new_ranges_warning(inspect.redundancy(now))):
-            return warning
-        if all(peer.state == "up" for peer in inspect.known_peers(now) if peer.is_partner):
-            return None
-        if any(_changes_length(key, *values) for key, values in changed.items()):
-            return stale_partner_warning(inspect.redundancy(now), "length of prefixes")
-        if any(_ends_reservation(key, *values) for key, values in changed.items()):
-            return stale_partner_warning(inspect.redundancy(now), "reservations")
-        if any(_sets_lease_time(key, *values) for key, values in changed.items()):
-            return lease_time_warning(inspect.redundancy(now))
-        allocators = {}
-        for key, (before, after) in changed.items():
-            for each in entries.reserved(key, after) - entries.reserved(key, before):
-                if isinstance(each, IPv4Address):
-                    allocators[inspect.allocator(Address(int(each)))] = str(each)
-                elif found := inspect.slots.find(Prefix(int((net := IPv6Network(each))[0]), net.prefixlen)):
-                    allocators[inspect.allocator(found[0])] = str(each)
-        return reservation_warning(inspect.redundancy(now), allocators)
+    def _with_warning(self, effects: Effects | None, answer: replies.Change) -> replies.Change:
+        if effects is not None and (warning := edit_warning(self._node, effects, self._clock())):
+            answer["warning"] = warning
+        return answer
 
-    def _count_clients(self, edit: Edit) -> Deferred[Losses]:
+    def _count_clients(self, edit: Edit, applied: list[AppliedConfig]) -> Deferred[Losses]:
         from .affected_clients import AffectedClients, Losses, may_take_addresses  # lazy, for less memory
 
-        if edit.configurations is None or not may_take_addresses(edit.changes):
+        if not applied or not may_take_addresses(edit.changes):
             return settled(Losses())
-        return AffectedClients(*edit.configurations, self._node, self._leases, self.manager.runtime.background).find()
+        before, after = applied
+        return AffectedClients(before, after, self._leases, self.manager.runtime.background).find()
 
     def _with_outcome(self, answer: replies.Change, edit: Edit, nodes: replies.Confirmations) -> replies.Change:
         shared = self.manager.shared
@@ -410,39 +393,6 @@ def _lease_time(seconds: int) -> str | None:
     return next(f"{seconds // size}{unit}" for unit, size in units if not seconds % size) if seconds else None
 
 
-def _ends_reservation(key: str, before: str | None, after: str | None) -> bool:
-    return bool(entries.reserved(key, before) - entries.reserved(key, after))
-
-
-def _changes_length(key: str, before: str | None, after: str | None) -> bool:
-    """Return whether a subnet gets a prefix pool that overlaps an earlier one with another delegated length."""
-    parsed = (entries.try_parse(key, value) for value in (before, after))
-    old, new = (each.get(dhcp.PREFIX_POOLS.name, ()) if isinstance(each, Mapping) else () for each in parsed)
-    return any(x.length != y.length and x.prefix.overlaps(y.prefix) for x in old for y in new)
-
-
-def _sets_lease_time(key: str, before: str | None, after: str | None) -> bool:
-    old, new = (entries.try_parse(key, value) for value in (before, after))
-    if isinstance(new, Mapping):
-        names = (dhcp.LEASE_TIME.name, dhcp.MAX_LEASE_TIME.name)
-        return any(new.get(name) != (old or {}).get(name) for name in names)
-    return key.endswith(dhcp.LEASE_TIME.name)
-
-
-def _adds_ranges(difference: Difference) -> bool:
-    """Return whether a change sets a range that lies in none of those that it replaces."""
-    old, new = ({each for key, values in difference.items() for each in _ranges(key, values[side])} for side in (0, 1))
-    return any(not any(x[0] <= first and last <= x[1] for x in old) for first, last in new - old)
-
-
-def _ranges(key: str, value: str | None) -> list[tuple[int, int]]:
-    subject = key.removeprefix(IPV6)
-    found = entries.try_parse(key, value) if subject == dhcp.RANGES.key else None
-    if subject.partition(" ")[0] in (dhcp.SUBNET.name, dhcp.CLASS.name):
-        found = (entries.try_parse(key, value) or {}).get(dhcp.SUBNET_RANGES.name)
-    return [(int(each.first), int(each.last)) for each in found or ()]
-
-
 def _with_labels(shared: RecordMap) -> Values:
     return {**shared.values, **labels.values_of(shared)}
 
@@ -453,10 +403,10 @@ def _as_request_error(error: Exception) -> Exception:
     return RequestError(str(error), "conflict" if isinstance(error, NotEditable) else "bad-request")
 
 
-def _describe(edit: Edit) -> tuple[Difference, replies.Difference, bool]:
-    """Return what an edit has changed, the reply's fields about that, and whether it adds ranges. Runs in a thread."""
+def _describe(edit: Edit, applied: list[AppliedConfig]) -> tuple[replies.Difference, Effects | None]:
+    """Return the reply's fields about what an edit has changed, and its effects if it has any. Runs in a thread."""
     changed = change_log.difference_of(edit.before, edit.changes)
-    return changed, _difference(changed, edit.before.version), _adds_ranges(changed)
+    return _difference(changed, edit.before.version), effects_of(*applied) if applied else None
 
 
 def _difference(difference: Difference, version: int, limit: int = MAX_LISTED) -> replies.Difference:

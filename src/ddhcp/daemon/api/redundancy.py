@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from shlex import quote
 from typing import TYPE_CHECKING
 
@@ -85,45 +85,6 @@ def takeover_needs(view: RedundancyView) -> list[str]:
 def is_off(peer: ReplicaPeerView) -> bool:
     """Return whether a peer was stopped or declared down."""
     return peer.phase in (STOPPED.name, DOWN.name)
-
-
-def new_ranges_warning(view: RedundancyView) -> str | None:
-    """Say why addresses that are added to the ranges now may be unusable, if a partner is interrupted."""
-    absent = [peer for peer in _absent_partners(view) if not is_off(peer)]
-    if not absent:
-        return None
-    warning = f"No contact with {labels(absent)}: new addresses may be unusable until contact returns"
-    if any(peer.is_running for peer in absent):
-        return f"{warning}."
-    return f"{warning} or, if it is off, you run `ddhcpctl peer-down {quote(label(absent[0]))}`."
-
-
-def reservation_warning(view: RedundancyView, allocators: Mapping[NodeIdentity, str]) -> str | None:
-    """Warn if a stopped partner has kept an address that is reserved now. ``allocators``: an address of each."""
-    for peer in view.peers:
-        if peer.phase == STOPPED.name and peer.address in allocators:
-            return (
-                f"{label(peer)} is stopped, and takes {allocators[peer.address]} for free. It may lease that address "
-                "if it starts without contact to this server. An address outside the ranges is always safe."
-            )
-    return None
-
-
-def stale_partner_warning(view: RedundancyView, missed: str) -> str | None:
-    """Say what follows if a missing partner goes by the earlier ``missed``: reservations, or the length of prefixes."""
-    if absent := _absent_partners(view):
-        return (
-            f"{labels(absent)} will go by the earlier {missed} until contact returns, and may lease an address "
-            "twice. Do not let it serve without this server."
-        )
-    return None
-
-
-def lease_time_warning(view: RedundancyView) -> str | None:
-    """Say what follows if a missing partner does not know of a new lease time."""
-    if absent := _absent_partners(view):
-        return f"Leases stay within the longest time that {labels(absent)} knows, until it is back or retired."
-    return None
 
 
 def _absent_partners(view: RedundancyView) -> list[ReplicaPeerView]:

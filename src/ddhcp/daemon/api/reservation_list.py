@@ -14,6 +14,7 @@ from ...core import Node, dotted
 from ...core.host_table import CLIENT_ID, DUID
 from ...core.ipv6.prefix import Prefix
 from ...core.policy import Reservation
+from ...dhcp import keys
 from ...dhcp.constants import CHADDR_SIZE
 from ...primitives.identifiers import Address
 from ...settings import dhcp
@@ -180,10 +181,11 @@ class ReservationList:
         if host is None or host.address is None:
             return []
         who = "The shared configuration" if host.is_shared else "The configuration of this server"
-        if withheld := why_reserved_is_withheld(node.inspect, host.address, "That address", now):
-            return [f"{who} reserves {dotted(host.address)} for it.", *withheld]
-        why = self._why_not(chaddr, host.address, now)
-        return [f"{who} reserves {dotted(host.address)} for it{f'. It does not have that now: {why}' if why else ''}."]
+        withheld = why_reserved_is_withheld(node.inspect, host.address, "That address", now)
+        is_bound = node.inspect.forecast.at(host.address, now).is_bound
+        why = self._why_not(chaddr, host.address, now) if is_bound or not withheld else ""
+        lack = f". It does not have that now: {why}" if why else ""
+        return [f"{who} reserves {dotted(host.address)} for it{lack}.", *withheld]
 
     def _why_not(self, chaddr: bytes, address: Address, now: float) -> str:
         """Return why a device lacks its reserved address; empty if nothing prevents it."""
@@ -193,7 +195,10 @@ class ReservationList:
             return ""
         if address in self._node.held():
             return "an operator has excluded the address from leasing (ddhcpctl reserve)"
-        if lease is not None and lease.state in ("leased", "kept", "declined"):
+        if lease is not None and lease.state == "kept":
+            holder = "its former host" if keys.is_former_host(lease.identity) else mac_text(lease.chaddr)
+            return f"the address is kept for {holder}"
+        if lease is not None and lease.state in ("leased", "declined"):
             what = "is in use without a lease" if lease.state == "declined" else f"is {mac_text(lease.chaddr)}'s"
             return f"the address {what}, for another {duration(max(0.0, lease.expires_at - now))} at most"
         unavailable = self._recent.latest_of("reservation-unavailable", "mac", mac_text(chaddr))

@@ -19,7 +19,7 @@ from ...core.pool import FIRST_SLOT
 from ...core.records import StoredLease
 from ...core.views import BlockView, PeerView, Sighting
 from ...dhcp import keys
-from ...primitives.identifiers import NO_PEER, NodeIdentity
+from ...primitives.identifiers import NO_PEER, Address, NodeIdentity
 from ...settings import Setting, dhcp
 from ...settings.addresses import read_mac
 from ...settings.options6 import ipv6_servers
@@ -40,6 +40,11 @@ HOST_FIELDS: Final[Mapping[str, Setting[Any]]] = {
 def address_text(address: bytes) -> str | None:
     """Format a node's IP address; return None if it is all zeros (unknown)."""
     return None if address == UNKNOWN or not address else peer.address_text(address)
+
+
+def leased_text(inspect: Inspection, address: Address) -> str:
+    """Format an IPv4 address, or the IPv6 address or prefix of a slot."""
+    return dotted(address) if address < FIRST_SLOT else str(inspect.slots.prefix_at(address))
 
 
 def node_text(inspect: Inspection, node: NodeIdentity) -> str:

@@ -3,16 +3,19 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from shlex import quote
 from typing import TYPE_CHECKING
 
 from ...console.durations import duration, is_endless
 from ...core.authority.waits import ALL_FREE, ENDED, OWN_FREE, PARTNERS_FREE, REASONS
+from ...core.inspection.forecast import Forecast
+from ...core.inspection.redundancy import UNCONFIRMED
 from ...core.inspection.tables import Inspection
-from ...core.views import RedundancyView, WaitView
+from ...core.views import RedundancyView, ReplicaPeerView, WaitView
 from ...primitives.identifiers import Address
-from .health import Problem, finding, listed
-from .rows import node_text
+from .health import MAX_NAMED, Problem, finding, listed
+from .rows import address_text, leased_text, node_text
 
 if TYPE_CHECKING:
     from ...control_protocol import replies
@@ -48,8 +51,8 @@ def describe_waits(waits: list[WaitView]) -> str:
     return f"{text} If {reason.needless_if}, `{END_WAIT}`{where} frees them now." if reason.needless_if else text
 
 
-def why_withheld(inspect: Inspection, address: Address, now: float) -> list[str]:
-    """Say why and until when no client gets an address; empty if nothing withholds it."""
+def running_waits(inspect: Inspection, address: Address, now: float) -> list[str]:
+    """Describe the waits that withhold an address."""
     wait = inspect.waits.at(address, now)
     return ([] if wait is None else [describe_waits([wait])]) + [
         f"Server {node_text(inspect, node)} decides about this address, and withholds some in its subnet "
@@ -58,15 +61,58 @@ def why_withheld(inspect: Inspection, address: Address, now: float) -> list[str]
     ]
 
 
+def why_withheld(inspect: Inspection, address: Address, now: float) -> list[str]:
+    """Say why and until when no new client gets an address, and what helps; empty if nothing withholds it."""
+    because = running_waits(inspect, address, now)
+    if forecast := inspect.forecast.at(address, now):
+        because.append(advice(inspect, forecast, [leased_text(inspect, address)], now))
+    return because
+
+
 def why_reserved_is_withheld(inspect: Inspection, address: Address, text: str, now: float) -> list[str]:
     """Like :func:`why_withheld`, for the host of a reserved address or prefix. ``text`` names that."""
-    waits, because = inspect.waits, why_withheld(inspect, address, now)
-    if missing := [x for x in waits.missing_holders(address, now) if not waits.is_down(x)]:
-        because.append(
-            f"Server {node_text(inspect, missing[0])} is missing, and may not know the reservation. The host gets its "
-            "reserved address when that server is back, or after `ddhcpctl peer-down` and the wait that follows."
+    because = why_withheld(inspect, address, now)
+    verb = "may be" if inspect.waits.of_deciders(address, now) else "is"
+    return [f"{text} {verb} withheld.", *because] if because else []
+
+
+def advice(inspect: Inspection, forecast: Forecast, names: Sequence[str], now: float) -> str:
+    """Put a forecast into words. ``names``: its addresses or prefixes; none for a new range."""
+    peers = [peer for peer in inspect.known_peers(now) if peer.address in forecast.missing]
+    is_cut_off = any(peer.is_running for peer in peers)
+    missing = sorted(inspect.name_of(node) or str(address_text(node)) for node in forecast.missing)
+    servers = f"{listed(missing)} {'is' if len(missing) == 1 else 'are'}"
+    steps = []
+    if missing:
+        doubt = "may not know the reservation" if names else "may not know the range"
+        steps.append(
+            f"{servers} out of contact, and {'may still renew the old lease' if forecast.is_bound else doubt}."
         )
-    return [f"{text} {'may be' if waits.of_deciders(address, now) else 'is'} withheld.", *because] if because else []
+    if is_cut_off:
+        steps.append("Repair the server link.")
+    elif missing:
+        commands = " and ".join(f"`ddhcpctl peer-down {quote(name)}`" for name in missing)
+        steps.append(f"Restore contact or, if {servers} off and will stay off, run {commands}{_timer(peers)}.")
+    if forecast.needs_release:
+        commands = listed([f"`ddhcpctl release {name}`" for name in names[:MAX_NAMED]], len(names))
+        steps.append(f"{'After that, if' if missing else 'If'} the former client is gone, run {commands}.")
+    subject = f"{names[0]} is" if len(names) == 1 else "All are"
+    when = _within(0.0 if is_cut_off else forecast.wait_s)
+    return " ".join([*steps, f"{subject} {'then ' if steps else ''}available {when}."])
+
+
+def _timer(peers: Sequence[ReplicaPeerView]) -> str:
+    """Say when these peers are declared down without a command, if they ever are."""
+    ends_s = [peer.ends_s for peer in peers if peer.ends_s is not None and peer.phase != UNCONFIRMED]
+    return f" (the timer does that {_within(max(ends_s))})" if peers and len(ends_s) == len(peers) else ""
+
+
+def _within(seconds: float) -> str:
+    """Name a time that is never too early: :func:`duration` drops what is below its second unit."""
+    if is_endless(seconds):
+        return f"only after `{END_WAIT}`"
+    step_s = 3600 if seconds > 86400 else 60 if seconds > 3600 else 1
+    return f"within {duration(math.ceil(seconds / step_s) * step_s)}" if seconds else "in a few seconds"
 
 
 def wait_rows(view: RedundancyView) -> list[replies.RunningWait]:

@@ -177,6 +177,15 @@ class ClusterDispatcher:
 
         return poll.map(choose)
 
+    def find_releasable(self, address: Address, now: float) -> Deferred[tuple[NodeIdentity, m.Client] | None]:
+        """Like :meth:`find_lease`. Without an active lease, find an ended one for which this node keeps the address."""
+
+        def find_kept() -> tuple[NodeIdentity, m.Client] | None:
+            client = self._responder.kept(address, now)
+            return None if client is None else (NO_PEER, client)
+
+        return self.find_lease(address, now).map(lambda found: found or find_kept())
+
     def has_ended(self, address: Address, holder: bytes, now: float) -> Deferred[bool]:
         """Return whether ``holder`` no longer leases ``address``; False if the node responsible does not reply.
 

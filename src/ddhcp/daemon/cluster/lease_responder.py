@@ -53,6 +53,12 @@ class LeaseResponder:
         leases, _ = self._node.inspect.leases(address, 1, copies=True, ipv6=address >= FIRST_SLOT)
         return next((self._client(x, now) for x in leases if x.address == address and x.state == "leased"), None)
 
+    def kept(self, address: Address, now: float) -> Client | None:
+        """Return the ended lease for whose client this node keeps an address, if the operator may release it."""
+        inspect = self._node.inspect
+        lease = inspect.record(address) if inspect.forecast.is_releasable(address, now) else None
+        return self._client(lease, now) if lease is not None and lease.state == "kept" else None
+
     def _client(self, lease: StoredLease, now: float) -> Client:
         seen = self._node.inspect.sighting(lease.address)
         left_s = math.ceil(max(-_MAX_DURATION_S, min(_MAX_DURATION_S, lease.expires_at - now)))

@@ -1,0 +1,179 @@
+"""Read-only queries that say when an address can go to a new client, and what must happen first.
+
+A forecast is an upper bound, and no decision depends on it. ``tests/daemon/test_delayed_edits.py`` compares forecasts
+with what clients get.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from ...dhcp import suboptions
+from ...dhcp.constants import RELAY_CIRCUIT_ID, RELAY_REMOTE_ID
+from ...primitives.identifiers import Address, NodeIdentity
+from ..identity.peer import Peer
+from ..policy import Reservation
+from ..state.component import Component
+from ..state.failover_times import margin_s, with_margin_s
+from ..state.lease import KEPT, LEASED, SELF, Lease
+from ..state.relation import is_listed
+from ..state.replica_sets import NOBODY
+from ..wiring import Components
+from .waits import WaitInspection
+
+
+@dataclass(frozen=True, slots=True)
+class Forecast:
+    """The steps after which an address is available, in their order. False if there are none."""
+
+    missing: frozenset[NodeIdentity] = frozenset()  # these servers return, or are declared down
+    needs_release: bool = False  # the operator ends another client's binding
+    wait_s: float = 0.0  # this time passes
+    is_bound: bool = False  # another client's binding is among the causes
+
+    def __bool__(self) -> bool:
+        return bool(self.missing) or self.needs_release or self.wait_s > 0
+
+    def __or__(self, other: Forecast) -> Forecast:
+        return Forecast(
+            missing=self.missing | other.missing,
+            needs_release=self.needs_release or other.needs_release,
+            wait_s=max(self.wait_s, other.wait_s),
+            is_bound=self.is_bound or other.is_bound,
+        )
+
+
+class ForecastInspection(Component):
+    """Makes forecasts. Those of a reservation or release are the same before and after that edit."""
+
+    def __init__(self, components: Components, running: WaitInspection) -> None:
+        super().__init__(components)
+        self._running = running
+        self._authority = components.authority
+        self._partners = components.partners
+        self._standing = components.standing
+        self._waits = components.waits
+
+    def at(self, address: Address, now: float) -> Forecast:
+        """Return the forecast for the host of a reserved address, or for the address of an ended binding."""
+        if (host := self._leases.plan.reservation(address)) is not None:
+            return self.of_reservation(address, host, now)
+        lease = self._binding(address)
+        return self._of_binding(lease, None, now) if lease is not None and lease.state is KEPT else Forecast()
+
+    def of_reservation(self, address: Address, host: Reservation, now: float) -> Forecast:
+        """Return when a host gets an address that is reserved for it now."""
+        if (lease := self._binding(address)) is not None:
+            return Forecast() if _is_of(lease, host) else self._of_binding(lease, host, now)
+        if not self._needs_allocator(address, host, now):
+            return Forecast()
+        running = self._running
+        wait = running.at(address, now)
+        found = Forecast(
+            wait_s=max([0.0 if wait is None else wait.ends_s, *running.of_deciders(address, now).values()])
+        )
+        missing = [node for node in running.missing_holders(address, now) if not running.is_down(node)]
+        return found | self._of_takeover(missing, self._longest_s(address, now)) if missing else found
+
+    def of_release(self, address: Address, now: float) -> Forecast:
+        """Return when another client can get an address that is released now."""
+        host = self._leases.plan.reservation(address)
+        if (lease := self._binding(address)) is None:
+            return Forecast()
+        return self._of_binding(lease, host, now, is_released_now=True)
+
+    def of_new_range(self, longest_s: float) -> Forecast:
+        """Return when all addresses of a new range can be leased. ``longest_s``: the longest lease in its subnet."""
+        missing = [peer.address for peer in self._missing_partners() if not self._partners.is_stopped(peer)]
+        return self._of_takeover(missing, longest_s) if missing else Forecast()
+
+    def is_releasable(self, address: Address, now: float) -> bool:
+        """Return whether the operator may end a binding: no client but its own can have the address."""
+        if (lease := self._binding(address)) is None:
+            return False
+        is_kept = lease.state is KEPT and not lease.ending.has_agreed
+        return lease.state is LEASED or (is_kept and self._authority.node_for(address, now) == SELF)
+
+    # --- until a binding has ended ----------------------------------------------------------------
+
+    def _binding(self, address: Address) -> Lease | None:
+        return self._leases.binding(address) if address in self._context.pool else None
+
+    def _of_binding(
+        self, lease: Lease, host: Reservation | None, now: float, *, is_released_now: bool = False
+    ) -> Forecast:
+        address = lease.address
+        replicas = self._replica_sets.at(address)
+        voters = [x for x in replicas.peers if x.is_unreachable and not self._partners.cannot_have(x, lease, replicas)]
+        found = Forecast(frozenset(peer.address for peer in voters), is_bound=True)
+        wait = self._running.at(address, now)
+        if is_released_now:
+            is_ended = all(self._was_silent(peer, now) for peer in voters)
+        else:
+            is_released = lease.ending.is_early and wait is None
+            is_ended = is_released and all(self._was_silent(peer, lease.ending.released_at) for peer in voters)
+        if not is_ended and self.is_releasable(address, now):
+            found |= Forecast(needs_release=True)
+        elif not is_ended:
+            renewed_s = with_margin_s(max(lease.term_s, self._longest_s(address, now))) if voters else 0.0
+            left_s = lease.expires_at + margin_s(lease) - now
+            found |= Forecast(wait_s=max(left_s, renewed_s, 0.0 if wait is None else wait.ends_s))
+        # A stopped partner that is declared down no longer counts as knowing a new reservation.
+        ends_stop = any(map(self._partners.is_stopped, voters)) and self._leases.plan.is_in_ranges(address)
+        if ends_stop or self._needs_allocator(address, host, now):
+            found |= self._of_allocator(address, now)
+        return found
+
+    def _was_silent(self, peer: Peer, released_at: float) -> bool:
+        """Return whether a release will count as later than all grants of a peer, once that is declared down."""
+        partners = self._partners
+        is_dated = partners.has_timer and bool(peer.partner_address) and self._context.has_clock_run_since(released_at)
+        return is_dated and peer.failed_at < released_at and not partners.is_heard(peer, released_at)
+
+    # --- until a free address has a running allocator ---------------------------------------------
+
+    def _needs_allocator(self, address: Address, host: Reservation | None, now: float) -> bool:
+        """Return whether only an address's allocator may bind it, since some server may take it for dynamic."""
+        if not self._leases.plan.is_in_ranges(address):
+            return False
+        if host is None:
+            return True
+        absent = [x for x in self._peers.partners.values() if x.is_unreachable or x.is_down]
+        if all(map(self._partners.is_stopped, absent)) and not self._replica_sets.unmet_members():
+            return False  # the others learn of the reservation within seconds
+        replicas = self._replica_sets.get(self._context.pool.index_of(address))
+        return not self._authority.is_reserved_everywhere(address, replicas, now)
+
+    def _of_allocator(self, address: Address, now: float) -> Forecast:
+        """Return the steps that follow the end of a binding."""
+        replicas = self._replica_sets.at(address)
+        allocator = self._leases.allocator(address)
+        if allocator == SELF:
+            return Forecast(wait_s=max(0.0, self._waits.for_own_addresses(replicas).ends_at - now))
+        if missing := [x.address for x in replicas.peers if x.is_unreachable and allocator in (x.address, NOBODY)]:
+            return self._of_takeover(missing, self._longest_s(address, now))
+        if replicas.has_live(allocator):
+            return Forecast()
+        return Forecast(wait_s=max(0.0, self._waits.for_takeover(replicas).ends_at - now))
+
+    def _of_takeover(self, missing: list[NodeIdentity], longest_s: float) -> Forecast:
+        """Return the wait that ``peer-down`` would begin. A takeover needs every missing partner declared down."""
+        nodes = frozenset([*missing, *(peer.address for peer in self._missing_partners())])
+        are_unknown_leases_short = len(nodes) == 1 and self._standing.state.is_confirmed
+        lease_s = min(longest_s, self._context.config.lead_time_s) if are_unknown_leases_short else longest_s
+        return Forecast(nodes, wait_s=with_margin_s(lease_s))
+
+    def _missing_partners(self) -> list[Peer]:
+        return [peer for peer in self._peers.partners.values() if peer.is_unreachable and not peer.is_down]
+
+    def _longest_s(self, address: Address, now: float) -> int:
+        return self._times.longest_at_s(self._context.pool.index_of(address), now)
+
+
+def _is_of(lease: Lease, host: Reservation) -> bool:
+    """Return whether a binding is a host's, also by the name or the switch port that the binding has recorded."""
+    if is_listed(lease, host) or lease.hostname.lower() in map(bytes.lower, host.hostnames):
+        return True
+    relay = suboptions(lease.relay_info if lease.ipv6 is None else lease.ipv6.encoded())
+    wanted = ((host.circuit_ids, RELAY_CIRCUIT_ID), (host.remote_ids, RELAY_REMOTE_ID))
+    return bool(host.ports) and all(relay.get(code) in ids for ids, code in wanted if ids)

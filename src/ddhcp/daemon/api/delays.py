@@ -1,0 +1,184 @@
+"""Say what of an edit cannot take effect yet, and what a missing partner may do without knowing the edit.
+
+The warning follows from two configurations, so it is the same for every way to edit, and for a preview.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from functools import reduce
+from itertools import islice
+from operator import or_
+from shlex import quote
+from typing import Final
+
+from ...core import Node, Pool
+from ...core.address_set import AddressSet
+from ...core.authority.partners import STOPPED
+from ...core.authority.waits import ENDED, REASONS
+from ...core.inspection.forecast import Forecast
+from ...core.policy import Policy, Reservation
+from ...core.state.address_plan import AddressPlan
+from ...core.views import ReplicaPeerView
+from ...primitives.identifiers import Address, ScopeNumber
+from .applied_config import AppliedConfig
+from .health import counted, listed
+from .redundancy import label, labels
+from .rows import leased_text
+from .waits import advice, describe_waits, running_waits
+
+MAX_FORECASTS: Final = 2000  # new reservations of one edit; each takes time in the main loop
+
+
+@dataclass(frozen=True, slots=True)
+class Effects:
+    """The parts of an edit that may depend on other servers."""
+
+    reserved: Mapping[Address, Reservation]  # the addresses that get a host, or another one
+    ends_reservation: bool
+    changes_prefix_length: bool
+    raises_times: bool
+    new_range_lease_s: int  # the longest lease in the subnets that get new addresses; 0 if none does
+
+
+def effects_of(before: AppliedConfig, after: AppliedConfig) -> Effects:
+    """Compare two configurations. Safe in a thread."""
+    old, new = _hosts(before.policy), _hosts(after.policy)
+    edited = {address: host for address, host in new.items() if old.get(address) is not host}
+    reserved = {x: host for x, host in edited.items() if x not in old or old[x].fingerprint() != host.fingerprint()}
+    raises_times = after.config.lead_time_s > before.config.lead_time_s
+    new_range_lease_s = 0
+    # Most edits change one reservation, and need no address plans.
+    if not after.policy.differs_only_in_plain_hosts(before.policy) or _bounds(before) != _bounds(after):
+        old_terms = _terms(before)
+        known_s = max(old_terms.values(), default=0)
+        raises_times |= any(term_s > old_terms.get(subnet, known_s) for subnet, term_s in _terms(after).items())
+        raises_times |= any(_outlasts(host, old.get(x), x, after) for x, host in edited.items())
+        new_range_lease_s = _new_range_lease_s(before.plan, after)
+    return Effects(
+        reserved=reserved,
+        ends_reservation=not old.keys() <= new.keys() or not old.keys().isdisjoint(reserved),
+        changes_prefix_length=_changes_prefix_length(before.policy, after.policy),
+        raises_times=raises_times,
+        new_range_lease_s=new_range_lease_s,
+    )
+
+
+def _hosts(policy: Policy) -> Mapping[Address, Reservation]:
+    return policy.hosts.by_address if policy.slots is None else policy.hosts.by_address | policy.slots.reserved
+
+
+def _bounds(applied: AppliedConfig) -> tuple[Pool, int]:
+    """Return what decides ranges and lease times besides the policy."""
+    return applied.config.pool, applied.config.lease_time_s
+
+
+def _term_s(applied: AppliedConfig, scope: ScopeNumber) -> int:
+    return applied.plan.longest_lease_s(scope, applied.config.lease_time_s)
+
+
+def _terms(applied: AppliedConfig) -> dict[object, int]:
+    """Return the longest dynamic lease of each subnet."""
+    plan = applied.plan
+    return {
+        plan.network6_of(x) or plan.network_of(x): _term_s(applied, x) for x in plan.scope_numbers if plan.size_of(x)
+    }
+
+
+def _outlasts(host: Reservation, former: Reservation | None, address: Address, applied: AppliedConfig) -> bool:
+    """Return whether a host in a range gets a lease time beyond its former one and that of its subnet."""
+    lease_s = host.profile.lease_time_s
+    if not lease_s or (scope := applied.plan.scope_at(address)) is None or not applied.plan.is_in_ranges(address):
+        return False
+    former_s = 0 if former is None else former.profile.lease_time_s or 0
+    return lease_s > max(former_s, _term_s(applied, scope))
+
+
+def _new_range_lease_s(before: AddressPlan, after: AppliedConfig) -> int:
+    known = AddressSet(span for scope in before.scope_numbers for span in before.dynamic_spans(scope))
+    grown = [x for x in after.plan.scope_numbers if any(known.gaps(*span) for span in after.plan.dynamic_spans(x))]
+    return max((_term_s(after, scope) for scope in grown), default=0)
+
+
+def _changes_prefix_length(before: Policy, after: Policy) -> bool:
+    """Return whether a new prefix pool overlaps a former one with another delegated length."""
+    old, new = ({pool for subnet in each.subnets6 for pool in subnet.prefix_pools} for each in (before, after))
+    return any(x.length != y.length and x.prefix.overlaps(y.prefix) for x in old - new for y in new - old)
+
+
+def edit_warning(node: Node, effects: Effects, now: float) -> str:
+    """Return the field ``warning`` of an edit's reply; empty if the whole edit takes effect at once."""
+    absent = [peer for peer in node.inspect.known_peers(now) if peer.is_partner and peer.state != "up"]
+    found = list(_reservations(node, effects.reserved, now))
+    if effects.new_range_lease_s:
+        found += _new_ranges(node, effects.new_range_lease_s, now)
+    if absent and effects.raises_times:
+        found.append(_raised_times(absent))
+    if absent and (effects.changes_prefix_length or effects.ends_reservation):
+        missed = "length of prefixes" if effects.changes_prefix_length else "reservations"
+        found.append(
+            f"{labels(absent)} will go by the earlier {missed} until contact returns, and may lease an address "
+            "twice. Do not let it serve without this server."
+        )
+    return " ".join([*found, *_kept_by_stopped(node, effects.reserved, absent)])
+
+
+def release_warning(node: Node, address: Address, now: float) -> str:
+    """Return the field ``warning`` for the release of an address; empty if that frees the address at once."""
+    if not (forecast := node.inspect.forecast.of_release(address, now)):
+        return ""
+    name = leased_text(node.inspect, address)
+    return f"The release does not free {name} yet. {advice(node.inspect, forecast, [name], now)}"
+
+
+def _reservations(node: Node, reserved: Mapping[Address, Reservation], now: float) -> Iterator[str]:
+    """Describe the reservations that wait: first those that need ``release``, then the others."""
+    inspect = node.inspect
+    examined = islice(reserved.items(), MAX_FORECASTS)
+    delayed = {x: found for x, host in examined if (found := inspect.forecast.of_reservation(x, host, now))}
+    for needs_release in (True, False):
+        addresses = sorted(x for x, found in delayed.items() if found.needs_release is needs_release)
+        if not addresses:
+            continue
+        names = [leased_text(inspect, address) for address in addresses]
+        whose = "its host" if len(names) == 1 else "their hosts"
+        yield f"{listed(names)} cannot go to {whose} yet; dynamic addresses stand in meanwhile."
+        if not needs_release:
+            yield from running_waits(inspect, max(addresses, key=lambda x: delayed[x].wait_s), now)
+        yield advice(inspect, reduce(or_, (delayed[x] for x in addresses)), names, now)
+    if delayed and len(reserved) > MAX_FORECASTS:
+        rest = counted(len(reserved) - MAX_FORECASTS, "further reservation")
+        yield f"The same may apply to {rest}; see `ddhcpctl explain ADDRESS`."
+
+
+def _new_ranges(node: Node, lease_s: int, now: float) -> Iterator[str]:
+    inspect = node.inspect
+    waits = [wait for wait in inspect.waits.all(now) if REASONS[wait.reason].addresses != ENDED]
+    if forecast := inspect.forecast.of_new_range(lease_s) | Forecast(wait_s=waits[0].ends_s if waits else 0.0):
+        yield "Some or all of the new addresses may be unusable for now."
+        if waits:
+            yield describe_waits(waits[:1])
+        yield advice(inspect, forecast, [], now)
+
+
+def _raised_times(absent: list[ReplicaPeerView]) -> str:
+    text = (
+        f"Lease and lead times stay within those that {labels(absent)} has acknowledged, until it is back or retired."
+    )
+    if any(peer.is_running for peer in absent):
+        return text
+    commands = " and ".join(f"`ddhcpctl retire {quote(label(peer))}`" for peer in absent)
+    return f"{text} If it will never return, run {commands}; the longer time then applies from each next renewal."
+
+
+def _kept_by_stopped(
+    node: Node, reserved: Mapping[Address, Reservation], absent: list[ReplicaPeerView]
+) -> Iterator[str]:
+    """Warn if a stopped partner has kept an address that is reserved now."""
+    for peer in (each for each in absent if each.phase == STOPPED.name):
+        if kept := [leased_text(node.inspect, x) for x in reserved if node.inspect.allocator(x) == peer.address]:
+            yield (
+                f"{label(peer)} is stopped, and takes {listed(kept)} for free. It may lease such an address if it "
+                "starts without contact to this server. An address outside the ranges is always safe."
+            )
