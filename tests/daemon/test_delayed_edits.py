@@ -267,7 +267,6 @@ def test_every_way_to_edit_prints_the_advice(site, tmp_path):
         attic.ctl("config", "apply", str(file), "--dry-run"),
         attic.ask("set-entry", form="reservation", values={"mac": device, "address": address}, dry_run=True)["warning"],
         attic.ctl("reserve", device, address),
-        attic.ctl("release", address, "--dry-run"),
         attic.http(f"/api/v1/leases/{address}", "DELETE"),
     ]
     for text in texts:

@@ -365,6 +365,7 @@ class LeaseFields(TypedDict):
     there_s: Annotated[Count | None, "Time since the client arrived at that node"]
     heard_ago_s: Annotated[Count | None, "Time since the last renewal"]
     reserved: Annotated[bool, "Whether the address is reserved for a host"]
+    former_host: NotRequired[Annotated[bool, "The address is kept for the unknown host of a removed reservation"]]
     maker: NotRequired[Annotated[str | None, "Device vendor; only in swarm-wide client lists"]]
     label: NotRequired[Label]
 

@@ -13,7 +13,7 @@ from ...api.arguments import MAX_NUMBER, Arguments, RequestError, address_argume
 from ..queries import Object, Queries
 from .options import option_data, options_argument
 from .subnets import GLOBAL, Subnets
-from .wire import listing, not_found, octets_argument, reply, text_argument, u32_argument, unsupported
+from .wire import changed, listing, not_found, octets_argument, reply, text_argument, u32_argument, unsupported
 
 _FRESH_S: Final = 2.0  # for which a list of all hosts is reused; a change of the shared configuration ends that
 _PAGING_S: Final = 60.0  # the same for later pages
@@ -125,17 +125,15 @@ async def get_by_hostname(queries: Queries, arguments: Arguments) -> Object:
 
 async def add(queries: Queries, arguments: Arguments) -> Object:
     """Execute ``reservation-add``, which never overwrites."""
-    await _write(queries, arguments, is_new=True)
-    return reply("Host added.")
+    return changed("Host added.", await _write(queries, arguments, is_new=True))
 
 
 async def update(queries: Queries, arguments: Arguments) -> Object:
     """Execute ``reservation-update``, which replaces all that Kea knows of a host."""
-    await _write(queries, arguments, is_new=False)
-    return reply("Host updated.")
+    return changed("Host updated.", await _write(queries, arguments, is_new=False))
 
 
-async def _write(queries: Queries, arguments: Arguments, *, is_new: bool) -> None:
+async def _write(queries: Queries, arguments: Arguments, *, is_new: bool) -> Object:
     host = arguments.get("reservation")
     if not isinstance(host, dict):
         raise RequestError('"reservation" must be an object')
@@ -157,7 +155,7 @@ async def _write(queries: Queries, arguments: Arguments, *, is_new: bool) -> Non
             raise RequestError("Host not updated (not found).")
         _require_editable(before[0])
     address = await _free_address(queries, subnets, host, device)
-    await queries.change(
+    return await queries.change(
         "reserve-host", mac=device, subnet=subnets.rows[number]["network"], address=address, replace=True, limit=0,
         only="new" if is_new else "existing", **{name: host.get(key, "") for key, name in _TEXTS.items()},
         next_server="" if host.get("next-server") in (None, _NO_ADDRESS) else host["next-server"],
@@ -207,7 +205,7 @@ async def delete(queries: Queries, arguments: Arguments) -> Object:
         return not_found("Host not deleted (not found).")
     row = found[0]
     _require_editable(row)
-    await queries.change(
+    answer = await queries.change(
         "unreserve-host", mac=_devices(row)[0], subnet=row["subnets"][0], address=row["address"], limit=0
     )
-    return reply("Host deleted.")
+    return changed("Host deleted.", answer)

@@ -16,7 +16,7 @@ from ...api.arguments import Arguments, RequestError, address_argument
 from ...api.declarations import MAX_PAGE
 from ..queries import MAX_STEPS, ROWS_PER_STEP, Object, Queries
 from .subnets import Subnets
-from .wire import MAX_U32, listing, not_found, octets_argument, reply, text_argument, u32_argument
+from .wire import MAX_U32, changed, listing, not_found, octets_argument, reply, text_argument, u32_argument
 
 STATES: Final = {"leased": 0, "declined": 1}  # Kea reclaims or never stores the others
 _POLLS: Final = 10  # of up to 1.5 s each, for the peers' leases
@@ -185,9 +185,9 @@ async def delete(queries: Queries, arguments: Arguments) -> Object:
         raise RequestError("deleting a declined lease is unsupported by ddhcp; it ends after conflicts.probation")
     mac = lease["hw-address"] if read_mac(lease["hw-address"]) else None
     try:
-        await queries.change("release", address=lease["ip-address"], mac=mac, client_id=lease.get("client-id"))
+        answer = await queries.change("release", address=lease["ip-address"], mac=mac, client_id=lease.get("client-id"))
     except RequestError as error:
         if error.kind != "not-found":
             raise
         return not_found(_NOT_FOUND)
-    return reply("IPv4 lease deleted.")
+    return changed("IPv4 lease deleted.", answer)

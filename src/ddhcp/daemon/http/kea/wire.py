@@ -29,6 +29,11 @@ def reply(text: str, arguments: Object | None = None, result: Result = Result.SU
     return {"result": result, "text": text} | ({} if arguments is None else {"arguments": arguments})
 
 
+def changed(text: str, answer: Object) -> Object:
+    """Build the reply to a change. Kea's own text is followed by what of the change must wait."""
+    return reply(f"{text} {answer['warning']}" if "warning" in answer else text)
+
+
 def not_found(text: str) -> Object:
     """Build the reply for a record that does not exist."""
     return reply(text, result=Result.EMPTY)
