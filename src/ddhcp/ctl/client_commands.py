@@ -94,14 +94,9 @@ def _reserve_host(daemon: Daemon, options: argparse.Namespace, client: ClientLoo
     if options.no_address:
         address = None
     elif address is None and not has_settings:
-        reserved = [(row["address"], mac) for row in client.reservations if row["address"]]
-        means_ipv6 = client.duid and client.leases6
-        active = [] if reserved or means_ipv6 else client.active_leases(macs)
-        leases = [(row["address"], row["mac"] if row["mac"] in macs else mac) for row in active]
-        address, mac = next(iter(reserved or leases), (None, mac))
+        address, mac = _present_ipv4(client, macs)
     if address is None and not (options.name or has_settings):
-        leased = [row["address"] for row in client.leases6 if row["state"] == "leased"]
-        address = min(leased, key=lambda each: "/" in each, default=None)
+        address = _present_ipv6(client)
     if address is None and not (options.name or has_settings or client.reservations):
         raise CtlError(f"{mac} has no address now; give one: ddhcpctl reserve {mac} 10.0.0.9")
     reply = _ask(
@@ -123,6 +118,22 @@ def _reserve_host(daemon: Daemon, options: argparse.Namespace, client: ClientLoo
         lines.append(f"{address} is still leased to {holder} for up to {duration(lease['expires_in_s'])}.")
         lines.append(f"If that client is gone, free it now: ddhcpctl release {address}")
     return _report(options, reply, *lines)
+
+
+def _present_ipv4(client: ClientLookup, macs: tuple[str, ...]) -> tuple[str | None, str]:
+    """Return the address that is reserved for a device, else the one that it leases, with the MAC address to use."""
+    mac = macs[0]
+    reserved = [(row["address"], mac) for row in client.reservations if row["address"]]
+    means_ipv6 = client.duid and client.leases6
+    active = [] if reserved or means_ipv6 else client.active_leases(macs)
+    leases = [(row["address"], row["mac"] if row["mac"] in macs else mac) for row in active]
+    return next(iter(reserved or leases), (None, mac))
+
+
+def _present_ipv6(client: ClientLookup) -> str | None:
+    """Return a device's leased IPv6 address, else its delegated prefix."""
+    leased = [row["address"] for row in client.leases6 if row["state"] == "leased"]
+    return min(leased, key=lambda each: "/" in each, default=None)
 
 
 def _listed(options: argparse.Namespace) -> int | None:

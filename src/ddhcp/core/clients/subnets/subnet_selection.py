@@ -202,15 +202,16 @@ class SubnetSelector(Component):
             return scopes[0] if scopes else networks[0]
         if len(scopes) < 2:
             return scopes[0] if scopes else None
+        return self._choose(request, scopes, reserved)
+
+    def _choose(self, request: Message, scopes: list[ScopeNumber], reserved: Address | None) -> ScopeNumber:
+        """Choose among several scopes. That of a reserved address is the first."""
         requested = request.requested_address or request.ciaddr
         requested_scope = self._plan.scope_at(requested) if requested else None
         # A member with an ordinary address moves to its class's range when it starts, and so loses no connection.
         is_rebooting = request.message_type == c.REQUEST and not request.ciaddr and request.server_identifier is None
         if reserved is None and (is_rebooting or request.message_type == c.DISCOVER):
-            preferred = [scope for scope in scopes if plan.scopes[scope].network != scope]
-            if any(self._leases.free_in_scope(scope) or self._is_worth_waiting(scope) for scope in preferred):
-                ordinary = {plan.scopes[scope].network for scope in preferred}
-                scopes = [scope for scope in scopes if scope not in ordinary]
+            scopes = self._preferring_class_ranges(scopes)
         if request.message_type != c.DISCOVER and requested_scope in scopes:
             return requested_scope
         if reserved is not None:
@@ -222,9 +223,26 @@ class SubnetSelector(Component):
                 return scope
         if requested_scope in scopes:
             scopes.insert(0, requested_scope)
-        ready = (scope for scope in scopes if self._leases.free_in_scope(scope) or self._is_worth_waiting(scope))
-        to_come = (scope for scope in scopes if scope not in self._demand.full)
-        return next(ready, next(to_come, scopes[0]))
+        return self._first_with_room(scopes)
+
+    def _preferring_class_ranges(self, scopes: list[ScopeNumber]) -> list[ScopeNumber]:
+        """Leave out the ordinary ranges beside the ranges of a client's classes, while one of the latter has room."""
+        plan = self._plan
+        preferred = [scope for scope in scopes if plan.scopes[scope].network != scope]
+        if not any(self._has_room(scope) for scope in preferred):
+            return scopes
+        ordinary = {plan.scopes[scope].network for scope in preferred}
+        return [scope for scope in scopes if scope not in ordinary]
+
+    def _first_with_room(self, scopes: list[ScopeNumber]) -> ScopeNumber:
+        """Return the first scope that has room, else the first in which a block may be claimed, else the first."""
+        for scope in scopes:
+            if self._has_room(scope):
+                return scope
+        return next((scope for scope in scopes if scope not in self._demand.full), scopes[0])
+
+    def _has_room(self, scope: ScopeNumber) -> bool:
+        return bool(self._leases.free_in_scope(scope)) or self._is_worth_waiting(scope)
 
     def has_ranges(self, networks: tuple[ScopeNumber, ...]) -> bool:
         """Return whether any of these subnets leases addresses without a reservation, if only to some classes."""
@@ -264,29 +282,40 @@ def networks_of(
     """
     prefix = Network(pool.prefix, pool.prefix_len)
     configured = AddressSet([subnet.network.span for subnet in policy.subnets])
-    named = {subnet.interface for subnet in policy.subnets}
     here = [network_of(address, prefix_len) for link in links for address, prefix_len in link.addresses]
-    own = {_own_network(link, configured) for link in links if link.name not in named}
-    kept = [network for network in before if network in here or not any(_overlap(network, other) for other in here)]
-    # Given flags alone, a single link in a part of the prefix serves all of it, as the classic daemon does.
-    has_several = len(links) > 1 or any(network.prefix_len > prefix.prefix_len for network in before)
-    has_file = any(link.surroundings is not None for link in links)
+    kept = [network for network in before if network in here or not _overlaps_any(network, here)]
+    by_link = {*kept, *_own_networks(links, policy, configured)} if policy.serves_links else set()
+    smallest_part = _smallest_part(links, pool, before)
     found: list[Network] = []
     around: list[Network] = []
     for network in dict.fromkeys([*kept, *here]):
         if not policy.serves_prefix or not _overlap(network, prefix):
-            has_range = any(addresses.first in network for addresses in policy.ranges)
-            is_wanted = has_range or (policy.serves_links and (network in own or network in kept))
+            is_wanted = network in by_link or any(addresses.first in network for addresses in policy.ranges)
         elif network.prefix_len < prefix.prefix_len:
             around.append(network)
             continue
         else:
-            is_whole_block = 1 << (32 - network.prefix_len) >= pool.block_size
-            is_wanted = network != prefix and (has_several or (has_file and is_whole_block))
-        is_taken = configured.overlaps(network.prefix, network.last) or any(_overlap(network, x) for x in found)
+            is_wanted = network != prefix and 1 << (32 - network.prefix_len) >= smallest_part
+        is_taken = configured.overlaps(network.prefix, network.last) or _overlaps_any(network, found)
         if is_wanted and _is_servable(network) and not is_taken:
             found.append(network)
     return (*found[:MAX_NETWORKS], *around)
+
+
+def _smallest_part(links: list[ClientLink], pool: Pool, before: tuple[Network, ...]) -> int:
+    """Return how many addresses a link's network within the pool's prefix needs to be served as a subnet."""
+    if len(links) > 1 or any(network.prefix_len > pool.prefix_len for network in before):
+        return 1
+    # Given flags alone, a single link in a part of the prefix serves all of it, as the classic daemon does.
+    has_file = any(link.surroundings is not None for link in links)
+    return pool.block_size if has_file else 1 << (32 - pool.prefix_len)
+
+
+def _own_networks(links: list[ClientLink], policy: Policy, configured: AddressSet) -> list[Network]:
+    """Return the own network of each link that no subnet names as its interface."""
+    named = {subnet.interface for subnet in policy.subnets}
+    found = [_own_network(link, configured) for link in links if link.name not in named]
+    return [network for network in found if network is not None]
 
 
 def _own_network(link: ClientLink, configured: AddressSet) -> Network | None:
@@ -303,3 +332,7 @@ def _is_servable(network: Network) -> bool:
 
 def _overlap(one: Network, other: Network) -> bool:
     return one.prefix in other or other.prefix in one
+
+
+def _overlaps_any(network: Network, others: list[Network]) -> bool:
+    return any(_overlap(network, other) for other in others)
