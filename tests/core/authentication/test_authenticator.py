@@ -50,11 +50,12 @@ class Side:
 def converse(sender: Side, receiver: Side, now: float = START) -> list[bytes]:
     """Deliver all challenges and responses, and return the messages that the receiver accepts."""
     accepted = []
-    while sender.sent or receiver.sent:
+    for _ in range(8):
         if receiver.sent:
             sender.receive(receiver, receiver.sent.pop(0), now)
         if sender.sent:
             accepted += receiver.receive(sender, sender.sent.pop(0), now)
+    assert sender.sent == receiver.sent == [], "the exchange does not end"
     return accepted
 
 

@@ -164,7 +164,8 @@ def test_keys_are_rotated_without_dropping_messages() -> None:
         assert "swarm.drop.unknown-key" not in statistics
         assert "swarm.drop.bad-seal" not in statistics
     swarm.feed(1, e.Reconfigure(STRICT))
-    swarm.run_for(60)
+    swarm.feed(1, e.SendMemo(b"old key", swarm.addresses[0]))
+    swarm.run_for(1)
     assert swarm.nodes[0].statistics()["swarm.drop.unknown-key"], "the removed key is refused"
 
 
