@@ -394,6 +394,7 @@ def _sample(status: Object) -> Object:
         "leased": status["leases"]["leased"],
         "free": status["leases"]["free"],
         "used": status["addresses"]["used"] + (status["ipv6"]["addresses"]["used"] if status["ipv6"] else 0),
+        "free_everywhere": status["addresses"]["free"],
         "ours": status["blocks"]["ours"],
         "taken": status["pool"]["blocks"] - status["blocks"]["free"],
         "peers": status["peers"]["known"],

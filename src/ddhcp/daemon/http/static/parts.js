@@ -67,7 +67,7 @@ export function Usage({ of, name }) {
       <div class="meter" role="meter" aria-label=${`Use of ${name}`} aria-valuenow=${Math.floor(percent)} data-level=${level}>
         <div style=${{ width: `${Math.ceil(percent)}%` }} />
       </div>
-      <p class="quiet small">${count(of.used)} of ${size} used</p>
+      <p class="quiet small">${count(of.used)} of ${size} used${of.reservations > 0 && `, plus ${count(of.reservations)} reserved`}</p>
     </div>`;
 }
 

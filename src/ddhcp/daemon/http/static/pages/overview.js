@@ -8,6 +8,7 @@ import { commandsIn, Problem } from "../remedies.js";
 import { href } from "../route.js";
 import { Sparkline } from "../sparkline.js";
 import { html, shared, useEffect } from "../view.js";
+import { leaseCounts } from "./servers.js";
 import { allSubnets, byUrgency, SubnetTable } from "./subnets.js";
 
 const MAX_SUBNETS = 8;
@@ -76,7 +77,8 @@ function Problems({ id, title, problems, networks }) {
     <//>`;
 }
 
-function Charts() {
+// The figures come from the status, because the last sample lags behind the list of devices.
+function Charts({ data }) {
   const { data: { samples = [], every_s: interval } = {} } = useData("history", { everyMs: 10000 });
   const total = (sample, name) => sample[name] + sample[`${name}6`];
   const rates = samples.slice(1).map((sample, at) => {
@@ -84,18 +86,21 @@ function Charts() {
     const requests = total(sample, "requests") - total(samples[at], "requests");
     return [sample.time, requests < 0 || seconds > 3 * interval ? null : requests / seconds];
   });
+  const series = (name) => samples.map((sample) => [sample.time, sample[name]]);
+  const [leases4, leases6] = leaseCounts(data);
+  const hasAll = data.peers.known <= data.redundancy.peers.filter((peer) => peer.partner).length && data.peers.known <= data.replicas;
+  // [title, figure, points, note]
   const charts = [
-    ["Addresses in use", samples.map((sample) => [sample.time, sample.used])],
-    ["Leases on this server", samples.map((sample) => [sample.time, sample.served])],
-    ["Requests per second", rates],
-  ];
-  const latest = (points) => points.at(-1)?.[1] ?? null;
+    [hasAll ? "Leases" : "Leases on this server", leases4 + leases6, series("served"), data.ipv6 && `${count(leases4)} IPv4, ${count(leases6)} IPv6`],
+    data.addresses.size > 0 && ["Free IPv4 addresses", data.addresses.free, series("free_everywhere")],
+    ["Requests per second", rates.at(-1)?.[1] ?? null, rates],
+  ].filter(Boolean);
   return html`
     <div class="cards">
-      ${charts.map(([title, points]) => html`
+      ${charts.map(([title, figure, points, note]) => html`
         <section class="panel card">
-          <h2>${title}</h2>
-          <p class="big">${latest(points) === null ? "–" : count(Number(round(latest(points))))}</p>
+          <h2>${title}${note && ` (${note})`}</h2>
+          <p class="big">${figure === null ? "–" : count(Number(round(figure)))}</p>
           <${Sparkline} points=${points} label=${`${title} in the last hour`} />
         </section>`)}
     </div>`;
@@ -131,5 +136,5 @@ export function Overview() {
     <${Panel} title="Subnets" tools=${subnets.length > MAX_SUBNETS && html`<a href=${href("subnets")}>All ${count(subnets.length)}</a>`}>
       ${loaded.data ? html`<${SubnetTable} subnets=${subnets.slice(0, MAX_SUBNETS)} />` : html`<${Loading} ...${loaded} />`}
     <//>
-    <${Charts} />`;
+    ${current.data && html`<${Charts} data=${current.data} />`}`;
 }

@@ -11,14 +11,18 @@ export const TABS = [["servers", "Servers"], ["blocks", "Blocks"], ["events", "E
 const MAX_SHOWN = 200;
 const LOOPBACK = /^(localhost|127\..*|\[::1\])$/;
 
-function ThisServer({ name, address, client_address: onLink, version, uptime_s: uptime, client_interfaces: interfaces, leases, ipv6, redundancy }) {
-  const hasPartner = redundancy.peers.some((peer) => peer.partner); // then either server renews every lease
-  const leased = hasPartner ? redundancy.leases + redundancy.leases6 : leases.leased + (ipv6?.leases.leased ?? 0);
+// Returns [IPv4 leases, DHCPv6 leases] that this server answers for. With a partner, either renews every lease.
+export function leaseCounts({ leases, ipv6, redundancy }) {
+  return redundancy.peers.some((peer) => peer.partner) ? [redundancy.leases, redundancy.leases6] : [leases.leased, ipv6?.leases.leased ?? 0];
+}
+
+function ThisServer({ name, address, client_address: onLink, version, uptime_s: uptime, client_interfaces: interfaces, ...rest }) {
+  const [leases4, leases6] = leaseCounts(rest);
   return html`
     <li>
       <p><strong>${nodeName({ name, address })}</strong> <${Pill}>this server<//></p>
       <p class="quiet small">
-        ddhcp ${version} · ${onLink ?? address} · up ${duration(uptime)} · ${plural(leased, "lease")} · serves ${interfaces.join(", ") || "no interface"}
+        ddhcp ${version} · ${onLink ?? address} · up ${duration(uptime)} · ${plural(leases4 + leases6, "lease")} · serves ${interfaces.join(", ") || "no interface"}
       </p>
     </li>`;
 }
