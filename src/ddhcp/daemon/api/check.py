@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from ...core import Node
 from ...core.inspection.reach import MAX_SERVERS
@@ -13,11 +13,13 @@ from ..cluster.evidence import Dated, Evidence
 from ..cluster.reports import Offered, Trial
 from ..links.other_servers import THIS_MACHINE
 from ..runtime.deferred import Deferred
-from .arguments import Answer
 from .findings import FAILING, WARNING
 from .health import MAX_NAMED, Problem, finding, listed, worst_level
 from .subnet_redundancy import Judgement, SubnetRedundancy, is_from
 from .subnets import node_name
+
+if TYPE_CHECKING:
+    from ...control_protocol import replies
 
 CHECKED, NO_ANSWER, ABSENT = SERVER_STATES = ("checked", "no-answer", "absent")
 _JUDGED_HERE: Final = ("subnet-unserved", "subnet-not-redundant")  # a peer's are from before the trial
@@ -38,9 +40,9 @@ class Check:
         self._redundancy = redundancy
         self._problems = problems
         self._clock = clock
-        self._running: Deferred[Answer] | None = None
+        self._running: Deferred[replies.Check] | None = None
 
-    def run(self) -> Deferred[Answer]:
+    def run(self) -> Deferred[replies.Check]:
         """Return the answer to ``check``. Callers at the same time share one."""
         running = self._running
         if running is None:
@@ -48,28 +50,28 @@ class Check:
             running.then(self._end)
         return running
 
-    def _end(self, outcome: Answer | Exception) -> None:
+    def _end(self, outcome: replies.Check | Exception) -> None:
         self._running = None
 
-    def _start(self) -> Deferred[Answer]:
+    def _start(self) -> Deferred[replies.Check]:
         """Find the servers that can take part, let each run its trial, and compare their reports."""
         evidence, clock = self._evidence, self._clock
         known = self._node.inspect.known_peers(clock())
         peers = [peer for peer in known if peer.is_partner or len(known) < MAX_SERVERS]
         states = {NO_PEER: CHECKED} | {x.address: NO_ANSWER if x.state == "up" else ABSENT for x in peers}
 
-        def try_all(before: Reports) -> Deferred[Answer]:
+        def try_all(before: Reports) -> Deferred[replies.Check]:
             able = [peer for peer in before if peer != NO_PEER]
             return evidence.trials(able, clock()).chain(
                 lambda trials: evidence.collect(able, clock()).map(lambda after: conclude(trials, after))
             )
 
-        def conclude(trials: Mapping[NodeIdentity, Trial], reports: Reports) -> Answer:
+        def conclude(trials: Mapping[NodeIdentity, Trial], reports: Reports) -> replies.Check:
             evidence.checked = dict(reports)
             missing = [x.address for x in self._node.inspect.known_peers(clock()) if x.state != "up"]
             states.update((peer, ABSENT) for peer in (*missing, *evidence.absentees()) if peer in states)
             states.update((peer, CHECKED) for peer in trials if peer in reports)
-            return self._answer(states, trials, reports) | {"servers_left_out": len(known) - len(peers)}
+            return self._answer(states, trials, reports, left_out=len(known) - len(peers))
 
         return evidence.collect([peer for peer, state in states.items() if state == NO_ANSWER], clock()).chain(try_all)
 
@@ -77,8 +79,8 @@ class Check:
         return node_name(self._node, peer or self._node.inspect.address)
 
     def _answer(
-        self, states: dict[NodeIdentity, str], trials: Mapping[NodeIdentity, Trial], reports: Reports
-    ) -> Answer:
+        self, states: dict[NodeIdentity, str], trials: Mapping[NodeIdentity, Trial], reports: Reports, *, left_out: int
+    ) -> replies.Check:
         now = self._clock()
         judged = self._redundancy.judge(reports, now)
         offered = [each for trial in trials.values() for each in trial.offered]
@@ -106,6 +108,7 @@ class Check:
                 for network, each in judged.items()
             ],
             "findings": [problem.as_json() for problem in found],
+            "servers_left_out": left_out,
         }
 
     def _known_servers(self, now: float) -> list[str]:
@@ -120,8 +123,13 @@ class Check:
             for each in trial.problems if peer != NO_PEER else ():
                 if each.text not in said and each.name not in _JUDGED_HERE:
                     said.add(each.text)
+                    # Without remedies, which would have to run on the peer.
                     yield Problem(
-                        each.name, FAILING if each.is_failing else WARNING, f"On {self._name(peer)}: {each.text}"
+                        each.name,
+                        FAILING if each.is_failing else WARNING,
+                        f"On {self._name(peer)}: {each.text}",
+                        subnets=tuple(each.subnets[:MAX_NAMED]),
+                        server=self._name(peer),
                     )
 
     def _conflicts(self, trials: Mapping[NodeIdentity, Trial]) -> Iterator[Problem]:
@@ -145,6 +153,7 @@ class Check:
                     "dns-not-redundant",
                     f"All DNS servers of the clients in {listed(networks)} are on {self._name(peer)}, so they resolve "
                     f"no name while it is down. Name a second one {_WHERE_DNS}",
+                    subnets=networks,
                 )
 
 
@@ -154,16 +163,19 @@ def _lacking(offered: list[Offered]) -> Iterator[Problem]:
             "no-router",
             f"Clients in {listed(networks)} get no router, so they reach no other network. Set `routers` in the "
             "[[subnet]], or `options.routers = []` there if it has none.",
+            subnets=networks,
         )
     if stray := list(dict.fromkeys(f"{x} for {each.network}" for each in offered for x in each.stray_routers)):
         yield finding(
             "router-outside-subnet",
             f"Clients cannot reach a router outside their network: {listed(stray)}. Correct `routers`.",
+            subnets=[each.network for each in offered if each.stray_routers],
         )
     if networks := list(dict.fromkeys(each.network for each in offered if each.lacks_dns)):
         yield finding(
             "no-dns-server",
             f"Clients in {listed(networks)} get no DNS server. Name one: ddhcpctl config set dns-servers=ADDRESS",
+            subnets=networks,
         )
 
 
@@ -177,6 +189,7 @@ def _silent_routers(trials: Mapping[NodeIdentity, Trial]) -> Iterator[Problem]:
             "router-silent",
             f"No host answers ARP for the address of a router: {listed(found)}. Start that router, or correct "
             "`routers`.",
+            subnets=[each.network for each in offered if silent.intersection(each.routers)],
         )
 
 
@@ -191,6 +204,7 @@ def _failing_resolvers(trials: Mapping[NodeIdentity, Trial]) -> Iterator[Problem
             "dns-failing",
             f"The DNS server {address} of the clients in {listed(list(dict.fromkeys(users)))} {fault}. Repair it, or "
             f"name another {_WHERE_DNS}",
+            subnets=users,
         )
 
 
@@ -208,4 +222,5 @@ def _foreign_servers(reports: Reports, known: list[str], name_of: Callable[[Node
             "other-dhcp-server",
             f"Another DHCP server answers the clients in {network}: {source}. Switch it off, make it a partner if "
             "it runs ddhcp, or list it in `accepted-servers`.",
+            subnets=[network],
         )

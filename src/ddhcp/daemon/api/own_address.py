@@ -18,8 +18,8 @@ def own_address_problems(node: Node, addresses: Sequence[OwnAddress]) -> Iterato
     for each in addresses:
         if network := _subnet_of(node, each):
             by_subnet.setdefault(network, []).append(each)
-    texts = (text for network, own in by_subnet.items() for text in _faults(node, network, own))
-    return (finding("own-address", text) for text in islice(texts, MAX_NAMED))
+    faults = ((network, text) for network, own in by_subnet.items() for text in _faults(node, network, own))
+    return (finding("own-address", text, subnets=[network]) for network, text in islice(faults, MAX_NAMED))
 
 
 def _subnet_of(node: Node, own: OwnAddress) -> str:

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterator, Sequence
-from shlex import quote
 
 from ...console.durations import duration
+from ...control_protocol import commands
 from ...core import Node, dotted
 from ...core.inspection.room import Room
 from ...core.inspection.service import ContestedAddress, Unserved
@@ -15,6 +15,7 @@ from ...core.views import RedundancyView
 from ...primitives.identifiers import Address
 from .health import MAX_NAMED, Problem, counted, finding, listed
 from .redundancy import label, partners_waits, wait_s
+from .remedies import Remedy
 from .rows import mac_text
 from .subnets import cure_for, networks_of, room_of
 from .waits import WHEN_TO_END, can_be_ended
@@ -47,35 +48,41 @@ _REFUSALS = {
 def service_problems(node: Node, redundancy: RedundancyView, now: float, *, ipv6: bool = False) -> Iterator[Problem]:
     """Yield the problems of one family's clients that go unserved or share an address."""
     view = node.service.view(now, ipv6=ipv6)
-    if (found := view.unanswered) is not None:
-        what, who = ("lease for", "DHCPv6 client") if ipv6 else ("reply to", "client")
-        cause, is_failing = _silence(node, found, room_of(node, now, ipv6=ipv6), redundancy)
-        yield finding(
-            "clients-unanswered",
-            f"No {what} {counted(found.clients, who)} for {duration(int(found.seconds))}: {cause}.",
-            _example(node, found),
-            is_failing=is_failing,
-        )
+    if view.unanswered is not None:
+        yield _unanswered(node, view.unanswered, room_of(node, now, ipv6=ipv6), redundancy, ipv6=ipv6)
     if view.refused is not None:
         yield _refused(node, view.refused, ipv6=ipv6)
     if view.contested:
         yield _contested(node, view.contested)
 
 
-def _silence(node: Node, found: Unserved, rooms: Sequence[Room], redundancy: RedundancyView) -> tuple[str, bool]:
-    """Return why clients get no reply, with the cure, and whether the node is failing."""
+def _unanswered(
+    node: Node, found: Unserved, rooms: Sequence[Room], redundancy: RedundancyView, *, ipv6: bool
+) -> Problem:
+    """Say why clients get no reply, and what helps."""
+    what, who = ("lease for", "DHCPv6 client") if ipv6 else ("reply to", "client")
+    subnets: list[str] = []
+    remedies: list[Remedy] = []
     is_failing = found.is_failing
     if found.reason not in _NO_ADDRESS:
         cause = _SILENCES.get(found.reason, f"{found.reason}. See the log")
     elif full := [each for each in rooms if not each.free]:
-        cause = f"no address is free in {listed(networks_of(node, full))}. {cure_for(node, full, redundancy)}"
+        subnets = networks_of(node, full)
+        cause = f"no address is free in {listed(subnets)}. {cure_for(node, full, redundancy)}"
         is_failing = False  # pool-full rates that, by the share of subnets that are full
     else:
-        cause = _unusable(sum(each.free for each in rooms), redundancy)
-    return cause, is_failing
+        cause, remedies = _unusable(sum(each.free for each in rooms), redundancy)
+    return finding(
+        "clients-unanswered",
+        f"No {what} {counted(found.clients, who)} for {duration(int(found.seconds))}: {cause}.",
+        _example(node, found),
+        is_failing=is_failing,
+        remedies=remedies,
+        subnets=subnets,
+    )
 
 
-def _unusable(free: int, redundancy: RedundancyView) -> str:
+def _unusable(free: int, redundancy: RedundancyView) -> tuple[str, list[Remedy]]:
     """Say why a node cannot use the free addresses, and what helps."""
     addresses = counted(free, "free address", "free addresses")
     cause = f"this server cannot lease any of the {addresses}"
@@ -83,19 +90,19 @@ def _unusable(free: int, redundancy: RedundancyView) -> str:
     if silent and not redundancy.unconfirmed_s:
         names = [label(peer) for peer in silent]
         if any(peer.is_running for peer in silent):  # it still leases, so it must not be declared down
-            return f"{cause} without {listed(names)}. Repair the server link"
-        return (
-            f"{cause} without {listed(names)}. Restore contact, or run `ddhcpctl peer-down {quote(names[0])}` if it "
-            "is off and will stay off"
-        )
+            return f"{cause} without {listed(names)}. Repair the server link", []
+        peer_down = Remedy(commands.PEER_DOWN, names[0])
+        cure = f"Restore contact, or run `{peer_down}` if it is off and will stay off"
+        return f"{cause} without {listed(names)}. {cure}", [peer_down]
     if left_s := wait_s(redundancy):
         cure = WHEN_TO_END if can_be_ended(redundancy) else "Only waiting helps"
-        return f"{cause} for another {duration(math.ceil(left_s))}, as leases unknown to it may be running. {cure}"
+        return f"{cause} for another {duration(math.ceil(left_s))}, as leases unknown to it may be running. {cure}", []
     if elsewhere := partners_waits(redundancy):
-        return f"{cause}, as {elsewhere}"
+        return f"{cause}, as {elsewhere}", []
     return (
         f"at their last attempt, this server could not lease any of the {addresses}. If that lasts, these belong to "
-        "other servers or classes, or cannot be stored. Check the other problems, `ddhcpctl peers` and the classes"
+        "other servers or classes, or cannot be stored. Check the other problems, `ddhcpctl peers` and the classes",
+        [],
     )
 
 

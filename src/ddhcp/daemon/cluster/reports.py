@@ -109,6 +109,7 @@ class Complaint(NamedTuple):
     name: str
     is_failing: bool
     text: str
+    subnets: list[str] = []  # noqa: RUF012 (never changed)
 
 
 class Trial(NamedTuple):

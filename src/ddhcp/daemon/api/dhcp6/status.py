@@ -76,4 +76,5 @@ def ignored_clients(node: Node, recent: RecentEvents, now: float) -> Iterator[Pr
             "interface-unserved",
             f"DHCPv6 clients on {listed(links)} get no reply, and no interface is in {listed(idle)}. If that is their "
             f'subnet, give this server an address in it, or set interface = "{links[0]}" in its [[subnet]].',
+            subnets=idle,
         )
