@@ -506,6 +506,21 @@ class Peers(TypedDict):
     left_out: Count
 
 
+class Refusal(TypedDict):
+    mac: str | None
+    duid: Annotated[str | None, "Null for DHCPv4"]
+    hostname: Annotated[str | None, "Untrusted text"]
+    network: Annotated[str | None, "The subnet in which the device asked, if that is known"]
+    reason: Annotated[str, "As in the log, such as no-reservation"]
+    why: str
+    heard_ago_s: Count
+
+
+class Refused(TypedDict):
+    refused: list[Refusal]
+    left_out: Count
+
+
 class RotatingPeer(TypedDict):
     name: str
     state: Annotated[str, one_of("done", "failed", "other-key", "silent")]

@@ -7,7 +7,7 @@ import re
 from typing import NoReturn
 
 from ..control_protocol.client_search import COLUMNS
-from . import alert_commands, client_commands, commands
+from . import alert_commands, client_commands, commands, refused_devices
 from .cluster_arguments import CLIENT_HELP, add_client_commands, add_config_commands
 from .commands import DEFAULT_ROWS, EXIT_FAILURE, Handler
 from .time_spans import parse_span
@@ -105,6 +105,13 @@ def add_subcommands(parser: argparse.ArgumentParser, common: Parser) -> None:
     leases.add_argument("--copies", action="store_true", help="this server's copies of other servers' leases")
     leases.add_argument("--csv", action="store_true", help="print all matching leases as CSV")
     _add_limit(leases)
+    add(
+        "refused",
+        refused_devices.refused,
+        "list the devices that asked and got no address",
+        "  ddhcpctl refused\n  ddhcpctl reserve 02:00:5e:10:00:01 10.0.0.50\n"
+        "The list has what this server heard in the last hour.",
+    )
     add("subnets", commands.subnets, "show the use and redundancy of each subnet")
     add("peers", commands.peers, "list the other servers and their state")
     add("stats", commands.stats, "show counters of packets, decisions and drops")

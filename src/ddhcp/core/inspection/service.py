@@ -11,6 +11,7 @@ from ..membership.foreign_servers import ForeignServerView
 from ..membership.strangers import StrangerView
 from ..pool import FIRST_SLOT
 from ..state.component import Component
+from ..state.decision_log import Decision
 from ..state.lease import LEASED
 from ..state.outcomes import SAME_ATTEMPT_S, Attempts, Contest
 from ..wiring import Components
@@ -20,7 +21,10 @@ RECENT_S: Final = 70.0  # clients retransmit at least every 64 s (RFC 2131 4.1)
 FAILURES: Final = 3  # fewer are normal after roaming, and while a block is claimed
 PATIENCE_S: Final = 10.0  # outlasts lookups at peers and conflict probes
 CLAIM_PATIENCE_S: Final = 45.0  # outlasts learning and a claim beside classic nodes
+REFUSED_WITHIN_S: Final = 3600.0  # a DHCPv6 client may wait as long before it asks again (RFC 8415 7.6)
 MAX_LOOKUPS: Final = 32  # clients looked up in the lease table per list; each takes time for every subnet
+
+_MAC_SIZE: Final = 6
 
 # Reasons for silence that lie with this node, and hit any client.
 _CANNOT_SERVE: Final = frozenset({"no-free-address", "too-many-waiting", "not-promised"})
@@ -65,6 +69,11 @@ class ServiceView:
         return self.unanswered is None and self.refused is None and not self.contested
 
 
+def _is_refusal(decision: Decision) -> bool:
+    wants_address = decision.message in ("DISCOVER", "REQUEST", "BOOTP") and decision.reason != "other-server-chosen"
+    return wants_address and decision.outcome in ("ignored", "refused", "waiting")
+
+
 class ServiceInspection(Component):
     """Judges a node by the outcomes of its clients' requests. Takes time for each client that lacks a lease."""
 
@@ -83,6 +92,36 @@ class ServiceInspection(Component):
     def strangers(self, now: float) -> list[StrangerView]:
         """Return the servers that lease from this node's ranges without being its peers."""
         return self._strangers.view(now)
+
+    def refused(self, now: float) -> list[tuple[bytes, Decision]]:
+        """Return the devices whose last request for an address was in vain, by chaddr, the most recent first."""
+        found: dict[bytes, tuple[bytes, Decision]] = {}
+        served: set[bytes] = set()  # a DHCPv6 client counts as served if any of its IAs is
+        for chaddr, decision in self._decisions.since(now - REFUSED_WITHIN_S):
+            client = self._slots.client(chaddr)
+            device = chaddr if client is None else client.duid
+            mac = chaddr[:_MAC_SIZE] if client is None else client.mac
+            if not _is_refusal(decision) or self._is_served_by_peer(chaddr, decision):
+                served.add(device)
+            elif device and not self._is_cured(mac, decision):
+                found[device] = (chaddr, decision)  # of several IAs the first, usually that for an address
+        return [each for device, each in found.items() if device not in served]
+
+    def _is_served_by_peer(self, chaddr: bytes, decision: Decision) -> bool:
+        scope = self._leases.plan.scope_at(decision.wanted_in or decision.address)
+        lease = None if scope is None else self._leases.in_scope(scope, b"", chaddr)
+        return lease is not None and lease.state is LEASED and lease.renewed_at > decision.at - SAME_ATTEMPT_S
+
+    def _is_cured(self, mac: bytes, decision: Decision) -> bool:
+        """Return whether the operator has allowed a device, or reserved it an IPv4 address, since it was refused."""
+        policy = self._context.config.policy
+        if decision.reason == "denied":
+            return mac not in policy.denied
+        if decision.reason not in ("no-reservation", "not-in-class") or not decision.wanted_in:
+            return False
+        plan = self._leases.plan
+        subnet = plan.network_at(decision.wanted_in)
+        return any(x.address is not None and plan.network_at(x.address) == subnet for x in policy.hosts.with_mac(mac))
 
     def view(self, now: float, *, ipv6: bool = False) -> ServiceView:
         """Return what the clients of one family have got recently."""

@@ -143,6 +143,12 @@ class SlotInspection(Component):
         identity, location = dhcp6.associations.recent.get(chaddr, (b"", NOWHERE))
         return location.of(identity, 0, 0 if keys.ia_kind(identity) == keys.IA_PD else BITS)
 
+    def subnet_of(self, client: Binding6) -> Prefix | None:
+        """Return a subnet on a DHCPv6 client's link."""
+        plan = self._leases.plan.slots
+        number = plan.subnet_at(client.network) if plan is not None and client.network else None
+        return None if plan is None or number is None else plan.subnets[number].network
+
     def clients(self) -> list[tuple[bytes, Binding6]]:
         """Return the IAs that were seen recently, by chaddr. They have no address, and a prefix has length 0."""
         dhcp6 = self._components.dhcp6

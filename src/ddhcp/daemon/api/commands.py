@@ -133,6 +133,7 @@ class Api:
             _serve(commands.BLOCKS, self._blocks),
             _serve(commands.MAP, self._map),
             _serve(commands.LEASES, self._leases),
+            _serve(commands.REFUSED, self._refused),
             _serve(commands.PEERS, self._peers),
             _serve(commands.SUBNETS, self._subnets),
             _serve(commands.EVENTS, self._events),
@@ -482,6 +483,11 @@ class Api:
         copies = arguments["copies"]
         rows, following = self._leases_of_node.page(first, limit, search=search, state=state, copies=copies, ipv6=ipv6)
         return {"leases": rows, "next": cursor_text(following)}
+
+    def _refused(self, arguments: Arguments) -> replies.Refused:
+        from .refused import list_refused
+
+        return list_refused(self._node, arguments, self._clock())
 
     def _peers(self, arguments: Arguments) -> replies.Peers:
         limit = arguments["limit"]

@@ -135,6 +135,9 @@ COMMANDS: Final[Mapping[str, Declaration]] = {
         required=("subject",),
     ),
     commands.EXPLAIN: Declaration(_SUBJECT, required=("subject",)),
+    commands.REFUSED: Declaration(
+        {"about": string("Only this MAC address or DUID", maxLength=MAX_SUBJECT), "limit": _ALL}
+    ),
     commands.PEERS: Declaration({"limit": _ALL}),
     commands.EVENTS: Declaration(
         {"after": unsigned("Only events after this sequence number", maximum=MAX_NUMBER), "limit": LIMIT}

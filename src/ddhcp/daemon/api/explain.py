@@ -230,11 +230,12 @@ def decision_fields(decision: Decision, now: float) -> dict[str, object]:
         "message": decision.message,
         "outcome": decision.outcome,
         "reason": decision.reason,
-        "why": _reason_text(decision),
+        "why": reason_text(decision),
     }
 
 
-def _reason_text(decision: Decision) -> str:
+def reason_text(decision: Decision) -> str:
+    """Say why a message had its outcome."""
     if decision.length_reason and decision.address:
         length = "without an end" if is_endless(decision.lease_s) else f"for {duration(decision.lease_s)}"
         return f"{length}, {_LENGTH_REASONS[decision.length_reason]}"

@@ -1,4 +1,4 @@
-"""List devices: the leases of both families, the reservations and the denial of one client make one row.
+"""List devices: the leases of both families, the reservations, denial and refusal of a client make one row.
 
 This runs in the HTTP thread, and reads from the main loop in small pages.
 """
@@ -29,6 +29,7 @@ class _Device:
     leases: list[Object] = field(default_factory=list)
     hosts: list[Object] = field(default_factory=list)
     denial: Object | None = None
+    refusal: Object | None = None
 
     @property
     def current(self) -> list[Object]:
@@ -43,7 +44,30 @@ class _Device:
 
     @property
     def rows(self) -> list[Object]:
-        return [*self.current, *self.hosts, *self.leases, *([self.denial] if self.denial else [])]
+        return [*self.current, *self.hosts, *self.leases, *filter(None, [self.denial, self._refused_row])]
+
+    @property
+    def _refused_row(self) -> Object | None:
+        if self.refusal is None:
+            return None
+        mac = self.refusal["mac"]
+        return {"mac": mac, "maker": mac and vendor_of(mac), "hostname": self.refusal["hostname"]}
+
+    @property
+    def places(self) -> list[str]:
+        """Its addresses, and the subnet in which it was refused."""
+        refused_in = [self.refusal["network"]] if self.refusal and self.refusal["network"] else []
+        return [*(row["address"] for row in self.addresses), *refused_in]
+
+    def add_refusal(self, refusal: Object) -> None:
+        """Note a request in vain, unless a lease is newer. DHCPv6 counts only for a device without anything else."""
+        if refusal["duid"]:
+            is_outweighed = bool(self.current or self.refusal)
+        else:
+            heard = [x["heard_ago_s"] for x in self.current if "duid" not in x and x["heard_ago_s"] is not None]
+            is_outweighed = min(heard, default=math.inf) <= refusal["heard_ago_s"]
+        if not is_outweighed:
+            self.refusal = refusal
 
     @property
     def is_denied(self) -> bool:
@@ -58,17 +82,20 @@ class _Device:
 
     @property
     def heard_ago_s(self) -> int | None:
-        return min((each["heard_ago_s"] for each in self.leases if each["heard_ago_s"] is not None), default=None)
+        heard = [*self.leases, *filter(None, [self.refusal])]
+        return min((each["heard_ago_s"] for each in heard if each["heard_ago_s"] is not None), default=None)
 
     def as_json(self) -> Object:
         current, mac = self.current, self.mac
         state = current[0]["state"] if current else "reserved" if self.hosts else "ended" if self.leases else "unknown"
         return {
             "id": self.id,
-            **{name: self.first(name) for name in ("duid", "label", "hostname", "node", "why_not")},
+            **{name: self.first(name) for name in ("label", "hostname", "node", "why_not")},
+            "duid": self.first("duid") or (self.refusal and self.refusal["duid"]),
             "mac": mac,
             "maker": vendor_of(str(mac)) if mac else None,
-            "state": "denied" if self.is_denied else state,
+            "state": "denied" if self.is_denied else "refused" if self.refusal else state,
+            "refusal": self.refusal,
             "addresses": [each["address"] for each in self.addresses],
             "reserved": [each["address"] for each in self.hosts if each["address"]],
             "has_reservation": bool(self.hosts),
@@ -80,10 +107,11 @@ class _Device:
 
 
 SHOWN: Final[dict[str, Callable[[_Device], object]]] = {
-    "current": lambda device: device.current or device.hosts or device.denial,
+    "current": lambda device: device.current or device.hosts or device.denial or device.refusal,
     "leased": lambda device: device.current,
     "reserved": lambda device: device.hosts,
     "denied": lambda device: device.is_denied,
+    "refused": lambda device: device.refusal,
     "ended": lambda device: device.leases and not device.current,
     "all": lambda device: True,
 }
@@ -172,6 +200,8 @@ async def _collect(queries: Queries, *, quick: bool = False, about: str | None =
                 found[name] += [row for row in page[name] if about in (None, row["mac"])]
             skip = None if quick else page["next"]
     devices.add_reservations(found)
+    for refusal in (await queries.command("refused", about=about))["refused"]:
+        devices.of(refusal["mac"] or refusal["duid"]).add_refusal(refusal)
     return {"devices": devices, "nodes": nodes | ({"too_many_clients": True} if devices.is_truncated else {})}
 
 
@@ -186,9 +216,7 @@ async def list_devices(
     devices: Iterable[_Device] = filter(SHOWN[show], found["devices"].values())
     if network is not None:
         devices = (
-            each
-            for each in devices
-            if any(ip_address(row["address"].partition("/")[0]) in network for row in each.addresses)
+            each for each in devices if any(ip_address(place.partition("/")[0]) in network for place in each.places)
         )
     if search.strip():
         devices = filter(_searcher(search), devices)

@@ -67,6 +67,7 @@ ENDPOINTS = (
         handler=Queries.explain,
         response=response_of(replies.Explanation),
     ),
+    route("GET", "/refused", "refused", "List the devices that asked this node in vain"),
     route("GET", "/peers", "peers", "List peers, most recently seen first"),
     route("GET", "/events", "events", "List recent events", via=Queries.events),
     route("GET", "/options", "options", "List DHCP options"),

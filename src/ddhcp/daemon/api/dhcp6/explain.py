@@ -22,7 +22,7 @@ from ....core.state.decision_log import Decision
 from ....core.state.relation import is_listed6
 from ....primitives.identifiers import Address
 from ..arguments import Answer, RequestError
-from ..explain import OUTCOMES, decision_fields, decisions_for_address, describe_decision, describe_lease
+from ..explain import OUTCOMES, decision_fields, decisions_for_address, describe_decision, describe_lease, reason_text
 from ..health import listed
 from ..rows import mac_text, node_text
 from ..waits import why_reserved_is_withheld, why_withheld
@@ -205,9 +205,14 @@ class Explainer:
             "iaid": client.iaid,
             "mac": mac_text(client.mac) or None,
             "message": _MESSAGES.get(decision.message, decision.message),
-            "why": _REASONS.get(decision.reason, row["why"]),
+            "why": reason_text6(decision),
             "address": None if leased is None else str(leased),
         }
+
+
+def reason_text6(decision: Decision) -> str:
+    """Say why a DHCPv6 message had its outcome."""
+    return _REASONS.get(decision.reason) or reason_text(decision)
 
 
 def _reserved(host: Reservation, node: Node) -> list[Prefix]:

@@ -12,7 +12,7 @@ import { html } from "../view.js";
 const MAX_PAST = 200;
 const MAX_ADDRESSES = 4; // by which a device's reservations are looked up
 const HOST_NAME = /^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$/i;
-const LEVELS = { leased: "ok", offered: "warning", declined: "failing", denied: "failing", ignored: "warning" };
+const LEVELS = { leased: "ok", offered: "warning", declined: "failing", denied: "failing", ignored: "warning", refused: "warning" };
 
 export const deviceName = ({ label, hostname, id }) => plain(label || hostname || id);
 
@@ -32,10 +32,10 @@ export function lastSeen({ heard_ago_s: ago, leases, node }) {
 const isFixed = ({ values }) => values.address || values.prefix;
 
 // Opens a reservation of the addresses that a device has now. One that so far only names it gets them.
-export async function reserve({ mac, duid, label, hostname, leases }) {
+export async function reserve({ mac, duid, label, hostname, leases, refusal }) {
   const { entries = [] } = mac || duid ? await get(entriesPath("reservation", mac ?? duid)) : {};
   const entry = entries.some(isFixed) ? undefined : entries[0];
-  const leased = leases.filter(({ state }) => state === "leased");
+  const leased = refusal ? [] : leases.filter(({ state }) => state === "leased");
   const first = (type) => leased.find((lease) => lease.type === type)?.address;
   const preset = {
     ...(mac ? { mac } : { duid }),
@@ -45,7 +45,8 @@ export async function reserve({ mac, duid, label, hostname, leases }) {
     name: status.get().data?.key?.mode === "strict" && label, // other swarms keep labels apart
   };
   const given = Object.fromEntries(Object.entries(preset).filter(([name, value]) => value && !entry?.values[name]));
-  return editEntry({ form: "reservation", title: "Add a reservation", entry, preset: given, isReady: leased.length > 0 });
+  const title = refusal?.network ? `Reserve an address in ${refusal.network}` : "Add a reservation";
+  return editEntry({ form: "reservation", title, entry, preset: given, isReady: leased.length > 0 });
 }
 
 export const deny = (mac) => openChange({

@@ -15,7 +15,7 @@ const PAGE = 100;
 const MAX_ROWS = 1000;
 const MAX_ADDRESSES = 4; // in one row
 const DEBOUNCE_MS = 200;
-const SHOWN = { current: "Current", leased: "With a lease", reserved: "Reserved", denied: "Denied", ended: "Ended leases", all: "All" };
+const SHOWN = { current: "Current", leased: "With a lease", reserved: "Reserved", denied: "Denied", refused: "Got no address", ended: "Ended leases", all: "All" };
 // [title, sort order, class]
 const COLUMNS = [["Name", "name"], ["Address", "address"], ["Hardware", "maker", "wide"], ["Server", "node", "widest"], ["Last seen", "heard", "wide"]];
 const MISSING = {
@@ -57,7 +57,7 @@ function timeLeft({ leases }) {
 }
 
 function Row({ device }) {
-  const { label, hostname, addresses, reserved } = device;
+  const { label, hostname, addresses, reserved, refusal } = device;
   const more = addresses.length - MAX_ADDRESSES;
   const [seen, why] = lastSeen(device);
   return html`
@@ -65,6 +65,7 @@ function Row({ device }) {
       <td>
         <a class="name" href=${href("devices", device.id)}>${deviceName(device)}</a>
         ${label && hostname && label !== hostname && html`<p class="quiet small clip">${plain(hostname)}</p>`}
+        ${refusal && html`<p class="quiet small">No address${refusal.network && ` in ${refusal.network}`}: ${refusal.why}.</p>`}
       </td>
       <td class="addresses mono">
         ${addresses.slice(0, MAX_ADDRESSES).map((address) => html`
@@ -76,8 +77,8 @@ function Row({ device }) {
       <td class="wide" title=${why}><p>${seen}</p><p class="quiet small clip">${timeLeft(device)}</p></td>
       <td class="state"><${State} device=${device} /></td>
       <td class="wide end">
-        ${device.state === "leased" && !device.has_reservation && html`
-          <${Action} class="small" run=${() => reserve(device)} aria-label=${`Reserve ${addresses[0]}`}>Reserve<//>`}
+        ${(device.state === "refused" || (device.state === "leased" && !device.has_reservation)) && html`
+          <${Action} class="small" run=${() => reserve(device)} aria-label=${`Reserve ${refusal ? `for ${deviceName(device)}` : addresses[0]}`}>Reserve<//>`}
       </td>
     </tr>`;
 }

@@ -1,0 +1,41 @@
+"""The command ``refused``: the devices that have asked this node for an address and got none."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from ...core import Node
+from ...core.state.decision_log import Decision
+from .arguments import Arguments
+from .dhcp6.explain import reason_text6
+from .explain import reason_text
+from .rows import hostname_text, mac_text
+
+if TYPE_CHECKING:
+    from ...control_protocol import replies
+
+
+def list_refused(node: Node, arguments: Arguments, now: float) -> replies.Refused:
+    """Return one row for each device and family, the most recent first."""
+    rows = [_row(node, chaddr, decision, now) for chaddr, decision in node.service.refused(now)]
+    if about := arguments.get("about", "").strip():
+        rows = [row for row in rows if about.upper() == row["mac"] or about.lower() == row["duid"]]
+    return {"refused": rows[: arguments["limit"]], "left_out": max(0, len(rows) - arguments["limit"])}
+
+
+def _row(node: Node, chaddr: bytes, decision: Decision, now: float) -> replies.Refusal:
+    client = node.inspect.slots.client(chaddr)
+    network: object = None
+    if client is not None:
+        network = node.inspect.slots.subnet_of(client)
+    elif decision.wanted_in:
+        network = node.subnets.network_at(decision.wanted_in)
+    return {
+        "mac": mac_text(chaddr if client is None else client.mac) or None,
+        "duid": None if client is None else client.duid.hex(":"),
+        "hostname": hostname_text(node.decisions.name_of(chaddr)),
+        "network": None if network is None else str(network),
+        "reason": decision.reason,
+        "why": reason_text(decision) if client is None else reason_text6(decision),
+        "heard_ago_s": int(max(0.0, now - decision.at)),
+    }
