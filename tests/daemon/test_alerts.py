@@ -3,7 +3,6 @@
 import logging
 
 import pytest
-from test_api import Host
 
 from ddhcp.daemon.alerts import service
 from ddhcp.daemon.alerts.episodes import Episodes
@@ -14,6 +13,7 @@ from ddhcp.daemon.api.health import finding
 from ddhcp.daemon.logs.event_log import EventLog
 from ddhcp.daemon.runtime.deferred import settled
 from ddhcp.settings import parse
+from support.api_host import Host
 from support.virtual_lan import VirtualLan
 
 PHONE, MAIL = "json://127.0.0.1/phone", "json://127.0.0.1/mail"

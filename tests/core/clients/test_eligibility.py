@@ -41,7 +41,7 @@ def test_a_released_address_that_nobody_uses_goes_to_a_client_that_asks_for_it(s
 
 
 @pytest.mark.parametrize("at", [0, 1])
-def test_a_rebooting_stranger_does_not_get_the_address_of_a_static_device(at):
+def test_a_rebooting_unknown_client_does_not_get_the_address_of_a_static_device(at):
     lan = WatchedLan(2)
     static = lan.join(1) ^ 1
     lan.users[static] = 9
