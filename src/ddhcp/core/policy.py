@@ -298,8 +298,8 @@ class Policy:
                 return self.subnets[at].network
             return min((x for x in others if address in x), key=lambda x: x.prefix_len, default=None)
 
-        may_misfit = links is not None or bool(self.hosts.addresses_outside(_HOST_ADDRESSES))
-        for number, host in enumerate(self.reservations if may_misfit else ()):
+        may_be_unservable = links is not None or bool(self.hosts.addresses_outside(_HOST_ADDRESSES))
+        for number, host in enumerate(self.reservations if may_be_unservable else ()):
             if host.address is None:
                 continue
             network, reason = network_at(host.address) if links is not None else None, ""
@@ -309,7 +309,7 @@ class Policy:
                 reason = f"is the network or broadcast address of {network}"
             if reason:
                 yield "reservations", number, f"host {host.name}: {dotted(host.address)} {reason}"
-        yield from self._subnet_misfits()
+        yield from self._unservable_subnets()
         ranges = [("classes", at, f"class {x.name}: ", each) for at, x in enumerate(self.classes) for each in x.ranges]
         for table, number, who, addresses in (*ranges, *(("ranges", 0, "", each) for each in self.ranges)):
             network = network_at(addresses.first)
@@ -324,7 +324,7 @@ class Policy:
             if addresses.last > end:
                 end, owner = addresses.last, number
 
-    def _subnet_misfits(self) -> Iterator[tuple[str, int, str]]:
+    def _unservable_subnets(self) -> Iterator[tuple[str, int, str]]:
         outer: Subnet | None = None
         for number, subnet in sorted(enumerate(self.subnets), key=lambda each: _outer_first(each[1].network)):
             network = subnet.network

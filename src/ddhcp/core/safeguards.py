@@ -26,5 +26,5 @@ class Safeguard(enum.Enum):
     REPLICATION = "replication"  # peers store and renew each other's leases
     ENDED_LEASES = "ended-leases"  # replicas must agree before an address is freed
     HANDOVER = "handover"  # a stopping node replicates its leases to at least one peer
-    PROBING = "probing"  # a tainted address is probed before it is offered
+    PROBING = "probing"  # an address that may be in use is probed before it is offered
     SYNC = "sync"  # a starting node requests all claims

@@ -145,7 +145,7 @@ class Server(Component):
         may_select = request.server_identifier is not None and not any(peer.is_unreachable for peer in named)
         if request.giaddr and is_held:
             is_bound = request.server_identifier is not None
-        elif request.giaddr:  # no source address is a sign, so only rule 12 is a reason to take ciaddr at its word
+        elif request.giaddr:  # no source address is a sign, so only the Belief rule lets ciaddr be trusted
             has_both = request.server_identifier is not None and request.requested_address is not None
             is_bound = not may_select and not has_both and any(x.is_unreachable for x in self._peers.partners.values())
         elif is_unicast_on(event.destination, link):

@@ -39,7 +39,12 @@ from ..conflicts.detector import ConflictDetector
 from ..exchange import Exchange, Exchanges
 from ..replies import ReplySender
 
-_MISFITS: Final = (Refusal.WRONG_NETWORK, Refusal.OUTSIDE_RANGES, Refusal.RESERVED_FOR_ANOTHER, Refusal.PARTNER_DIFFERS)
+_POLICY_MISMATCHES: Final = (
+    Refusal.WRONG_NETWORK,
+    Refusal.OUTSIDE_RANGES,
+    Refusal.RESERVED_FOR_ANOTHER,
+    Refusal.PARTNER_DIFFERS,
+)
 # Some clients omit the reservation's identifier from their DISCOVER and get a dynamic address again. They are sent two
 # NAKs, in case one is lost, and then only one in this interval.
 MOVED_EVERY_S: Final = 3600.0
@@ -190,8 +195,8 @@ class RequestHandler(Component):
         refusal = self._eligibility.refusal(exchange, address, occasion, now)
         if refusal is None:
             self._grant(exchange, address, now)
-        elif refusal in _MISFITS:
-            self._refuse_misfit(exchange, address, occasion, refusal, now)
+        elif refusal in _POLICY_MISMATCHES:
+            self._refuse_by_policy(exchange, address, occasion, refusal, now)
         elif refusal is Refusal.OTHER_NODE:
             self._route(exchange, address, occasion is SELECTING, now)
         else:
@@ -210,7 +215,7 @@ class RequestHandler(Component):
         if not self._committer.commit(exchange, address, now):
             self._decisions.note(exchange.chaddr, now, "REQUEST", "ignored", "not-promised", address)
 
-    def _refuse_misfit(
+    def _refuse_by_policy(
         self, exchange: Exchange, address: Address, occasion: Occasion, refusal: Refusal, now: float
     ) -> None:
         """Answer a request for an address that the configuration does not let the client have.
