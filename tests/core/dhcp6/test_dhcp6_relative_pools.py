@@ -11,6 +11,8 @@ from ddhcp.core.inspection.prefix_pools import prefix_pool_faults
 from ddhcp.core.ipv6.slots import slot_of
 from ddhcp.core.membership import discovery
 from ddhcp.core.policy import PrefixPool, Profile
+from ddhcp.dhcp6 import Ia, IaLease
+from ddhcp.dhcp6 import constants as c
 from ddhcp.swarm.constants import CAN_HALVE
 from support.dhcp6 import FOLLOWED, NA, PD, FollowingLan, address, prefix, withdrawn
 
@@ -250,3 +252,46 @@ def test_a_former_prefix_is_withdrawn_from_a_router_that_no_longer_names_it():
     router.ias[0].leases.clear()
     assert router.renew()
     assert withdrawn(router.reply) == old
+
+
+def sites(held):
+    return [int(each.split(":")[2]) for each in held]
+
+
+@pytest.mark.parametrize(("old", "new"), [(2, 3), (3, 2)])
+def test_a_new_prefix_is_delegated_first_although_the_former_was_never_deprecated(old, new):
+    lan = lan_with(2, WHOLE)
+    lan.set_prefixes({f"2001:db8:{old}::": (14400, 86400)})
+    router = lan.client(kinds=[PD])
+    (former,) = router.boot()
+    lan.set_prefixes({f"2001:db8:{old}::": (14000, 86000), f"2001:db8:{new}::": (7200, 86400)})
+    held = router.renew()
+    assert (sites(held), held[-1]) == ([new, old], former)
+    newcomer = lan.client(kinds=[PD])
+    assert sites(newcomer.boot()) == [new, old]
+    distinct([router, newcomer])
+    assert [each.status for each in newcomer.send(c.RELEASE).ias] == [c.STATUS_SUCCESS]
+    lan.kill(0)
+    assert router.rebind() == held
+    lan.set_prefixes({f"2001:db8:{new}::": FOREVER})
+    assert (router.renew(), withdrawn(router.reply)) == (held[:1], [former])
+
+
+def test_a_length_hint_applies_to_each_prefix_and_a_restart_finds_the_newest():
+    lan = lan_with(1, PrefixPool(prefix("::/57"), 60, within=56), PrefixPool(prefix("0:0:0:80::/57"), 62, within=56))
+    lan.set_prefixes({OLD: (9000, 81000), NEW: (14400, 86400)})
+    lan.start(0)
+    lan.run_for(30)
+    (offered,) = lan.client(kinds=[PD]).send(c.SOLICIT, [Ia(PD, 1, leases=[IaLease(0, 62)])]).ias
+    assert [each.length for each in offered.leases] == [62, 62]
+    assert offered.leases[0].address in prefix("2001:db8:2::/48")
+
+
+def test_beside_a_second_prefix_only_the_routers_of_relative_pools_get_another():
+    lan = lan_with(1, PrefixPool(prefix("fd00:9::/60"), 60), WHOLE)
+    local, following = lan.client(kinds=[PD]), lan.client(kinds=[PD])
+    assert local.boot() == ["fd00:9::/60"]
+    assert sites(following.boot()) == [1]
+    lan.set_prefixes({OLD: FOREVER, NEW: FOREVER})
+    assert local.renew() == ["fd00:9::/60"]
+    assert sites(following.renew()) == [2, 1]

@@ -23,7 +23,8 @@ from ..classification.reservations import ELSEWHERE, ReservationIndex
 from ..subnets.client_policy import MAX_CACHED, ClientPolicy, denial, most_specific
 
 # An IA gets one lease of each group of pools: global addresses, unique local ones, and those of each followed prefix.
-# The group of delegated prefixes is the option code of IA_PD.
+# The group of all delegated prefixes is the option code of IA_PD. The relative pools of each followed prefix also form
+# a group, whose number is the negative of that prefix's.
 GLOBAL: Final = c.OPT_IA_NA
 _LOCAL: Final = 0
 _FIRST_FOLLOWED: Final = 100  # plus the subnet's position
@@ -54,11 +55,12 @@ class Client:
     """What the configuration says about the clients on a link that have the same reservation and classes.
 
     ``pools``: by group, the dynamic pools that serve them. ``reserved``: likewise their reserved slots.
-    ``groups``: those that have addresses for them, with their subnets.
+    ``groups``: those that have addresses for them, with their subnets. ``relative``: those of relative pools, with the
+    pools' prefixes.
     ``terms``: by subnet. ``denied``: why they are not served, "" if they are.
     """
 
-    __slots__ = ("denied", "groups", "host", "link", "policies", "pools", "reserved", "subnets", "terms")
+    __slots__ = ("denied", "groups", "host", "link", "policies", "pools", "relative", "reserved", "subnets", "terms")
 
     def __init__(self, link: ClientLink6, subnets: tuple[int, ...], host: Reservation | None, denied: str) -> None:
         self.link = link
@@ -67,6 +69,7 @@ class Client:
         self.denied = denied
         self.pools: dict[int, list[int]] = {GLOBAL: [], c.OPT_IA_PD: []}
         self.groups: dict[int, list[Prefix]] = {}
+        self.relative: dict[int, list[Prefix]] = {}
         self.reserved: dict[int, Address] = {}
         self.terms: dict[int, Terms] = {}
         self.policies: dict[tuple[int, Address | None], ClientPolicy] = {}  # by pool and reserved slot
@@ -81,6 +84,17 @@ def _group_of(slots: SlotPlan, subnet: int) -> int:
 def group_of_pool(slots: SlotPlan, pool: int) -> int:
     """Return the group of a pool of addresses or prefixes."""
     return _group_of(slots, slots.pools[pool].subnet) if slots.pools[pool].length == BITS else c.OPT_IA_PD
+
+
+def _group_relative_pools(client: Client, slots: SlotPlan) -> None:
+    for pool in client.pools[c.OPT_IA_PD]:
+        subnet = slots.pools[pool].subnet
+        prefixes = [each.prefix for each in slots.subnets[subnet].prefix_pools if each.within]
+        first = slots.leased_at(Address(slots.dynamic[pool][0][0]))[0]
+        if any(first in each for each in prefixes):
+            group = -_group_of(slots, subnet)
+            client.pools.setdefault(group, []).append(pool)
+            client.relative[group] = prefixes
 
 
 class Policies6(Component):
@@ -155,6 +169,7 @@ class Policies6(Component):
                 only = self._classes.of(slots.pools[pool].only)
                 if slots.dynamic[pool] and (not only or only & memberships):
                     client.pools[group_of_pool(slots, pool)].append(pool)
+        _group_relative_pools(client, slots)
         for each in reversed(hosts):
             client.reserved.update(_reserved_slots(each, subnets, slots))
         for subnet in sorted(subnets, key=lambda each: is_unique_local(self._policy.subnets6[each].network.first)):

@@ -23,6 +23,7 @@ class _OfLink:
     def __init__(self) -> None:
         self.in_use: list[Prefix] = []
         self.retired: list[Prefix] = []
+        self.newest_first: list[Prefix] = []  # ``in_use`` by arrival, which later advertisements do not reorder
         self.ends: dict[Prefix, tuple[float, float]] = {}  # of those that it has: until when preferred, and valid
 
 
@@ -40,6 +41,9 @@ class LinkPrefixes(Component):
         preferred = [prefix for prefix, ends in known.ends.items() if ends[0] > now]
         chosen = sorted(preferred, key=lambda each: each not in before)[:MAX_IN_USE]
         known.in_use = sorted(chosen, key=lambda each: (not is_unique_local(each.first), each.first))
+        # After a start all are new. Then the one that is still advertised is preferred for longest.
+        arrived = sorted([each for each in chosen if each not in before], key=lambda each: -known.ends[each][0])
+        known.newest_first = arrived + [each for each in known.newest_first if each in chosen]
         former = dict.fromkeys([*known.retired, *before, *(each for each in known.ends if each not in preferred)])
         retired = [each for each in former if each not in known.in_use][-MAX_RETIRED:]
         has_changed, known.retired = known.in_use != before or retired != known.retired, retired
@@ -63,6 +67,15 @@ class LinkPrefixes(Component):
                     derived[prefix] = follower.with_prefix(prefix, name, has_pools=has_pools, is_retired=is_retired)
         subnets = _with_relative_pools([*written, *derived.values()])
         return policy if subnets == policy.subnets6 else replace(policy, subnets6=subnets)
+
+    def age_rank(self, address: int) -> int:
+        """Return 0 for an address or delegation of its link's newest prefix, and more for each older prefix."""
+        slots = self._leases.plan.slots
+        subnet = slots.source_of(address) if slots is not None else None
+        known = self._links.get(subnet.interface) if subnet is not None else None
+        if subnet is None or known is None or subnet.network not in known.newest_first:
+            return MAX_IN_USE
+        return known.newest_first.index(subnet.network)
 
     def lifetimes_s(self, address: int, now: float) -> tuple[int, int] | None:
         """Return for how long the followed prefix of an address is preferred and valid; None if it is in none."""

@@ -67,6 +67,8 @@ class Replies6(Component):
         if bound and transaction.commits:
             t1_s = self._retries.t1_s(transaction, t1_s, now)
         for ia in ias:
+            if len(client.relative) > 1 and ia.kind == c.OPT_IA_PD:
+                ia.leases.sort(key=self._precedence)
             if any(lease.valid_s for lease in ia.leases):
                 ia.t1_s, ia.t2_s = t1_s, t2_s
         terms = self._policies.terms_of(client, bound[0].pool if bound else 0)
@@ -88,6 +90,10 @@ class Replies6(Component):
         self._send(transaction, c.REPLY, ias, options, granted=bound)
         for each, lease in given:
             self._report(transaction, each, lease)
+
+    def _precedence(self, lease: IaLease) -> tuple[bool, int]:
+        """Put the newest usable prefix first, for a router that takes only one."""
+        return not lease.preferred_s, self._prefixes.age_rank(lease.address)
 
     def _lease(self, association: Association, terms: Terms, now: float) -> IaLease:
         assert self._leases.plan.slots is not None

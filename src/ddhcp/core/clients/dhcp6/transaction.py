@@ -10,6 +10,7 @@ from ....dhcp6 import constants as c
 from ....primitives.identifiers import NO_ADDRESS
 from ...events import Dhcp6Received
 from ...ipv6.binding import NOWHERE
+from ...ipv6.prefix import Prefix
 from .client_policy import GLOBAL, Client
 from .sender import Sender
 
@@ -17,7 +18,7 @@ from .sender import Sender
 class Association:
     """One IA of a message, and its outcome so far.
 
-    ``group``: what it asks for. An IA_NA is divided into one for each group of its link, which ``part`` numbers.
+    ``group``: what it asks for. An IA is divided into one for each group of its link, which ``part`` numbers.
     ``slot``: what it is offered or granted, 0 if nothing; with its ``pool``, for ``lease_s`` from ``decided_at``.
     ``withdrawn``: what the client must stop using. ``is_disputed``: a partner's configuration may have allowed that.
     ``status``: why it gets nothing. ``former``: its other lease in that pool, which ends with the Reply.
@@ -94,11 +95,40 @@ class Transaction:
 def _associations(ia: Ia, duid: bytes, client: Client) -> list[Association]:
     """Divide an IA among the groups that serve it. The first answers for the addresses that are in none."""
     if ia.kind != c.OPT_IA_NA:
+        if len(client.relative) > 1 and ia.kind == c.OPT_IA_PD and _follows_provider(ia, client):
+            return _delegations(ia, duid, client)
         return [Association(ia, duid, ia.kind)]
     if len(client.groups) < 2:
         return [Association(ia, duid, next((group for group in client.groups), GLOBAL))]
-    found = [Association(Ia(ia.kind, ia.iaid), duid, group, part) for part, group in enumerate(client.groups)]
+    return _divided(ia, duid, client.groups)
+
+
+def _follows_provider(ia: Ia, client: Client) -> bool:
+    """Return whether an IA_PD depends on relative pools, and not on a reservation or a written-out pool."""
+    if c.OPT_IA_PD in client.reserved:
+        return False
+    if sum(len(client.pools[group]) for group in client.relative) == len(client.pools[c.OPT_IA_PD]):
+        return True
+    prefixes = [prefix for each in client.relative.values() for prefix in each]
+    return any(lease.address in prefix for lease in ia.leases for prefix in prefixes)
+
+
+def _delegations(ia: Ia, duid: bytes, client: Client) -> list[Association]:
+    """Ask for a part of each followed prefix, since one that is still preferred may be dead (RFC 8978).
+
+    Each part gets the IA's length hint, or else the length that the router has.
+    """
+    found = _divided(ia, duid, client.relative)
+    lengths = [each.length for each in ia.leases if not each.address] or [each.length for each in ia.leases]
+    for part in found:
+        if lengths and not part.ia.leases:
+            part.ia.leases.append(IaLease(0, lengths[0]))
+    return found
+
+
+def _divided(ia: Ia, duid: bytes, groups: dict[int, list[Prefix]]) -> list[Association]:
+    found = [Association(Ia(ia.kind, ia.iaid), duid, group, part) for part, group in enumerate(groups)]
     for lease in ia.leases:
-        homes = [x for x in found if any(lease.address in network for network in client.groups[x.group])]
+        homes = [x for x in found if any(lease.address in network for network in groups[x.group])]
         (homes or found)[0].ia.leases.append(lease)
     return found
