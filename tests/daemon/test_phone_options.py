@@ -67,3 +67,23 @@ def test_a_refusal_names_the_cure(code: int, value: object, cure: str) -> None:
 )
 def test_a_doubtful_value_gets_a_warning(text: str, cure: str) -> None:
     assert cure in warnings(text)
+
+
+PHONES = '[[class]]\nname = "phones"\nvendor-class = "snom"\n'
+PXE = '[[class]]\nname = "pxe"\nvendor-class = "PXE"\nboot-file = "boot.efi"\n'
+
+
+@pytest.mark.parametrize(
+    ("text", "is_warned"),
+    [
+        ('options = { 66 = "tftp.example", 67 = "boot.efi" }', True),
+        (f'options.66 = "tftp.example"\n{PXE}', True),
+        (f'options.66 = "tftp.example"\n{PXE}next-server = "10.0.0.9"', False),
+        (f'options.66 = "tftp.example"\ndhcp.next-server = "10.0.0.9"\n{PXE}', False),
+        (f'{PHONES}options.66 = "pbx.example"\n{PXE}', False),
+        ('options = { 66 = "10.0.0.9", 67 = "boot.efi" }', False),
+        ('options = { 66 = "https://pbx.example", 67 = "phone.cfg" }', False),
+    ],
+)
+def test_a_name_in_option_66_gets_a_warning_where_firmware_needs_the_address(text: str, is_warned: bool) -> None:
+    assert ("set next-server" in warnings(text)) == is_warned

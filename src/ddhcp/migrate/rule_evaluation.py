@@ -9,11 +9,12 @@ from itertools import combinations
 from ..core.policy import OWN_OPTIONS
 from .conditions import ALWAYS, NEVER, Atom, Condition, Test, all_of, constant, excludes, substitute
 from .model import Host, ImportModel, Subnet
-from .options import BROADCAST_ADDRESS, SUBNET_MASK
+from .options import BOOT_FILE_NAME, BROADCAST_ADDRESS, SUBNET_MASK, TFTP_SERVER_NAME
 from .rules import (
     BOOT_FILE,
     DNS_DOMAIN,
     NEXT_SERVER,
+    SERVER_NAME,
     UNSET,
     AlwaysSend,
     Decisions,
@@ -98,7 +99,9 @@ def _in_pool(model: ImportModel, subnet: Subnet, host: Host | None, pool: int | 
     parameters = applying(subnet.scopes, host, pool)
     model.derive(parameters)
     defaults: dict[Key, object] = {**derived_options(subnet)}
-    if parameters.get(BOOT_FILE, UNSET) != UNSET:  # otherwise ddhcp would put its own address into siaddr
+    given = {key for key, decisions in parameters.items() if decisions != UNSET}
+    if BOOT_FILE in given or (BOOT_FILE_NAME in given and given & {TFTP_SERVER_NAME, SERVER_NAME}):
+        # Otherwise ddhcp would choose siaddr.
         defaults[NEXT_SERVER] = subnet.default_next_server or IncompleteAddresses()
     for key, value in defaults.items():
         parameters[key] = first_set(parameters.get(key, UNSET), ((ALWAYS, value),))

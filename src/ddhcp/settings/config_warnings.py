@@ -5,12 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from ipaddress import IPv4Address, IPv6Address, ip_address
 
-from ..dhcp.constants import OPT_DNS
+from ..core.clients.subnets.boot_server import literal_address, needs_boot_server
+from ..dhcp.constants import OPT_DNS, OPT_TFTP_SERVER
 from . import dhcp, names
 from .families import is_inside
 from .options import IPV6_PART, Ambiguous
 from .options6 import DNS_SERVERS
-from .setting import Problem, Setting, Settings
+from .setting import Entry, Problem, Setting, Settings
 
 MIN_V6ONLY_WAIT_S = 300  # RFC 8925 3.4
 SHORT_LEASE_S = 60  # a client retries a renewal no sooner (RFC 2131 4.4.5), so one lost packet ends a shorter lease
@@ -31,6 +32,7 @@ def config_warnings(settings: Settings) -> list[Problem]:
     found += _overruled_ranges(settings)
     found += _unreachable_resolvers(settings)
     found += _late_timers(settings)
+    found += _named_boot_servers(settings)
     return found + [
         Problem(warning, place)
         for setting, place, value in _numeric_settings(settings)
@@ -95,6 +97,25 @@ def _unreachable_resolvers(settings: Settings) -> Iterator[Problem]:
             servers = (ip_address(value[at : at + size]) for at in range(0, len(value) - size + 1, size))
             for server in filter(is_unreachable, servers):
                 yield Problem(f"clients cannot reach a DNS server at {server}; give its address in the network", place)
+
+
+def _named_boot_servers(settings: Settings) -> Iterator[Problem]:
+    """Find boot servers that only a host name gives, which cannot go into siaddr."""
+    if settings[dhcp.NEXT_SERVER.within("dhcp")] is not None:
+        return
+    values: dict[str, object] = {x.name: settings[x.within("dhcp")] for x in (dhcp.BOOT_FILE, dhcp.SERVER_NAME)}
+    values[dhcp.OWN_OPTIONS.name] = settings[dhcp.GLOBAL_OPTIONS]
+    tables = [Entry(values, dhcp.GLOBAL_OPTIONS.place), *(x for kind in dhcp.ENTRIES for x in settings.all_of(kind))]
+    tables = [each for each in tables if not each.has(dhcp.NEXT_SERVER)]
+    booting = {
+        x.place for x in tables if needs_boot_server((x.get(dhcp.BOOT_FILE) or "").encode(), x.get(dhcp.OWN_OPTIONS))
+    }
+    kinds = {place[0] for place in booting}
+    for table in tables:
+        name = table.get(dhcp.OWN_OPTIONS).get(OPT_TFTP_SERVER) or (table.get(dhcp.SERVER_NAME) or "").encode()
+        has_file = table.place in booting or kinds - {table.place[0]}  # another table of its kind is for other clients
+        if name and has_file and b"://" not in name and not literal_address(name):
+            yield Problem("PXE firmware ignores the boot server's name; set next-server to its address", table.place)
 
 
 def _late_timers(settings: Settings) -> Iterator[Problem]:

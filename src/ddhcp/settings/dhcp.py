@@ -64,7 +64,8 @@ FORCED: Setting[tuple[int, ...]] = Setting(
 )  # fmt: skip
 NEXT_SERVER: Setting[IPv4Address | None] = Setting(
     "next-server", ADDRESS, None, "Address of the network boot server (siaddr)",
-    "this server, if there is a boot-file and no other server is named", example="10.0.0.2", reloadable=True,
+    "with a boot file, the address in option 66; with boot-file and no other server named, this server",
+    example="10.0.0.2", reloadable=True,
 )  # fmt: skip
 BOOT_FILE: Setting[str | None] = Setting(
     "boot-file", Text("a file name", empty=True), None, "Boot file name for network boot", "none",

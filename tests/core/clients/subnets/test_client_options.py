@@ -55,10 +55,15 @@ def test_a_client_without_a_parameter_request_list_gets_all_its_options():
         ({"boot_file": b"pxelinux.0", "server_name": b"tftp.example"}, 0),
         ({"boot_file": b"pxelinux.0", "options": {66: b"tftp.example"}}, 0),
         ({"boot_file": b"http://boot.example/ipxe.efi"}, 0),
+        ({"options": {66: b"10.0.0.9", 67: b"boot.efi"}}, 0x0A000009),
+        ({"options": {66: b"10.0.0.9", 67: b"boot.efi"}, "next_server": 0}, 0),
+        ({"boot_file": b"pxelinux.0", "server_name": b"10.0.0.9"}, 0x0A000009),
+        ({"options": {66: b"10.0.0.9"}}, 0),
+        ({"options": {66: b"\xff\0\0\1", 67: b"boot.efi"}}, 0),
         ({}, 0),
     ],
 )
-def test_siaddr_defaults_to_this_server_when_a_boot_file_is_set(given: dict[str, Any], wanted: int):
+def test_siaddr_defaults_to_the_named_server_or_this_one_when_a_boot_file_is_set(given: dict[str, Any], wanted: int):
     """PXE firmware does not boot without a next server."""
     segment = Segment(Policy(classes=(ClientClass("all", mac_prefixes=(b"\2",), profile=Profile(**given)),)))
     assert segment.ask(discover(1)).message.siaddr == wanted

@@ -25,6 +25,7 @@ from ...state.lease import Lease
 from ...state.relation import has_hardware
 from ...views import GivenOption, NetworkView
 from ..classification.reservations import ReservationIndex
+from .boot_server import default_boot_server
 from .network_options import FROM_NETWORK, HOST_MASK, addresses_in, default_broadcast, network_options, own_address
 from .subnet_selection import SubnetSelector
 
@@ -33,7 +34,6 @@ _MAC_SIZE: Final = 6
 # Strings that are NUL-terminated for clients that do so themselves.
 _STRINGS: Final = (c.OPT_HOSTNAME, c.OPT_DOMAIN_NAME, 17, 40, 64, c.OPT_TFTP_SERVER)
 _BOOT_STRINGS: Final = (c.OPT_BOOT_FILE,)  # for all clients: some firmware reads on to the next NUL
-_BOOT_SERVERS: Final = (c.OPT_TFTP_SERVER, c.OPT_TFTP_SERVERS)
 _NO_RELAY_INFO: Final[Mapping[int, bytes]] = {}
 EXPECTED: Final = (c.OPT_ROUTER, c.OPT_DNS)  # options that get a default, since clients need them for internet access
 
@@ -72,6 +72,7 @@ class ClientPolicy:
     denied: str
     t1_s: int
     t2_s: int
+    classes: tuple[ClientClass, ...] = ()
 
     def lease_time_s(self, wanted: int | None) -> int:
         """Return the lease time for a client that requests ``wanted`` seconds."""
@@ -305,8 +306,7 @@ class PolicyResolver(Component):
         reserved = reservation.address if reservation is not None else None
         source = own_address(link, network)
         boot_file, server_name = _boot(layers, "boot_file"), _boot(layers, "server_name")
-        # PXE firmware needs a boot server, unless the boot file is a URL.
-        is_server_named = server_name or b"://" in boot_file or not options.keys().isdisjoint(_BOOT_SERVERS)
+        boot_server = default_boot_server(boot_file, server_name, options, source)
         return ClientPolicy(
             link=link,
             scope=scope,
@@ -318,7 +318,7 @@ class PolicyResolver(Component):
             lease_s=lease_s,
             min_s=min(lease_s, most_specific(layers, "min_lease_s", None) or DEFAULT_MIN_LEASE_S),
             max_s=max(lease_s, most_specific(layers, "max_lease_s", None) or 0),
-            next_server=most_specific(layers, "next_server", source if boot_file and not is_server_named else 0) or 0,
+            next_server=most_specific(layers, "next_server", boot_server) or 0,
             boot_file=boot_file,
             server_name=server_name,
             broadcast=next((x.broadcast for x in reversed(layers) if x.broadcast is not None), Broadcast.AS_ASKED),
@@ -329,6 +329,7 @@ class PolicyResolver(Component):
             denied=denial(reservation, classes),
             t1_s=most_specific(layers, "renewal_time_s", None) or 0,
             t2_s=most_specific(layers, "rebinding_time_s", None) or 0,
+            classes=classes,
         )
 
 

@@ -1,0 +1,31 @@
+"""Choose siaddr where ``next-server`` is not set. UEFI firmware needs that field, and does not read option 66."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from ipaddress import IPv4Address
+
+from ....dhcp import constants as c
+
+
+def default_boot_server(boot_file: bytes, server_name: bytes, options: Mapping[int, bytes], own: int) -> int:
+    """Return the boot server of a client with these boot fields and options, or 0. ``own``: this node's address."""
+    if not needs_boot_server(boot_file, options):
+        return 0
+    if named := options.get(c.OPT_TFTP_SERVER) or server_name:
+        return literal_address(named)
+    return own if boot_file and c.OPT_TFTP_SERVERS not in options else 0
+
+
+def needs_boot_server(boot_file: bytes, options: Mapping[int, bytes]) -> bool:
+    """Return whether a client gets a boot file that is not a URL."""
+    name = boot_file or options.get(c.OPT_BOOT_FILE, b"")
+    return bool(name) and b"://" not in name
+
+
+def literal_address(name: bytes) -> int:
+    """Return the IPv4 address that a server's name spells out, else 0."""
+    try:
+        return int(IPv4Address(name.strip(b" \0").decode()))
+    except ValueError:
+        return 0
