@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import json
 import random
+import struct
 from collections.abc import Callable
 from dataclasses import replace
-from ipaddress import IPv4Address
+from ipaddress import IPv4Address, IPv4Interface
 from pathlib import Path
 from typing import Any
 
@@ -15,6 +16,7 @@ from scapy.layers.inet import IP, UDP
 from scapy.layers.l2 import CookedLinux, CookedLinuxV2, Dot1AD, Dot1Q, Ether, Loopback
 from scapy.utils import wrpcap, wrpcapng
 
+from ddhcp.core.events import Surroundings
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
 from ddhcp.migrate import main as command
@@ -125,7 +127,9 @@ def test_what_is_expected_is_no_difference(compare: Compare) -> None:
     assert (found["devices"], changed(found), found["untested_subnets"]) == (8, [], [])
 
 
-@pytest.mark.parametrize(("acknowledged", "expected"), [(b"printer", []), (b"plotter", [("host-name", [1])])])
+@pytest.mark.parametrize(
+    ("acknowledged", "expected"), [(b"printer", []), (b"Printer", []), (b"plotter", [("host-name", [1])])]
+)
 def test_a_name_that_only_the_ack_has_is_compared_there(compare: Compare, acknowledged: bytes, expected: Any) -> None:
     Path("ddhcp.toml").write_text(
         f'{CONFIGURATION}\n[[reservation]]\nmac = "02:00:00:00:00:01"\nhostname = "printer"\n'
@@ -205,3 +209,70 @@ def test_a_full_range_stays_full_during_the_replay(compare: Compare) -> None:
     Path("ddhcp.toml").write_text(CONFIGURATION.replace("10.1.0.199", "10.1.0.100"))
     found = compare([x for n in range(120) for x in exchange(n, f"10.1.0.{100 + n}", kind=c.REQUEST)])
     assert changed(found) == [("no-answer", [*range(1, 120)])]
+
+
+@pytest.fixture
+def machine(monkeypatch: pytest.MonkeyPatch) -> HostNetwork:
+    """A new server with an interface in each subnet, beside the old one."""
+    made = HostNetwork([("eth0", IPv4Interface("10.1.0.2/24")), ("eth1", IPv4Interface("10.2.0.2/24"))])
+    made.further_interfaces = lambda policy, listed: [each for each in made.interfaces if each not in listed]
+    monkeypatch.setattr(command, "local_host_network", lambda: made)
+    return made
+
+
+def test_default_options_are_those_of_this_machine(compare: Compare, machine: HostNetwork) -> None:
+    old = IPv4Address("10.1.0.1")
+    machine.surroundings["eth0"] = Surroundings(gateway=int(old), name_servers=(int(old),))
+    found = compare(exchange(1, "10.1.0.150", gets={3: old.packed, 6: old.packed}))
+    assert (changed(found), found["assumed_networks"]) == ([], [])
+    machine.surroundings["eth0"] = Surroundings(forwards=True, answers_at=(int(old + 1),))
+    assert [each["devices"][0]["new"] for each in compare(None)["differences"]] == ["10.1.0.2", "10.1.0.2"]
+    machine.local.clear()
+    assert compare(None)["assumed_networks"] == ["10.1.0.0/24"]
+
+
+@pytest.mark.usefixtures("machine")
+@pytest.mark.parametrize("kind", [c.DISCOVER, c.REQUEST])
+def test_devices_on_an_interface_that_will_not_be_served_get_no_answer(compare: Compare, kind: int) -> None:
+    assert changed(compare(exchange(1, "10.2.0.150", kind=kind, server="10.2.0.1"))) == []
+    Path("ddhcp.toml").write_text(f"auto-interfaces = false\n{CONFIGURATION}")
+    assert changed(compare(None)) == [("no-answer", [1])]
+    assert changed(compare(None, "-c", "eth1")) == []
+
+
+def test_what_no_request_has_used_is_named(compare: Compare) -> None:
+    more = """\
+        class = [
+            { name = "bios", vendor-class = "bios", boot-file = "bios.pxe" },
+            { name = "uefi", vendor-class = "uefi", boot-file = "uefi.efi" },
+        ]
+        reservation = [
+            { mac = "02:00:00:00:00:01", address = "10.1.0.7" },
+            { mac = "02:00:00:00:00:02", address = "10.2.0.7", name = "visitor" },
+            { mac = "02:00:00:00:00:03", name = "phone", options = { boot-file-name = "phone.cfg" } },
+        ]
+    """
+    Path("ddhcp.toml").write_text(more + CONFIGURATION)
+    leases = [(0, 2, 150), (0, 4, 151), (1_600_000_000, 5, 152)]  # the last has expired
+    Path("leases").write_text("".join("{} 02:00:00:00:00:0{} 10.1.0.{} * *\n".format(*each) for each in leases))
+    found = compare(exchange(1, "10.1.0.7", sends={60: b"bios"}) + exchange(2, "10.1.0.150"), "leases")
+    assert [line for line in found["report"] if line.startswith("Untested ")] == [
+        "Untested classes: uefi",
+        "Untested reservations: visitor (10.2.0.7), phone",
+        "Untested boot files: phone.cfg, uefi.efi",
+        "Untested leases: 10.1.0.151",
+    ]
+
+
+def test_a_capture_from_a_bystander_gets_a_warning(compare: Compare) -> None:
+    request, reply = exchange(1, "10.1.0.150")
+    reply.dst = EVERYBODY
+    assert "only broadcasts" in compare([request, reply])["warnings"][0]
+
+
+@pytest.mark.parametrize(("block_type", "warnings"), [(3, 1), (5, 0)], ids=["simple-packet", "statistics"])
+def test_skipped_packets_of_a_pcapng_file_get_a_warning(compare: Compare, block_type: int, warnings: int) -> None:
+    wrpcapng("capture", [ETHERNET / each for each in exchange(1, "10.1.0.150")])
+    with Path("capture").open("ab") as file:
+        file.write(struct.pack("<II12xI", block_type, 24, 24))
+    assert sum("skipped (1," in each for each in compare(None)["warnings"]) == warnings

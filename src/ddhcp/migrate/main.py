@@ -156,7 +156,7 @@ def _run(given: argparse.Namespace, progress: output.Progress) -> int:
     server = NewServer(settings, config.policy, host_network, _overrides(given).client_interfaces)
     result = Result(model, config, server, given.output, is_converted=generated is not None)
     if captures:
-        result.comparison = compare(captures, config, model, given.network)
+        result.comparison = compare(captures, config, server, model, given.network)
         progress.clear()
     elif generated is not None and given.dry_run:
         print(generated.configuration, end="")

@@ -12,7 +12,9 @@ from collections import OrderedDict
 from collections.abc import Callable, Collection, Iterable, Iterator
 from itertools import chain
 
+from ...dhcp import Message
 from ...primitives.identifiers import LOW_HALF, MAX_SLOT, NO_PEER, Address, BlockIndex, NodeIdentity
+from ..clients.subnets.client_policy import ClientPolicy
 from ..compat.capabilities import plan_differs, reads_memos
 from ..compat.classic import is_classic
 from ..identity.peer import Peer
@@ -126,6 +128,10 @@ class Inspection(Component):
     def retired(self) -> list[NodeIdentity]:
         """Return the nodes that an operator has retired."""
         return list(self._peers.retired)
+
+    def client_policy(self, request: Message, link: str, is_unicast: bool) -> ClientPolicy | None:
+        """Return what applies to the sender of a request on a client link; None if no subnet serves it."""
+        return self._policies.resolve(request, self._policies.links[link], is_unicast)
 
     def client_address(self, node: NodeIdentity) -> str:
         """Return an IPv4 address at which this node or a failover partner serves clients; "" for other nodes."""

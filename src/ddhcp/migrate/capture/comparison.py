@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from ipaddress import IPv4Address, IPv4Network, IPv6Network
@@ -11,8 +12,10 @@ from ...console.optional_dependencies import install_hint
 from ...core.config import NodeConfig
 from ...core.policy import Network, Policy, finder
 from ...core.pool import dotted
-from ...dhcp import host_label, printable
+from ...dhcp import host_label, is_unicast, printable
 from ..model import ImportFailed, ImportModel, is_within
+from ..new_server import NewServer
+from .coverage import Coverage
 from .differences import ADDRESS, NEW_ANSWER, NO_ANSWER, STARTS_OVER, Background, Difference, differences
 from .links import Links
 from .replay import replay
@@ -44,7 +47,10 @@ class Group:
 
 @dataclass
 class Comparison:
-    """The result, as ``--json`` prints it. ``servers``: the addresses that answered in the capture."""
+    """The result, as ``--json`` prints it. ``servers``: the addresses that answered in the capture.
+
+    ``assumed_networks``: where the node had the old server's interface, although this machine has none.
+    """
 
     files: list[str]
     requests: int
@@ -53,11 +59,20 @@ class Comparison:
     servers: list[str]
     differences: list[Group]
     untested_subnets: list[str]
+    untested_classes: list[str]
+    untested_reservations: list[str]
+    untested_boot_files: list[str]
+    untested_leases: list[str]
+    assumed_networks: list[str]
     warnings: list[str]
 
 
 def compare(
-    paths: Sequence[Path], config: NodeConfig, model: ImportModel, within: IPv4Network | IPv6Network | None
+    paths: Sequence[Path],
+    config: NodeConfig,
+    new_server: NewServer,
+    model: ImportModel,
+    within: IPv4Network | IPv6Network | None,
 ) -> Comparison:
     """Play the captured requests of the devices in ``within`` to the core. Raises :class:`ImportFailed`."""
     traffic, warnings = _read(paths, model)
@@ -67,12 +82,14 @@ def compare(
         raise ImportFailed("\n".join([*warnings, f"the capture has no DHCPv4 request with its reply; {advice}"]))
     if len({each.server for each in answered}) > MAX_SERVER_ADDRESSES:
         raise ImportFailed(f"over {MAX_SERVER_ADDRESSES} servers answer in the capture; filter it by the old server")
-    links = Links(config.policy, answered)
+    links = Links(config.policy, new_server, answered)
     unanswered = list(_located(traffic, links))
     if lost := len(traffic.unanswered()) - len(unanswered):
         warnings.append(f"devices that got no reply were left out ({lost}), as the capture does not show their subnet")
     exchanges = answered + unanswered
-    groups = _group(_changes(config, links, exchanges, model))
+    coverage = Coverage(config)
+    groups = _group(_changes(config, links, exchanges, model, coverage))
+    leases = [each for each in model.leases.values() if is_within(each.address, within)]
     tested = {subnet.network for each in answered if (subnet := links.subnet_at(each.address)) is not None}
     return Comparison(
         files=[str(each) for each in paths],
@@ -82,6 +99,11 @@ def compare(
         servers=[dotted(each) for each in sorted(links.servers())],
         differences=groups,
         untested_subnets=[str(each) for each in _served_networks(config.policy) if each not in tested],
+        untested_classes=coverage.untested_classes(),
+        untested_reservations=coverage.untested_reservations(),
+        untested_boot_files=coverage.untested_boot_files(),
+        untested_leases=coverage.untested_leases(leases, time.time()),
+        assumed_networks=[str(each) for each in links.elsewhere()],
         warnings=warnings,
     )
 
@@ -93,8 +115,16 @@ def _read(paths: Sequence[Path], model: ImportModel) -> tuple[Traffic, list[str]
         raise ImportFailed(install_hint(error)) from None
     traffic, warnings = Traffic(), list[str]()
     for path in paths:
+        packets = broadcasts = 0
         for packet in read_packets(path, warnings.append, model.progress):
             traffic.add(packet)
+            packets += 1
+            broadcasts += not is_unicast(packet.destination)
+        if packets and packets == broadcasts:
+            warnings.append(
+                f"{path} has only broadcasts, so it lacks renewals and most replies; capture on the old server, or "
+                "on a mirror of its switch port"
+            )
     return traffic, warnings
 
 
@@ -116,14 +146,14 @@ def _located(traffic: Traffic, links: Links) -> Iterator[Exchange]:
 
 
 def _changes(
-    config: NodeConfig, links: Links, exchanges: Sequence[Exchange], model: ImportModel
+    config: NodeConfig, links: Links, exchanges: Sequence[Exchange], model: ImportModel, coverage: Coverage
 ) -> Iterator[tuple[str, Change]]:
     lease_times_s = {each.reply.lease_time_s for each in exchanges if each.reply is not None}
     names: dict[bytes, set[bytes]] = {}
     for each in exchanges:
         request = each.request.message
         names.setdefault(device_of(request), set()).update(filter(None, (request.name, request.hostname)))
-    for done, (exchange, outcome) in enumerate(replay(config, links, exchanges, model.leases)):
+    for done, (exchange, outcome) in enumerate(replay(config, links, exchanges, model.leases, coverage)):
         model.progress(f"comparing request {done} of {len(exchanges)}")
         sent = names[device_of(exchange.request.message)]
         for difference in differences(exchange, outcome, Background(lease_times_s, set(map(host_label, sent)))):

@@ -21,6 +21,7 @@ _PROTOCOL = frozenset((
     c.OPT_REQUESTED_ADDRESS, c.OPT_OVERLOAD, c.OPT_MESSAGE_TYPE, c.OPT_SERVER_ID, c.OPT_PARAMETER_LIST, c.OPT_MESSAGE,
     c.OPT_MAX_SIZE, c.OPT_CLIENT_ID, c.OPT_RAPID_COMMIT, c.OPT_FQDN, c.OPT_RELAY_AGENT, c.OPT_SUBNET_SELECTION,
 ))  # fmt: skip
+_DNS_NAMES = (c.OPT_HOSTNAME, c.OPT_DOMAIN_NAME, c.OPT_DOMAIN_SEARCH)  # their case means nothing (RFC 4343)
 _TIMER_SHARES = {c.OPT_T1: 0.5, c.OPT_T2: 0.875}  # of the lease time, by default (RFC 2131 4.4.5)
 _TIMER_SPREAD = 0.07  # ddhcp spreads default timers by 5% of the lease time, and dnsmasq by a sixteenth
 _LEAST_REMAINDER = 0.75  # of a lease that dhcpd and Kea repeat instead of extending it, by their default threshold
@@ -123,7 +124,8 @@ def _meaning(code: int, value: bytes | None) -> object:
         parts = suboptions(value, has_pad_and_end=True)
         if value[sum(2 + len(each) for each in parts.values()) :] in (b"", bytes((c.OPT_END,))):
             return parts
-    return _text(code, value)
+    text = _text(code, value)
+    return text.lower() if text is not None and code in _DNS_NAMES else text
 
 
 def _text(code: int, value: bytes | None) -> str | None:

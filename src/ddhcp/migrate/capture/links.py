@@ -9,6 +9,7 @@ from ...core.events import ClientLink
 from ...core.policy import Network, Policy, Subnet, finder, network_of
 from ...dhcp import constants as c
 from ...primitives.identifiers import Address
+from ..new_server import NewServer
 from .traffic import Exchange
 
 _MAC = b"\x02\0\0\0\0\0"
@@ -18,7 +19,8 @@ _HOST_PREFIX_LEN = 32
 class Links:
     """One link for each network in which the old server has an address. Both servers of an old pair share it."""
 
-    def __init__(self, policy: Policy, exchanges: Sequence[Exchange]) -> None:
+    def __init__(self, policy: Policy, new_server: NewServer, exchanges: Sequence[Exchange]) -> None:
+        self._new_server = new_server
         self._subnets = policy.subnets
         self._find = finder([each.network for each in policy.subnets])
         self._networks: dict[int, Network] = {}  # by the server's address
@@ -27,7 +29,7 @@ class Links:
         for each in sorted(exchanges, key=lambda each: not each.is_on_link):
             self._learn(each)
         for network, server in {network: server for server, network in self._networks.items()}.items():
-            self._add(self._names.setdefault(network, str(network)), Address(server), network.prefix_len)
+            self._add(self._names.setdefault(network, str(network)), Address(server), network)
 
     def _learn(self, exchange: Exchange) -> None:
         if exchange.server not in self._networks:
@@ -42,11 +44,13 @@ class Links:
         mask = exchange.reply.options.get(c.OPT_SUBNET_MASK, b"") if exchange.reply and exchange.is_on_link else b""
         return network_of(exchange.server, int.from_bytes(mask[:4]).bit_count() or _HOST_PREFIX_LEN)
 
-    def _add(self, name: str, address: Address, prefix_len: int) -> None:
+    def _add(self, name: str, address: Address, network: Network) -> None:
+        around = self._new_server.surroundings(network)
         if (link := self._links.get(name)) is None:
-            self._links[name] = ClientLink(name, address, prefix_len, _MAC)
+            self._links[name] = ClientLink(name, address, network.prefix_len, _MAC, surroundings=around)
         else:
-            self._links[name] = replace(link, more=(*link.more, (address, prefix_len)))
+            more = (*link.more, (address, network.prefix_len))
+            self._links[name] = replace(link, more=more, surroundings=link.surroundings or around)
 
     def subnet_at(self, address: int) -> Subnet | None:
         """Return the configured subnet that contains an address."""
@@ -56,6 +60,16 @@ class Links:
     def of(self, server: int) -> ClientLink:
         """Return the link of one of the old server's addresses."""
         return self._links[self._names[self._networks[server]]]
+
+    def is_ignored(self, exchange: Exchange) -> bool:
+        """Return whether the device is on a link of this machine that ddhcp will not serve."""
+        network = self._networks[exchange.server]
+        is_neighbour = exchange.is_on_link or (not exchange.request.message.giaddr and exchange.address in network)
+        return is_neighbour and self._new_server.ignores(network)
+
+    def elsewhere(self) -> list[Network]:
+        """Return the old server's networks in which this machine has no address."""
+        return [each for each in dict.fromkeys(self._networks.values()) if not self._new_server.interfaces_in(each)]
 
     def servers(self) -> Set[int]:
         """Return the addresses at which the old server has answered."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import struct
+from collections import Counter
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import BinaryIO
@@ -25,6 +26,7 @@ _VLAN_TYPES = (b"\x81\x00", b"\x88\xa8", b"\x91\x00")
 _VLAN_ID_MASK = 0xFFF
 _IPV4 = b"\x08\x00"
 _UDP = b"\x11"
+_WITHOUT_PACKETS = (pcapng.PCAPNG_BT_SHB, 4, 5, 10)  # also name resolution, statistics and decryption secrets
 _BLOCK_START = 12  # type, length, and in a section header the byte-order magic
 
 _Frame = tuple[Segment, int, bytes]  # with the link type
@@ -76,14 +78,20 @@ def _frames(path: Path, warn: Callable[[str], None], progress: Callable[[str], N
             problem = "neither pcap nor pcapng" if magic else "empty"
             raise ImportFailed(f"{path} is {problem}; write the capture with tcpdump -w, or save it in Wireshark")
         file.seek(0)
-        reader = _pcapng_frames if magic == PCAPNG_MAGIC else _pcap_frames
+        skipped = Counter[int]()
+        frames = _pcapng_frames(_Records(file), skipped) if magic == PCAPNG_MAGIC else _pcap_frames(_Records(file))
         try:
-            for count, frame in enumerate(reader(_Records(file)), 1):
+            for count, frame in enumerate(frames, 1):
                 if count % _PROGRESS_PACKETS == 0:
                     progress(f"reading {path.name}: {min(1, file.tell() / size):.0%}")
                 yield frame
         except (UnpackError, ValueError, IndexError, struct.error):
             warn(f"{path} is cut off or damaged after packet {count}; the rest was not compared")
+    if skipped:
+        warn(
+            f"{path}: pcapng blocks that may hold packets were skipped ({skipped.total()}, the first of type "
+            f"{next(iter(skipped))}); convert the file with editcap -F pcap"
+        )
 
 
 def _pcap_frames(records: _Records) -> Iterator[_Frame]:
@@ -93,7 +101,7 @@ def _pcap_frames(records: _Records) -> Iterator[_Frame]:
         yield (), link_type, frame
 
 
-def _pcapng_frames(records: _Records) -> Iterator[_Frame]:
+def _pcapng_frames(records: _Records, skipped: Counter[int]) -> Iterator[_Frame]:
     """Use dpkt's blocks without its reader, which takes every packet for one of the first interface."""
     section, is_little, link_types = 0, True, list[int]()
     while block := records.read(_BLOCK_START):
@@ -108,6 +116,8 @@ def _pcapng_frames(records: _Records) -> Iterator[_Frame]:
         elif kind == pcapng.PCAPNG_BT_EPB:
             packet = (pcapng.EnhancedPacketBlockLE if is_little else pcapng.EnhancedPacketBlock)(block)
             yield (section, packet.iface_id), link_types[packet.iface_id], packet.pkt_data
+        elif kind not in _WITHOUT_PACKETS:
+            skipped[kind] += 1
 
 
 def _unwrap(link_type: int, frame: bytes) -> tuple[list[int], bytes]:

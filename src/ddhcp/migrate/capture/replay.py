@@ -20,6 +20,7 @@ from ...dhcp import constants as c
 from ...primitives.identifiers import NO_ADDRESS
 from ..lease_import import start_with
 from ..model import Lease
+from .coverage import Coverage
 from .links import Links
 from .traffic import Exchange, device_of
 
@@ -51,12 +52,18 @@ class _Round:
 
 
 def replay(
-    config: NodeConfig, links: Links, exchanges: Sequence[Exchange], imported: Mapping[IPv4Address, Lease]
+    config: NodeConfig,
+    links: Links,
+    exchanges: Sequence[Exchange],
+    imported: Mapping[IPv4Address, Lease],
+    coverage: Coverage,
 ) -> Iterator[tuple[Exchange, Outcome]]:
     """Yield each exchange with its outcome under ``config``. ``imported``: the leases of the old server's files."""
     config = _without_delays(config, links)
     for each in _rounds(exchanges):
-        server = _Server(config, links, [_lease(holder, imported) for holder in each.holders.values()])
+        leases = [_lease(holder, imported) for holder in each.holders.values()]
+        coverage.note_leases(lease for lease in leases if lease is imported.get(lease.address))
+        server = _Server(config, links, leases, coverage)
         for exchange in each.exchanges:
             yield exchange, server.serve(exchange)
 
@@ -102,7 +109,8 @@ def _lease(exchange: Exchange, imported: Mapping[IPv4Address, Lease]) -> Lease:
 class _Server:
     """A node in the old server's place. Its effects are read, and never performed."""
 
-    def __init__(self, config: NodeConfig, links: Links, leases: Sequence[Lease]) -> None:
+    def __init__(self, config: NodeConfig, links: Links, leases: Sequence[Lease], coverage: Coverage) -> None:
+        self._coverage = coverage
         self._node, self._links = Node(config, random.Random(0)), links
         self._now, self._xid = 0.0, 0
         self._patience_s = config.tentative_timeout_s
@@ -115,6 +123,8 @@ class _Server:
         self._wait(config.block_timeout_s + config.tentative_timeout_s)
 
     def serve(self, exchange: Exchange) -> Outcome:
+        if self._links.is_ignored(exchange):
+            return Outcome(None, "interface-not-served")
         packet, link = exchange.request, self._links.of(exchange.server)
         request, options = packet.message, dict(packet.message.options)
         own = exchange.server if link.has(exchange.server) else link.address
@@ -155,6 +165,7 @@ class _Server:
         else:
             self._in_vain.add((place, reason))
         _, reason = self._decision(request, asked_at)
+        self._coverage.note(self._node.inspect.client_policy(request, link, is_unicast(destination)))
         return Outcome(None, reason) if reply is None or reply.message_type == c.NAK else Outcome(reply)
 
     def _decision(self, request: Message, since: float) -> tuple[str, str]:

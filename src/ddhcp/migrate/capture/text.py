@@ -30,8 +30,21 @@ def lines(comparison: Comparison) -> Iterator[str]:
     yield ""
     for warning in comparison.warnings:
         yield from wrap(f"Warning: {warning}")
+    if comparison.assumed_networks:
+        yield from wrap(
+            f"This machine has no address in {_listed(comparison.assumed_networks)}. Assumed there: an interface "
+            "like the old server's, and no default router or DNS server. Compare on the new server to test those."
+        )
     if comparison.untested_subnets:
         yield from wrap(f"Untested, as the capture has no traffic there: {_listed(comparison.untested_subnets)}")
+    for what, names in (
+        ("classes", comparison.untested_classes),
+        ("reservations", comparison.untested_reservations),
+        ("boot files", comparison.untested_boot_files),
+        ("leases", comparison.untested_leases),
+    ):
+        if names:
+            yield from wrap(printable(f"Untested {what}: {_listed(names)}"))
     if comparison.differences:
         yield f"{comparison.changed_devices} of {devices} would notice a change."
     else:
