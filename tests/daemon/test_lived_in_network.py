@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
-import random
 import re
-from dataclasses import replace
 from itertools import count, takewhile
 
 import pytest
 
-from ddhcp.core import Node
 from ddhcp.dhcp6.constants import SOLICIT
+from ddhcp.settings import parse
 from support.lived_in.network import (
     ANNEX,
     DEVICES,
@@ -211,11 +209,10 @@ def test_partners_with_different_lead_times_both_say_so(lived_in: LivedInLan) ->
     def said(server: int) -> str:
         return "".join(x["text"] for x in lived_in.servers[server].json("status")["problems"])
 
-    assert "lead-time" not in said(0) + said(1)
-    lived_in.stop(1)
-    lived_in.nodes[1] = Node(replace(lived_in.nodes[1].config, lead_time_s=3600), random.Random(0))
-    lived_in.start(1)
-    lived_in.manage_anew(1)
+    assert "differ" not in said(0) + said(1)
+    manager = lived_in.servers[1].shared_config
+    manager.prepare_reload(parse(b"failover.lead-time = 3600", "lan.toml"))
+    manager.finish_reload()
     lived_in.pass_time(30)
-    assert "cellar is configured differently: failover.lead-time (600 s here, 3600 s there), so" in said(0)
-    assert "attic is configured differently: failover.lead-time (3600 s here, 600 s there)" in said(1)
+    for server in (0, 1):
+        assert "failover.lead-time differs: 600s at attic; 3600s at cellar." in said(server)

@@ -15,7 +15,7 @@ from ddhcp.daemon.core_config import node_config
 from ddhcp.daemon.runtime.deferred import Deferred, settled
 from ddhcp.daemon.shared_config.manager import ConfigManager, Runtime
 from ddhcp.daemon.shared_config.storage import ConfigFile
-from ddhcp.settings import Settings
+from ddhcp.settings import Settings, failover
 
 
 def run_inline(work: Callable[[], Any]) -> Deferred[Any]:
@@ -33,7 +33,10 @@ def config_manager(node: Node, feed: Callable[[e.Event], None], store: Path | No
     """Return a manager without threads, whose changes replace the DHCP policy of ``node``."""
 
     def activate(settings: Settings, new: NodeConfig) -> None:
-        feed(e.Reconfigure(replace(node.config, policy=new.policy, options=new.options, lease_time_s=new.lease_time_s)))
+        config = replace(node.config, policy=new.policy, options=new.options, lease_time_s=new.lease_time_s)
+        if any(map(settings.is_given, failover.SETTINGS)):
+            config = replace(config, lead_time_s=new.lead_time_s, peer_down_after_s=new.peer_down_after_s)
+        feed(e.Reconfigure(config))
 
     view = node.view()
     manager = unstarted_manager(str(IPv4Network((view.prefix, view.prefix_len))), store)

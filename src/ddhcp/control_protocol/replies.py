@@ -551,6 +551,19 @@ class WaitsEnded(TypedDict):
     others: NotRequired[Annotated[list[str], "Running partners, which may have a wait for the same addresses"]]
 
 
+class ServerSetup(TypedDict):
+    name: str
+    addresses: list[str]
+    settings: Annotated[dict[str, str], "What partners compare, by key"]
+    alert_urls: Annotated[str, "Encrypted for the holders of the swarm key, or empty"]
+
+
+class PartnerSetup(TypedDict):
+    own: Annotated[dict[str, str], "What partners compare, by key"]
+    servers: Annotated[list[ServerSetup], "The other servers that have answered"]
+    missing: Annotated[list[str], "Partners that are neither running nor retired"]
+
+
 class AlertDestination(TypedDict):
     name: Annotated[str, "The URL's number and scheme"]
     error: str | None

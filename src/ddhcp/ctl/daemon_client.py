@@ -33,6 +33,7 @@ _SLOW_PREFIXES = (
     "unreserve-host",
     "deny",
     "allow",
+    "partner-setup",
     "test-alert",
 )
 

@@ -255,6 +255,7 @@ class Loop:
         http = self._http = HttpServer(listen, request_queue, self._log, histograms, names=own, access=access)
         self._cluster.evidence.dashboard = lambda: http.url(self._links.client_names)
         self._control_handler.http_file_errors = access.file_errors
+        self._control_handler.api.tokens = access.tokens
 
     def open_names(self, config: NamesConfig | None, store: Path | None) -> None:
         """Publish the clients' host names; without ``config``, as soon as a change of the settings asks for it.

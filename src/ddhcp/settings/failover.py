@@ -36,7 +36,8 @@ class _PeerDownTimer:
 
 LEAD_TIME = Setting(
     "failover.lead-time", Seconds(1, 86400), DEFAULT_LEAD_TIME_S,
-    "Longest lease granted before another server has stored it (MCLT). Must be the same on all servers",
+    "Longest lease granted before another server has stored it (MCLT)",
+    reloadable=True,
 )  # fmt: skip
 PEER_DOWN_AFTER: Setting[int | str] = Setting(
     "failover.peer-down-after", _PeerDownTimer(), "auto",

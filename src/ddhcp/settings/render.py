@@ -18,6 +18,7 @@ from .labels import LABELS
 from .options import codes_in, option_value
 from .options6 import options6_table
 from .schema import ENTRIES, SETTINGS, TABLES, UNSET_BY_DEFAULT
+from .scopes import Scope, scope_of
 from .setting import Entries, Setting, Settings
 from .value_types import toml, toml_key
 
@@ -147,6 +148,8 @@ def _reference_table(settings: Iterable[Setting[object]], entries: Entries | Non
         key = f"{entries.name}.{setting.key}" if entries else setting.key
         names = ", ".join(f"`{name}`" for name in (key, *setting.flags))
         meaning = setting.help + (". The flag turns this off" if setting.flag_value is False else "")
+        if setting in SETTINGS and (scope := scope_of(setting)) is not Scope.OWN:
+            meaning += f" *({scope.value})*"
         meaning += " *(restart)*" if needs_restart(setting) else ""
         default = "required" if entries and setting.name in entries.required else default_of(setting)
         cells = (names, meaning, abbreviate(setting.kind.describe()), default)

@@ -27,6 +27,7 @@ MAX_BLOCK_BITS = 7
 MAX_CLIENT_INTERFACES = 256  # each needs several sockets, and the daemon may open 4,096 files
 MAX_SPARE_LEASES = 65536  # more would be most of a pool
 MAX_HTTP_NAMES = 16
+MAX_MAY_DIFFER = 256  # one subnet for each client interface
 MAX_PEERS = 64  # naming one member is enough
 MAX_ENDPOINTS = 16  # a cluster of etcd has up to seven members
 _NODE_NAME = re.compile(r"[A-Za-z0-9]([A-Za-z0-9._-]*[A-Za-z0-9])?", re.ASCII)
@@ -220,6 +221,14 @@ WAIT_FOR_POLICY = Setting(
     "restored server then serves nothing until it has the shared configuration",
     reloadable=True,
 )  # fmt: skip
+MAY_DIFFER: Setting[tuple[str, ...]] = Setting(
+    "swarm.may-differ",
+    ListOf(Text("a key as the status names it", "KEY"), MAX_MAY_DIFFER),
+    (),
+    "Settings in which this server differs from its partners on purpose, so that no server warns of them",
+    example=["names.listen"],
+    reloadable=True,
+)
 SHARED_RESERVATIONS = Setting(
     "swarm.shared-reservations", BOOLEAN, True,
     "Alias of `shared-config`; false in either takes precedence",
@@ -287,6 +296,15 @@ ALERT_URL_FILE: Setting[str | None] = Setting(
     "File of Apprise URLs, one per line, to which this server sends its problems",
     "none: no messages",
     example="/etc/ddhcp/lan.notify",
+    reloadable=True,
+)
+SHARE_ALERT_URLS: Setting[bool | None] = Setting(
+    "alerts.share-urls",
+    BOOLEAN,
+    None,
+    "Let a server with the swarm key fetch the URLs, encrypted, as `ddhcp join` does",
+    "as `swarm.wait-for-policy`, which `ddhcp init` and `ddhcp join` set",
+    example=False,
     reloadable=True,
 )
 ALERT_DELAY = Setting(
@@ -427,11 +445,12 @@ SETTINGS: tuple[Setting[object], ...] = (
     TENTATIVE_TIMEOUT, BLOCK_TIMEOUT, NEEDLESS_TIMEOUT, SPARE_LEASES, LEARNING_PHASE, PREFER_AVAILABILITY,
     MAX_NEW_BLOCKS,
     KEY_FILE, KEY_MODE, REPLICAS, REPLICAS_BEFORE_ACK, SHARE_CLIENTS, SHARED_CONFIG, SHARED_RESERVATIONS,
-    WAIT_FOR_POLICY, PEERS, ROUTED_PORT,
+    WAIT_FOR_POLICY, MAY_DIFFER, PEERS, ROUTED_PORT,
     *failover.SETTINGS,
     REGISTRY_ENDPOINTS, REGISTRY_ADDRESS, REGISTRY_SWARM, REGISTRY_CA, REGISTRY_CERT, REGISTRY_KEY, REGISTRY_USER,
     REGISTRY_PASSWORD_FILE,
-    HOOK, HOOK_EVENTS, ALERT_URL_FILE, ALERT_DELAY, STORE_PATH, RENEWAL_SLACK, HISTORY, CONTROL_SOCKET,
+    HOOK, HOOK_EVENTS, ALERT_URL_FILE, SHARE_ALERT_URLS,
+    ALERT_DELAY, STORE_PATH, RENEWAL_SLACK, HISTORY, CONTROL_SOCKET,
     HTTP_LISTEN, HTTP_NAMES, HTTP_TOKEN_FILE, HTTP_READ_TOKEN_FILE, HTTP_OPEN, HTTP_CERT_FILE, HTTP_KEY_FILE,
     *names.SETTINGS,
     PID_FILE, DAEMONIZE, STAY_DRAINED, USER, GROUP, LOG_FILE, SYSLOG, LOG_FORMAT, LOG_LEVEL,
@@ -444,7 +463,18 @@ UNSET_BY_DEFAULT: tuple[Setting[object], ...] = (KEY_MODE, SYSLOG, TENTATIVE_TIM
 
 def wants_alerts(settings: Settings) -> bool:
     """Return whether findings that begin or end are reported, by message or to the hook."""
-    return settings[ALERT_URL_FILE] is not None or "finding" in settings[HOOK_EVENTS]
+    return settings[ALERT_URL_FILE] is not None or hooks_findings(settings)
+
+
+def hooks_findings(settings: Settings) -> bool:
+    """Return whether the hook is run for findings."""
+    return "finding" in settings[HOOK_EVENTS]
+
+
+def shares_alert_urls(settings: Settings) -> bool:
+    """Return whether peers may fetch the URLs for alerts. Servers that were set up by hand may have several owners."""
+    chosen = settings[SHARE_ALERT_URLS]
+    return settings[WAIT_FOR_POLICY] if chosen is None else chosen
 
 
 def ipv4_interfaces(settings: Settings) -> tuple[str, ...]:

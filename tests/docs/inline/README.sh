@@ -1,1 +1,2 @@
 make help
+ddhcpctl config set peer-down-after=never

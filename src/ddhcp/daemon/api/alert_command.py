@@ -16,6 +16,10 @@ if TYPE_CHECKING:
 class AlertSender(Protocol):
     """What the API needs of the alerts, which are loaded only if they are configured."""
 
+    @property
+    def urls(self) -> list[str]:
+        """Where messages go. These are secrets."""
+
     def problems(self) -> Iterable[Problem]:
         """Report why messages do not arrive."""
 

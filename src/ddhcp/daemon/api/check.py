@@ -22,7 +22,8 @@ if TYPE_CHECKING:
     from ...control_protocol import replies
 
 CHECKED, NO_ANSWER, ABSENT = SERVER_STATES = ("checked", "no-answer", "absent")
-_JUDGED_HERE: Final = ("subnet-unserved", "subnet-not-redundant")  # a peer's are from before the trial
+# A peer's are from before the trial.
+_JUDGED_HERE: Final = ("subnet-unserved", "subnet-not-redundant", "settings-differ")
 _WHERE_DNS: Final = "in `dns-servers`, for all subnets or in a subnet's own options: ddhcpctl config edit"
 
 Reports = Mapping[NodeIdentity, Dated]

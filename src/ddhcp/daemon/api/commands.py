@@ -48,6 +48,7 @@ from .findings import FAILING
 from .health import DaemonState, Problem, problems, worst_level
 from .key_command import rotate_key, rotation_problems
 from .lease_list import LeaseList
+from .local_settings import Tokens, describe, setting_problems
 from .own_address import own_address_problems
 from .redundancy import is_off, redundancy_problems, redundancy_status
 from .rows import (
@@ -126,6 +127,7 @@ class Api:
         self._runtime_options: set[int] = set()  # options that were set by a request
         self._started_at = time.time()
         self.alerts: AlertSender | None = None
+        self.tokens: Callable[[], Tokens] = dict  # of the HTTP server
         handlers = (
             _serve(commands.STATUS, lambda arguments: self._status()[0]),
             _unchecked(commands.CHECK, lambda arguments: self._check.run()),
@@ -176,6 +178,7 @@ class Api:
                 lambda arguments: retire_peer(node, self._feed(arguments), arguments, self.cluster.evidence, clock()),
             ),
             _serve(commands.END_WAIT, lambda arguments: end_waits(node, self._feed(arguments), clock())),
+            _serve(commands.PARTNER_SETUP, self._partner_setup),
             _serve(commands.TEST_ALERT, lambda arguments: send_test_alert(self.alerts)),
             _serve(
                 commands.ROTATE_KEY, lambda x: rotate_key(self._node, self.cluster.rotation, x["step"], self._clock())
@@ -198,7 +201,14 @@ class Api:
         """The dispatcher of management messages between daemons."""
         cluster = ClusterDispatcher(self._node, self._host.feed_event, self.host_names, self._host.shared_config)
         cluster.evidence.problems = lambda: [Complaint(x.name, x.level == FAILING, x.text) for x in self.findings()]
+        cluster.alert_urls.urls = self._alert_urls
+        cluster.evidence.settings = lambda: describe(
+            self._host.shared_config, self._node.config.keys, self.tokens(), has_urls=bool(self._alert_urls())
+        )
         return cluster
+
+    def _alert_urls(self) -> list[str]:
+        return [] if self.alerts is None else self.alerts.urls
 
     @cached_property
     def _check(self) -> Check:
@@ -265,6 +275,11 @@ class Api:
 
         return set_entry(self._config, arguments)
 
+    def _partner_setup(self, arguments: Arguments) -> Deferred[replies.PartnerSetup]:
+        from .partner_setup import partner_setup
+
+        return partner_setup(self._node, self.cluster, self._clock, with_alert_urls=bool(arguments.get("alert_urls")))
+
     def host_names(self) -> HostNames:
         """The host name lookup for the active configuration."""
         return self._leases_of_node.names()
@@ -305,7 +320,7 @@ class Api:
         usage = node.subnets.usage(now)
         found += rotation_problems(self.cluster.rotation)
         found += config_problems(self._host.shared_config) + subnet_problems(node, redundancy, now)
-        found += disagreements(node, self.cluster.evidence.other_lead_times(), now)
+        found += [*disagreements(node, now), *setting_problems(node, self.cluster.evidence, now)]
         found += [*stranger_problems(node, now), *own_address_problems(node, daemon.addresses)]
         found += self._redundancy.problems(self._host.shared_config.effective.settings, now)
         found += [*service_problems(node, redundancy, now), *redundancy_problems(redundancy)]

@@ -88,6 +88,7 @@ class ConfigCommands:
         base = arguments.get("base_version")
 
         objections: list[RequestError] = []
+        heard = self._node.inspect.peers(self._clock())
 
         def make_on_base(shared: RecordMap) -> Changes:
             if base not in (None, shared.version):
@@ -96,6 +97,7 @@ class ConfigCommands:
                     "see: ddhcpctl config log", "conflict",
                 )  # fmt: skip
             changes = edit_rules.with_suffixes(self._node, make(shared))
+            edit_rules.require_known_to(heard, shared.values, changes)
             objections.extend(edit_rules.objections(self._node, shared.values, changes))
             if objections and not is_document:
                 raise objections[0]

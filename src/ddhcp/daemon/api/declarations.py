@@ -252,6 +252,9 @@ COMMANDS: Final[Mapping[str, Declaration]] = {
     commands.PEER_DOWN: Declaration(_PEER | DRY_RUN, required=("node",)),
     commands.RETIRE: Declaration(_PEER | DRY_RUN, required=("node",)),
     commands.END_WAIT: Declaration(DRY_RUN),
+    commands.PARTNER_SETUP: Declaration(
+        {"alert_urls": boolean("Also fetch the servers' encrypted URLs for alerts", default=False)}
+    ),
     commands.TEST_ALERT: Declaration(),
     commands.ROTATE_KEY: Declaration(
         {"step": string(enum=["begin", "check", "sign", "revoke", "discard"])}, required=("step",)

@@ -11,15 +11,18 @@ from ipaddress import IPv4Network, IPv6Address, IPv6Network
 from typing import Any, Final
 
 from ...core import Node
+from ...core.compat.shared_settings import ignores_shared_failover
 from ...core.ipv6.prefix import ANY_LINK, Prefix
+from ...core.views import PeerView
 from ...primitives.identifiers import Address
-from ...settings import dhcp
+from ...settings import dhcp, failover
 from ...settings.families import is_inside
 from ...settings.value_types import excerpt
 from ...swarm import MAX_NAME_BYTES
-from ..shared_config.entries import RESERVATION, reserved_address, try_parse
+from ..shared_config.entries import RESERVATION, is_equivalent, reserved_address, try_parse
 from ..shared_config.records import IPV6, Changes, Values
 from .arguments import RequestError
+from .health import listed
 
 _SUBNET: Final = f"{dhcp.SUBNET.name} "
 
@@ -65,6 +68,19 @@ def _subnets_with_ranges(current: Values) -> Iterator[tuple[str, IPv4Network | I
         fields = try_parse(key, value) if key.startswith(_SUBNET) else None
         if fields and fields.get(dhcp.SUBNET_RANGES.name):
             yield key, fields[dhcp.SUBNET_NETWORK.name]
+
+
+def require_known_to(peers: Sequence[PeerView], current: Values, changes: Changes) -> None:
+    """Refuse a failover setting that a peer would ignore: it would take over sooner than the others allow for."""
+    for key in (each.key for each in failover.SETTINGS):
+        if changes.get(key) is None or is_equivalent(key, changes[key], current.get(key)):
+            continue
+        if older := [peer.name or peer.node_id.hex() for peer in peers if ignores_shared_failover(peer.software)]:
+            raise RequestError(
+                f"{key}: a server before version 0.7 would ignore it ({listed(older)}); upgrade that server first, or "
+                "put the value into each server's file",
+                "conflict",
+            )
 
 
 def objections(node: Node, current: Values, changes: Changes) -> Iterator[RequestError]:

@@ -125,8 +125,15 @@ STATUS_FINDINGS: Final = (
     Finding(
         "plans-differ",
         "Servers configured differently",
-        "Another server configures a common subnet differently, or a partner has another lease time or lead time.",
+        "Another server configures a common subnet differently, or a partner has another lease time.",
         "Make both configurations agree.",
+    ),
+    Finding(
+        "settings-differ",
+        "Partners set up differently",
+        "Partners differ in alerts, DNS answers, tokens, TLS or failover settings, or one overrides a shared value.",
+        "Make the servers agree, or list the setting in `swarm.may-differ`.",
+        page="how-to/setup.md#what-each-server-needs",
     ),
     Finding(
         "disputes",

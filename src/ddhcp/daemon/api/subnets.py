@@ -10,7 +10,6 @@ from ...core.inspection.room import Room
 from ...core.pool import dotted
 from ...core.views import RedundancyView
 from ...primitives.identifiers import NodeIdentity
-from ...settings.failover import LEAD_TIME
 from .health import MAX_NAMED, Problem, counted, finding, listed
 from .rows import address_text
 from .waits import ended_wait_text
@@ -123,13 +122,9 @@ def _relays(node: Node, now: float) -> Iterator[Problem]:
         )
 
 
-def disagreements(node: Node, lead_times: Mapping[NodeIdentity, int], now: float) -> Iterator[Problem]:
-    """Report the peers that are configured differently. ``lead_times``: theirs, where it is not this node's."""
+def disagreements(node: Node, now: float) -> Iterator[Problem]:
+    """Report the peers whose subnets are configured differently."""
     differences = node.subnets.differences()
-    for address, lead_s in lead_times.items():
-        values = f"{node.config.lead_time_s} s here, {lead_s} s there"
-        text = f"{LEAD_TIME.key} ({values}), so a takeover may give one address to two devices"
-        differences[address] = (*differences.get(address, ()), text)
     if not differences:
         return
     present = {peer.address for peer in node.inspect.known_peers(now) if peer.state == "up"}  # others are updated later

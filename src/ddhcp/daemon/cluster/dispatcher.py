@@ -16,6 +16,7 @@ from ..host_names import HostNames
 from ..runtime.deferred import Deferred, settled
 from ..shared_config.manager import ConfigManager
 from . import messages as m
+from .alert_urls import AlertUrlExchange
 from .config_sync import SMALL_SWARM, ConfigSync
 from .confirmation import Confirmations
 from .evidence import Evidence
@@ -33,7 +34,7 @@ GONE_AFTER_S: Final = 3600.0  # of silence, after which a node is no longer quer
 # Rate-limit tokens per request: more for those that read the store or take many datagrams to answer.
 _COSTS: Final = {
     m.ClientsRequest: 1, m.LeaseRequest: 1, m.ConfigSummary: 1, m.ConfigRequest: 4, m.ReservationsDigest: 10,
-    m.HistoryRequest: 10, m.PeriodsRequest: 2, m.ReportRequest: 1, m.KeyRequest: 1,
+    m.HistoryRequest: 10, m.PeriodsRequest: 2, m.ReportRequest: 1, m.AlertUrlsRequest: 1, m.KeyRequest: 1,
 }  # fmt: skip
 
 
@@ -55,6 +56,7 @@ class ClusterDispatcher:
         self.history = HistoryExchange(self._send)
         self.evidence = Evidence(node, self._send)
         self.rotation = KeyRotation(node, feed, self._send)
+        self.alert_urls = AlertUrlExchange(config, self._send)
         self._sync = ConfigSync(config, self._send, self.reachable, random.Random())
         self.confirmations = Confirmations(config, self._sync)
         self._responder = LeaseResponder(node, names)
@@ -62,7 +64,7 @@ class ClusterDispatcher:
         self._releases: Replays[m.LeaseReply] = Replays()
         self._timed = (
             self.lease_query, self.lease_query6, self._sync, self.confirmations, self.history.requests,
-            self._lease_polls, self.evidence, self.rotation.requests,
+            self._lease_polls, self.evidence, self.alert_urls.requests, self.rotation.requests,
         )  # fmt: skip
         self._bucket = TokenBucket(REPLIES_PER_S, BURST)
         self._now = 0.0  # of the last message received, for the requests that follow from it
@@ -125,6 +127,10 @@ class ClusterDispatcher:
                 self.rotation.handle_request(source, message)
             case m.KeyReply():
                 self.rotation.requests.handle_reply(source, message.number, message, now)
+            case m.AlertUrlsRequest():
+                self.alert_urls.handle_request(source, message)
+            case m.AlertUrlsReply():
+                self.alert_urls.requests.handle_reply(source, message.number, message, now)
             case _:
                 self._sync.handle(source, message, now)
                 if isinstance(message, m.ConfigSummary):

@@ -24,6 +24,7 @@ from .reports import (
     Answer,
     Complaint,
     Conflict,
+    LocalSetting,
     Offered,
     Path,
     Report,
@@ -82,6 +83,7 @@ class Evidence:
         self._send = send
         self.addresses: Callable[[], list[str]] = list
         self.dashboard: Callable[[], str] = str  # the URL of this node's, if any
+        self.settings: Callable[[], list[LocalSetting]] = list  # those that partners compare
         self.examine: Callable[[Examination], Deferred[Results]] = lambda _: settled(Results({}, {}))
         self.problems: Callable[[], list[Complaint]] = list
         self.reports: dict[NodeIdentity, Dated] = {}
@@ -140,11 +142,6 @@ class Evidence:
             x for peer, each in self.reports.items() if peer != NO_PEER for x in each.report.absentees[:MAX_SERVERS]
         ]
         return {NodeIdentity(bytes.fromhex(x.identity)): x for x in told if _IDENTITY.fullmatch(x.identity)}
-
-    def other_lead_times(self) -> dict[NodeIdentity, int]:
-        """Return the peers' lead times that are not this node's. A takeover allows only for the own one."""
-        told = {peer: each.report.lead_time_s for peer, each in self.reports.items()}
-        return {peer: lead_s for peer, lead_s in told.items() if lead_s not in (0, self._node.config.lead_time_s)}
 
     def dashboard_of(self, peer: NodeIdentity) -> str:
         """Return the URL of a peer's dashboard, or "". It becomes a link, so it must be at the peer's own address."""
@@ -236,7 +233,7 @@ class Evidence:
             if x.is_partner and x.state != "up" and not x.is_running
         ]
         identifiers = [*self.addresses(), *filter(None, [reach.duid()])]
-        return Report(identifiers, subnets, absentees, self.dashboard(), self._node.config.lead_time_s)
+        return Report(identifiers, subnets, absentees, self.dashboard(), self._node.config.lead_time_s, self.settings())
 
     def _subnet_report(self, subnet: SubnetReach, since: float, waits_end_at: float, now: float) -> SubnetReport:
         arrivals = [*(("", each) for each in subnet.links.values()), *subnet.relays.items()]

@@ -57,6 +57,7 @@ _CONFIG_REQUEST: Final = struct.Struct(f"!I{BUCKETS}Q")  # offset, digests
 _CHUNK: Final = struct.Struct("!III")  # checksum, size, offset; followed by the data
 _LEASE_REQUEST: Final = struct.Struct("!II")  # number, address; followed by a MAC address to release the lease
 _LEASE_REPLY: Final = struct.Struct("!I?")  # number, is private
+_URLS_REQUEST: Final = struct.Struct("!II")  # number, offset
 _REPORT_REQUEST: Final = struct.Struct("!II?")  # number, offset, is trial
 _REPORT_REPLY: Final = struct.Struct("!I??")  # number, is trial, has more; followed by the data
 _KEY_REQUEST: Final = struct.Struct("!I4sB")  # number, key ID, step
@@ -269,9 +270,25 @@ class KeyReply:
     is_done: bool
 
 
+@dataclass(slots=True, frozen=True)
+class AlertUrlsRequest:
+    """Asks a peer for its encrypted URLs for alerts, from byte ``offset`` on."""
+
+    number: int
+    offset: int
+
+
+@dataclass(slots=True, frozen=True)
+class AlertUrlsReply:
+    """One fragment of a peer's encrypted URLs. The last one is shorter than ``CHUNK_BYTES``."""
+
+    number: int
+    data: bytes
+
+
 ConfigMessage = ConfigSummary | ConfigRequest | ConfigChunk | ReservationsDigest | ReservationsUpdate
 HistoryMessage = HistoryRequest | HistoryReply | PeriodsRequest | PeriodsReply
-ReportMessage = ReportRequest | ReportReply
+ReportMessage = ReportRequest | ReportReply | AlertUrlsRequest | AlertUrlsReply
 Message = (
     ClientsRequest
     | ClientsReply
@@ -542,6 +559,16 @@ _CODECS: Final[dict[type, tuple[int, Callable[[bytes], Message], Callable[[Any],
         29,
         lambda data: KeyReply(*_KEY_REPLY.unpack_from(data)),
         lambda m: _KEY_REPLY.pack(m.number, m.has_key, m.is_done),
+    ),
+    AlertUrlsRequest: (
+        52,
+        lambda data: AlertUrlsRequest(*_URLS_REQUEST.unpack_from(data)),
+        lambda m: _URLS_REQUEST.pack(m.number, m.offset),
+    ),
+    AlertUrlsReply: (
+        53,
+        lambda data: AlertUrlsReply(_NUMBER.unpack_from(data)[0], data[_NUMBER.size :]),
+        lambda m: _NUMBER.pack(m.number) + m.data,
     ),
 }
 _DECODERS: Final = {kind: decoder for kind, decoder, _ in _CODECS.values()}

@@ -60,6 +60,16 @@ class Absentee(NamedTuple):
     address: str
 
 
+class LocalSetting(NamedTuple):
+    """A setting that partners compare. ``value`` is public; ``digest`` stands for the secrets behind it, if any."""
+
+    key: str
+    value: str
+    digest: str = ""
+    key_id: str = ""  # of the swarm key that made the digest
+    is_shared: bool = False  # the sender follows the shared configuration
+
+
 class Report(NamedTuple):
     """A server's evidence. ``identifiers``: its machine's IP addresses, and its DUID."""
 
@@ -68,6 +78,7 @@ class Report(NamedTuple):
     absentees: list[Absentee]
     dashboard: str = ""  # its URL, if other machines can open it
     lead_time_s: int = 0  # 0 from a version that does not tell
+    settings: list[LocalSetting] = []  # noqa: RUF012 - never changed
 
 
 class Offered(NamedTuple):

@@ -11,7 +11,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from ...console.errors import StartError
-from ...settings import Settings, schema
+from ...settings import Setting, Settings, schema
 from ...settings.listen_address import ListenAddress, parse_listen
 from .tokens import UNNAMED, Tokens, name_of, read_tokens
 from .watched_files import Watched
@@ -84,6 +84,11 @@ class Access:
         is_bearer = authorization.lower().startswith("bearer ")
         is_writer, person = writer is not None, "" if user == given else user  # some clients send the token as both
         return Caller(name, self.is_open or name is not None, is_writer and is_bearer, is_writer, person)
+
+    def tokens(self) -> dict[Setting[object], Tokens]:
+        """Return the tokens in force, by the setting that names their file."""
+        files = {schema.HTTP_TOKEN_FILE: self.writers, schema.HTTP_READ_TOKEN_FILE: self.readers}
+        return {setting: each.get() for setting, each in files.items() if each is not None}
 
     def file_errors(self) -> tuple[str, ...]:
         """Return why token or certificate files are ignored."""

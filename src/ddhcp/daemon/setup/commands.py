@@ -45,6 +45,7 @@ from .host import (
     read_link,
 )
 from .instance import Instance, provide_unit, write_file
+from .partners import Partners
 from .policy_questions import choose_policy
 from .predecessor import Predecessor, find_predecessor
 from .restore import find_backup, find_export, mark_leases_lost, restore_backup
@@ -60,8 +61,8 @@ INTERFACES_TIMEOUT_S = 10.0  # the daemon looks for foreign DHCP servers for fiv
 _POLL_S = 0.2
 _EXIT_INTERRUPTED = 130
 _HEADER = """\
-# The settings of this server alone; see ddhcp.toml(5). Ranges, options and
-# reservations are in the shared configuration: ddhcpctl config show
+# The settings of this server alone; `ddhcp --print-config` lists all. Ranges,
+# options and reservations are shared: ddhcpctl config show
 """
 _LOCAL_KEYS = {
     "client_interface": schema.CLIENT_INTERFACES.key,
@@ -95,6 +96,10 @@ def main(arguments: Sequence[str]) -> int:
         return _EXIT_INTERRUPTED
 
 
+def _is_ready(status: replies.Status) -> bool:
+    return not status["learning"] and status["health"] != FAILING
+
+
 def _as_file(values: Mapping[str, object]) -> bytes:
     return (_HEADER + "".join(f"{key} = {toml(value)}\n" for key, value in values.items())).encode()
 
@@ -106,6 +111,7 @@ class _Setup:
         self._instance = Instance(options.instance)
         self._links: list[Link] = []  # those that this run sets up
         self._dialogue = Dialogue(is_interactive=sys.stdin.isatty() and not options.yes and not options.json)
+        self._partners = Partners(self._instance, self._dialogue)
         self._change_over: ChangeOver | None = None
         self._backup = None if self._is_join else find_backup(options)
         self._export = None if self._is_join or self._backup else find_export(options)
@@ -115,6 +121,9 @@ class _Setup:
     def run(self) -> int:
         instance, change_over = self._instance, self._change_over
         has_unit, status = self._start() if change_over is None else self._replace_old_server(change_over)
+        if self._is_join and not instance.unfinished.exists():
+            self._partners.follow(self._options.server, has_unit=has_unit)
+            status = self._wait(_is_ready, READY_TIMEOUT_S) if _is_ready(status) else status
         settings = load(instance.config)
         link = read_link(settings[schema.CLIENT_INTERFACES][0])
         if status["health"] != FAILING and settings[schema.AUTO_INTERFACES]:
@@ -125,6 +134,7 @@ class _Setup:
             self._dialogue.warn("a further client interface has no subnet, and is not served; see ddhcpctl status")
         result = summary.collect(instance, settings, link, status, has_unit=has_unit)
         result["check"] = self._check() if result["serving"] else None
+        result["missing"] = self._partners.missing()
         result["import"] = change_over.result if change_over is not None else None
         if self._options.json:
             print(json.dumps(result | {"warnings": self._dialogue.warnings}, indent=2))
@@ -214,6 +224,8 @@ class _Setup:
             self._dialogue.say("This server has no dashboard. To add it: ddhcp init --http")
         if self._backup is None:
             self._report_unapplied()
+        if not self._is_join:
+            self._partners.share_failover()
         return has_unit
 
     def _has_lost_policy(self) -> bool:
@@ -411,7 +423,7 @@ class _Setup:
             for link in links:
                 self._add_own_network(link)
             instance.unfinished.unlink()
-        return self._wait(lambda status: not status["learning"] and status["health"] != FAILING, READY_TIMEOUT_S)
+        return self._wait(_is_ready, READY_TIMEOUT_S)
 
     def _has_policy(self, status: replies.Status) -> bool:
         """Return whether the shared configuration names addresses, even if none in this server's network."""

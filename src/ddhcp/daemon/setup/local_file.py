@@ -8,7 +8,15 @@ from collections.abc import Mapping
 from ...console.errors import StartError
 from ...settings import Settings, combine_own, parse
 from ...settings.line_numbers import lines_of_keys
+from ...settings.toml_syntax import decode
 from ...settings.value_types import toml
+from .instance import Instance, write_file
+
+
+def set_values(instance: Instance, values: Mapping[str, object]) -> None:
+    """Put ``values`` into a server's file. Raises :class:`StartError` or OSError."""
+    text = decode(instance.config.read_bytes())
+    write_file(instance.config, with_values(text, values, str(instance.config)).encode())
 
 
 def with_values(text: str, values: Mapping[str, object], source: str) -> str:

@@ -10,7 +10,6 @@ from pathlib import Path
 from ...console.errors import StartError
 from ...control_protocol import commands
 from ...settings import load, schema
-from ...settings.toml_syntax import decode
 from ..alerts.delivery import deliver
 from ..alerts.destinations import EXAMPLES, MAX_FILE_BYTES, Destination, parse_destinations, read_destinations
 from . import local_file
@@ -44,8 +43,7 @@ def set_destinations(instance: Instance, destinations: Sequence[Destination]) ->
     path = Path(named) if named else instance.file("notify")
     write_file(path, (_HEADER + "".join(f"{each.url}\n" for each in destinations)).encode())
     if not named:
-        text, values = decode(instance.config.read_bytes()), {schema.ALERT_URL_FILE.key: str(path)}
-        write_file(instance.config, local_file.with_values(text, values, str(instance.config)).encode())
+        local_file.set_values(instance, {schema.ALERT_URL_FILE.key: str(path)})
     if instance.status() is not None:
         instance.daemon.ask(commands.RELOAD)
 

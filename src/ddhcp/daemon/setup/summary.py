@@ -5,6 +5,7 @@ from __future__ import annotations
 import textwrap
 from ipaddress import ip_address
 from pathlib import Path
+from shlex import quote
 from typing import TYPE_CHECKING
 
 from ...control_protocol import commands
@@ -94,6 +95,17 @@ def _check_lines(check: replies.Check) -> list[str]:
     return lines
 
 
+def _missing_lines(servers: list[str]) -> list[str]:
+    if not servers:
+        return []
+    paragraph = (
+        f"Missing: {safe(listed(servers))}. A new server does not replace a missing one, whose addresses may stay "
+        "unusable. For a server that is off and will stay off, run here:"
+    )
+    remedies = [f"  ddhcpctl retire {quote(safe(each))}" for each in servers]
+    return ["", textwrap.fill(paragraph, _COLUMNS, break_on_hyphens=False), "", *remedies]
+
+
 def text(result: Object, *, with_join_command: bool) -> str:
     """Format the result for people. Addresses and commands stay on one line each, for copying."""
     ranges = f" ({', '.join(result['ranges'])})" if result["ranges"] else ""
@@ -122,6 +134,7 @@ def text(result: Object, *, with_join_command: bool) -> str:
         lines.append(f"Service    none; to start at boot, run: ddhcp -d -F {result['config']}")
     if result["check"]:
         lines += _check_lines(result["check"])
+    lines += _missing_lines(result["missing"])
     if with_join_command:
         lines += ["", "Run this on each further server. It contains the key, so keep it secret:", ""]
         lines.append(f"  {result['join_command']}")

@@ -32,6 +32,11 @@ def dashboard_settings(instance: Instance, link: Link) -> dict[str, object]:
     return {schema.HTTP_LISTEN.key: str(listen), schema.HTTP_TOKEN_FILE.key: str(instance.file("token"))}
 
 
+def dns_settings(link: Link) -> dict[str, object]:
+    """Return the usual values for DNS answers."""
+    return {names.LISTEN.key: f"{link.address.ip}:{names.SUGGESTED_PORT}"}
+
+
 def dashboard_address(options: argparse.Namespace) -> str | None:
     """Return the value of ``--http``, which may also stand alone."""
     return options.http if isinstance(options.http, str) else None
@@ -49,7 +54,7 @@ def wanted_settings(
         }
         values = {key: given[key] or usual for key, usual in dashboard_settings(instance, link).items()}
     if answers_dns and not current[names.LISTEN]:
-        values[names.LISTEN.key] = f"{link.address.ip}:{names.SUGGESTED_PORT}"
+        values |= dns_settings(link)
     if options.tls_key and not options.tls_cert:
         raise StartError("--tls-key needs --tls-cert")
     if options.tls_cert:  # not resolved, since a renewal may replace a symbolic link

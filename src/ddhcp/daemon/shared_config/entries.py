@@ -14,10 +14,11 @@ from typing import Any, Final
 
 from ...dhcp import OPTIONS, option_name
 from ...dhcp.constants import OPT_SERVER_ID
-from ...settings import Entries, Entry, Setting, dhcp, names, schema
+from ...settings import Entries, Entry, Setting, dhcp, scopes
 from ...settings.addresses import MAC
 from ...settings.addresses6 import FOLLOWED, is_followed
 from ...settings.families import read_fields
+from ...settings.labels import LABELS
 from ...settings.options import IPV6_PART
 from ...settings.value_types import INTERFACE, PATH, ListOf, toml
 from .change_log import Change
@@ -44,8 +45,8 @@ def _is_portable(setting: Setting[object]) -> bool:
 # Senders and receivers both go by these tables, so no peer can set a hook, path or interface.
 SCALARS: Final = {
     setting.key: setting
-    for setting in (schema.NETWORK_SETTING, schema.HISTORY, *dhcp.SETTINGS, *names.POLICY)
-    if _is_portable(setting) and setting not in (dhcp.GLOBAL_OPTIONS, dhcp.GLOBAL_OPTIONS6, dhcp.DENY)
+    for setting in scopes.SHARED
+    if _is_portable(setting) and setting not in (dhcp.GLOBAL_OPTIONS, dhcp.GLOBAL_OPTIONS6, dhcp.DENY, LABELS)
 }
 TABLES: Final = {table.name: table for table in dhcp.ENTRIES}
 FIELDS: Final = {

@@ -52,7 +52,13 @@ _GROUPS: Final = {
     )
     for setting in settings
 }  # fmt: skip
-_TABLE_GROUPS: Final = {"conflicts": "Address conflicts", "limits": "Limits", "names": "Names", "ddns": "Dynamic DNS"}
+_TABLE_GROUPS: Final = {
+    "conflicts": "Address conflicts",
+    "limits": "Limits",
+    "names": "Names",
+    "ddns": "Dynamic DNS",
+    "failover": "Failover",
+}
 # In an IPv6 subnet, ``options`` and ``force-options`` mean DHCPv6, so a subnet needs neither of the other two.
 _SUBNET_FAMILIES: Final = {
     **dict.fromkeys((each.name for each in (*dhcp.IPV4_PROFILE, dhcp.SUBNET_ROUTERS)), (4,)),

@@ -24,6 +24,7 @@ _TITLES: Final = {
     "dns-servers": "DNS servers",
     "duid": "DUID",
     "echo-client-id": "Echo client identifiers",
+    "failover.peer-down-after": "Declare a silent partner down after",
     "force-options": "Options always sent",
     "force-options6": "DHCPv6 options always sent",
     "hostname": "Host name",

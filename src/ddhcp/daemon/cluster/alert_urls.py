@@ -1,0 +1,96 @@
+"""Pass the URLs for alerts to a server that joins. Peer messages are only authenticated, so the URLs are encrypted."""
+
+from __future__ import annotations
+
+import base64
+from collections.abc import Callable, Sequence
+from functools import partial
+from typing import Final
+
+from ...primitives.digests import blake2b
+from ...primitives.identifiers import NodeIdentity
+from ...settings import schema
+from ...swarm import Key
+from ..runtime.deferred import Deferred
+from ..shared_config.manager import ConfigManager
+from . import messages as m
+from .requests import END, Requests
+
+MAX_ENCRYPTED_BYTES: Final = 1 << 17  # more than the largest URL file takes
+TIMEOUTS_S: Final = (1.0,) * 5  # a slow peer first loads the library
+
+
+def encrypt(urls: Sequence[str], key: Key) -> bytes:
+    """Return a Fernet token, or nothing if the library is missing."""
+    try:
+        from cryptography.fernet import Fernet
+    except ImportError:
+        return b""
+    token: bytes = Fernet(_fernet_key(key)).encrypt("\n".join(urls).encode())
+    return token
+
+
+def decrypt(token: str, key: Key) -> list[str]:
+    """Return the URLs; none if the library is missing, or the token is damaged or for another key."""
+    try:
+        from cryptography.fernet import Fernet, InvalidToken
+    except ImportError:
+        return []
+    try:
+        content: bytes = Fernet(_fernet_key(key)).decrypt(token.encode())
+    except InvalidToken:
+        return []
+    return content.decode(errors="replace").splitlines()
+
+
+def _fernet_key(key: Key) -> bytes:
+    return base64.urlsafe_b64encode(blake2b(key=key.secret, digest_size=32, person=b"ddhcp-alert-urls").digest())
+
+
+class AlertUrlExchange:
+    """Both sides of the exchange. The daemon sets ``urls``, which returns this server's."""
+
+    def __init__(self, config: ConfigManager, send: m.Send) -> None:
+        self._config = config
+        self._send = send
+        self.urls: Callable[[], list[str]] = list
+        self.requests: Requests[m.AlertUrlsReply] = Requests(TIMEOUTS_S)
+        # Each encryption gives other bytes, so all pages and repeated requests are served from one.
+        self._source: tuple[list[str], Key] | None = None
+        self._encrypted: bytes | None = b""  # None while it is being made
+
+    def fetch(self, peers: Sequence[NodeIdentity], now: float) -> Deferred[dict[NodeIdentity, bytes]]:
+        """Return each peer's URLs, still encrypted; nothing from a peer that does not give them."""
+        received = dict.fromkeys(peers, b"")
+
+        def request(peer: NodeIdentity, number: int, offset: int) -> None:
+            self._send(peer, m.AlertUrlsRequest(number, offset))
+
+        def accept(peer: NodeIdentity, reply: m.AlertUrlsReply, offset: int, at: float) -> int:
+            received[peer] += reply.data
+            size = len(received[peer])
+            return size if len(reply.data) == m.CHUNK_BYTES and size < MAX_ENCRYPTED_BYTES else END
+
+        return self.requests.fetch_all(peers, request, accept, now).map(lambda silent: received)
+
+    def handle_request(self, peer: NodeIdentity, request: m.AlertUrlsRequest) -> None:
+        """Send a page. A request that arrives during the encryption is dropped, and will be repeated."""
+
+        def reply(data: bytes) -> None:
+            self._send(peer, m.AlertUrlsReply(request.number, data[request.offset :][: m.CHUNK_BYTES]))
+
+        def keep(encrypted: bytes | Exception) -> None:
+            self._encrypted = b"" if isinstance(encrypted, Exception) else encrypted
+            reply(self._encrypted)
+
+        keys = self._config.runtime.node.config.keys
+        urls = self.urls()
+        if keys is None or not urls or not schema.shares_alert_urls(self._config.effective.local):
+            reply(b"")
+        elif self._encrypted and self._source == (urls, keys.signing):
+            reply(self._encrypted)
+        elif self._encrypted is not None:
+            running = self._config.runtime.background(partial(encrypt, urls, keys.signing))
+            self._source = (urls, keys.signing)
+            self._encrypted = None
+            running.then(keep)

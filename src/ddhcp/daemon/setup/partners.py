@@ -1,0 +1,112 @@
+"""Make a server like its partners: failover settings, DNS answers and alerts. Name the servers that are missing.
+
+A failure here is only a warning, since the server runs, and its status reports each difference that remains.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import re
+from collections.abc import Iterator
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from ...console.errors import StartError
+from ...control_protocol import commands
+from ...ctl.connection import CtlError
+from ...ctl.formatting import safe
+from ...settings import failover, load, names, schema
+from ...swarm import Key
+from ..api.local_settings import ON
+from ..cluster.alert_urls import decrypt
+from ..process.swarm_keys import signing_secret
+from ..shared_config import document
+from . import local_file, notify, switches
+from .dialogue import Dialogue
+from .host import read_link
+from .instance import Instance
+
+if TYPE_CHECKING:
+    from ...control_protocol.replies import ServerSetup
+
+_LOOPBACK = re.compile(r"[/@=](localhost|127\.[0-9.]+|\[::1\])(?![\w.-])", re.IGNORECASE)
+
+
+class Partners:
+    """The steps for one running server."""
+
+    def __init__(self, instance: Instance, dialogue: Dialogue) -> None:
+        self._instance = instance
+        self._dialogue = dialogue
+
+    @contextlib.contextmanager
+    def _warning(self, consequence: str) -> Iterator[None]:
+        try:
+            yield
+        except (StartError, CtlError) as error:
+            self._dialogue.warn(f"{consequence}: {error}")
+
+    def share_failover(self) -> None:
+        """Put the failover settings of this server's file into the shared configuration, unless that has its own."""
+        local = load(self._instance.config)
+        given = [x for x in failover.SETTINGS if local.is_given(x) and x.key not in local[schema.MAY_DIFFER]]
+        if not given:
+            return
+        daemon = self._instance.daemon
+        with self._warning("the failover settings are not shared"):
+            shared = document.read(daemon.ask(commands.CONFIG_SHOW)["toml"], "the shared configuration").values
+            if values := {each.key: local[each] for each in given if each.key not in shared}:
+                daemon.ask(commands.CONFIG_SET, values=values)
+                self._dialogue.say(f"Now shared, and no longer needed in {self._instance.config}: {', '.join(values)}.")
+
+    def follow(self, joined: str, *, has_unit: bool) -> None:
+        """Adopt what the other servers have and this server's file leaves open. The ``joined`` server comes first."""
+        needs_urls = not schema.wants_alerts(load(self._instance.config))
+        with self._warning("this server is not set up like the others"):
+            found = self._instance.daemon.ask(commands.PARTNER_SETUP, alert_urls=needs_urls)
+            servers = sorted(found["servers"], key=lambda x: (joined not in (x["name"], *x["addresses"]), x["name"]))
+            if not servers:
+                return
+            self._follow_failover(found["own"], servers[0])
+            senders = [each for each in servers if each["settings"].get(schema.ALERT_URL_FILE.key) == ON]
+            if needs_urls and senders:
+                with self._warning("this server sends no alerts"):
+                    self._follow_alerts(senders)
+            if found["own"].get(names.LISTEN.key, ON) != ON and servers[0]["settings"].get(names.LISTEN.key) == ON:
+                self._answer_dns(servers[0], has_unit=has_unit)
+
+    def _follow_failover(self, own: dict[str, str], server: ServerSetup) -> None:
+        """Copy the values that the other server has only in its file."""
+        local = load(self._instance.config)
+        keys = [each.key for each in failover.SETTINGS if not local.is_given(each) and each.key in own]
+        if values := {key: value for key in keys if (value := server["settings"].get(key, own[key])) != own[key]}:
+            local_file.set_values(self._instance, values)
+            self._instance.daemon.ask(commands.RELOAD)
+            self._dialogue.say(f"Copied {', '.join(values)} from {safe(server['name'])} to {self._instance.config}.")
+
+    def _follow_alerts(self, senders: list[ServerSetup]) -> None:
+        key = Key.derive(signing_secret(Path(str(load(self._instance.config)[schema.KEY_FILE]))))
+        urls = next(filter(None, (decrypt(each["alert_urls"], key) for each in senders)), [])
+        if not urls:
+            cause = (
+                f"{safe(senders[0]['name'])} has alerts, but no URL could be fetched. That needs alerts.share-urls "
+                "there, and the Python package cryptography on both servers."
+            )
+            if not self._dialogue.is_interactive:
+                raise StartError(f"{cause} Run: ddhcp init --notify URL")
+            self._dialogue.say(cause)
+        notify.set_destinations(self._instance, notify.wanted_destinations(urls or ["-"]) or [])
+        if any(map(_LOOPBACK.search, urls)):
+            self._dialogue.warn("an alert URL needs a service on this machine. To test it: ddhcpctl test-alert")
+
+    def _answer_dns(self, server: ServerSetup, *, has_unit: bool) -> None:
+        self._dialogue.say(f"Answering DNS queries as {safe(server['name'])} does, and restarting the server ...")
+        link = read_link(load(self._instance.config)[schema.CLIENT_INTERFACES][0])
+        switches.restart_with(self._instance, switches.dns_settings(link), has_unit=has_unit)
+
+    def missing(self) -> list[str]:
+        """Return the missing servers. A daemon that has not restarted since its upgrade cannot tell."""
+        try:
+            return self._instance.daemon.ask(commands.PARTNER_SETUP)["missing"]
+        except CtlError:
+            return []
