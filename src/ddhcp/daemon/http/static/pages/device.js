@@ -158,14 +158,14 @@ function PastLease(row) {
     </li>`;
 }
 
-function History({ subject, at = "" }) {
+export function History({ subject, at = "", title = "History" }) {
   const time = Math.floor(new Date(at) / 1000);
   const loaded = useData(withQuery(`past/${encodeURIComponent(subject)}`, { at: time >= 0 ? time : "" }), { everyMs: 60000 });
   const { history = [], history6 = [], silent = [], kept_s: kept } = loaded.data ?? {};
   const rows = [...history, ...history6].toSorted((a, b) => b.began_at - a.began_at);
   const isOff = kept === 0 || loaded.error?.status === 409;
   return html`
-    <${Panel} id="history" title="History" tools=${!isOff && html`
+    <${Panel} id="history" title=${title} tools=${!isOff && html`
       <input type="datetime-local" aria-label="Only leases at this time" min="1971-01-01T00:00" value=${at}
         onChange=${({ target }) => setQuery({ at: target.value })} />`}>
       ${!isOff && html`<${Loading} ...${loaded} />`}

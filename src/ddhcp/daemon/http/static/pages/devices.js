@@ -8,7 +8,7 @@ import { editEntry } from "../forms.js";
 import { Action, Button, Empty, Head, Loading, Panel, showNotice } from "../parts.js";
 import { href, setQuery } from "../route.js";
 import { html, useEffect, useLayoutEffect, useState } from "../view.js";
-import { deny, deviceName, lastSeen, reserve, State } from "./device.js";
+import { deny, deviceName, History, lastSeen, reserve, State } from "./device.js";
 import { allSubnets, subnetLabel } from "./subnets.js";
 
 const PAGE = 100;
@@ -126,7 +126,18 @@ function Filters({ search = "", show = "current", subnet = "", total }) {
     </div>`;
 }
 
-export function Devices({ query: { search, show, subnet, sort, descending } }) {
+function isAddress(text) {
+  if (/^\d+(\.\d+){3}$/.test(text)) return text.split(".").every((part) => part < 256);
+  try {
+    return Boolean(new URL(`http://[${text.replace(/\/\d+$/, "")}]`)); // the browser's only parser of IPv6 addresses
+  } catch {
+    return false;
+  }
+}
+
+export function Devices({ query: { search, show: chosen, subnet, sort, descending, at } }) {
+  const address = search && isAddress(search.trim()) ? search.trim() : null;
+  const show = chosen ?? (address ? "all" : undefined); // an ended lease names the last holder even without a history
   const [limit, setLimit] = useState(PAGE);
   const path = withQuery("devices", { search: search?.trim(), show, subnet, sort, descending, limit });
   const isPlain = !search && !subnet && !sort && limit === PAGE;
@@ -154,6 +165,7 @@ export function Devices({ query: { search, show, subnet, sort, descending } }) {
         ? html`<button type="button" onClick=${() => setLimit(limit + PAGE)}>Show more</button>`
         : html`<${Empty}>Search or filter to find the other devices.<//>`)}
     <//>
+    ${address && html`<${History} key=${address} subject=${address} at=${at} title=${`Who had ${plain(address)}`} />`}
     <div class="tools">
       <${Button} run=${() => download("clients.csv", "clients.csv")}>Export leases<//>
       <${Button} run=${() => download("hosts.csv", "reservations.csv")}>Export reservations<//>
