@@ -132,6 +132,7 @@ class ReplicaPeer(NamedNode):
     ends_s: Annotated[Count | None, "Time until the state, or the wait in it, ends by itself"]
     at_end: Annotated[str | None, "What happens after ends_s"]
     command: Annotated[str | None, "The command that helps if the peer is off"]
+    remedy: Annotated[Remedy | None, "The same command as data"]
 
 
 class RunningWait(TypedDict):
@@ -472,6 +473,15 @@ class LocalExplanation(TypedDict):
     decisions6: NotRequired[list[Decision6]]
     lease: Lease | None
     block: Block | None
+    address: NotRequired[Annotated[str, "The subject, if it is an IPv4 address"]]
+    address6: NotRequired[Annotated[str, "The subject, if it is an IPv6 address or prefix"]]
+    mac: NotRequired[Annotated[str, "The subject, if it is a device with a MAC address"]]
+    duid: NotRequired[Annotated[str, "The subject, if it is a DHCPv6 client"]]
+    in_pool: NotRequired[bool]
+    reserved: NotRequired[Annotated[bool, "Whether the address is never leased"]]
+    decision: NotRequired[Annotated[Decision | None, "The device's last decision"]]
+    if_nowhere: NotRequired[Annotated[list[str], "The sentences that a peer's lease of the device refutes"]]
+    if_nowhere6: NotRequired[Annotated[list[str], "The same for DHCPv6"]]
 
 
 class Explanation(LocalExplanation):
@@ -695,7 +705,7 @@ class ChangedField(TypedDict):
 
 class ChangedEntry(TypedDict):
     key: str
-    device: NotRequired[Annotated[str, "Label or name of the device that the entry is about; untrusted text"]]
+    device: NotRequired[Annotated[str, "In the change log, the device's label or name; untrusted text"]]
     fields: NotRequired[Annotated[list[ChangedField], "The fields that differ, as text"]]
     before: str | None
     after: str | None

@@ -35,7 +35,8 @@ def difference(reply: replies.Difference, limit: int | None = MAX_CHANGES) -> It
     """Format the changed configuration entries like a diff, followed by totals."""
     shown = reply["changes"][:limit]
     for change in shown:
-        yield from _entry_lines(change["key"], change["before"], change["after"])
+        for number, line in enumerate(_entry_lines(change["key"], change["before"], change["after"])):
+            yield f"{line} ({change['device']})" if "device" in change and not number else line
     if more := len(reply["changes"]) - len(shown) + reply["changes_left_out"]:
         yield f"... and {more} more"
     yield (", ".join(f"{count} {what}" for what, count in reply["counts"].items() if count) or "No changes") + "."

@@ -13,7 +13,7 @@ import time
 from collections.abc import Callable, Mapping
 from functools import cached_property
 from ipaddress import AddressValueError, IPv4Address
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import TYPE_CHECKING, Any, Protocol, cast
 
 from ... import __version__, build
 from ...control_protocol import commands
@@ -130,7 +130,7 @@ class Api:
         self.tokens: Callable[[], Tokens] = dict  # of the HTTP server
         handlers = (
             _serve(commands.STATUS, lambda arguments: self._status()[0]),
-            _unchecked(commands.CHECK, lambda arguments: self._check.run()),
+            _serve(commands.CHECK, lambda arguments: self._check.run()),
             _serve(commands.STATISTICS, self._statistics),
             _serve(commands.BLOCKS, self._blocks),
             _serve(commands.MAP, self._map),
@@ -139,7 +139,7 @@ class Api:
             _serve(commands.PEERS, self._peers),
             _serve(commands.SUBNETS, self._subnets),
             _serve(commands.EVENTS, self._events),
-            _unchecked(commands.EXPLAIN, self._explain),
+            _serve(commands.EXPLAIN, self._explain),
             _serve(commands.HISTORY, lambda arguments: self._host.history(arguments)),
             _serve(commands.OPTIONS, self._options),
             _serve(commands.SET_OPTION, self._set_option),
@@ -160,7 +160,7 @@ class Api:
             _serve(commands.CONFIG_REMOVE, lambda arguments: self._config.remove(arguments)),
             _serve(commands.CONFIG_SET, lambda arguments: self._config.set_values(arguments)),
             _serve(commands.CONFIG_ROLLBACK, lambda arguments: self._config.rollback(arguments)),
-            _serve(commands.CONFIG_LOG, lambda arguments: self._config.log(arguments)),
+            _serve(commands.CONFIG_LOG, lambda arguments: self._config.log(arguments).map(self._hosts.with_names)),
             _serve(commands.CONFIG_RESTORE, lambda arguments: self._config.restore(arguments)),
             _serve(commands.CONFIG_RESOLVE, lambda arguments: self._config.resolve(arguments)),
             _serve(commands.CONFIG_ENTRIES, self._list_entries),
@@ -200,7 +200,9 @@ class Api:
     def cluster(self) -> ClusterDispatcher:
         """The dispatcher of management messages between daemons."""
         cluster = ClusterDispatcher(self._node, self._host.feed_event, self.host_names, self._host.shared_config)
-        cluster.evidence.problems = lambda: [Complaint(x.name, x.level == FAILING, x.text) for x in self.findings()]
+        cluster.evidence.problems = lambda: [
+            Complaint(x.name, x.level == FAILING, x.text, list(x.subnets)) for x in self.findings()
+        ]
         cluster.alert_urls.urls = self._alert_urls
         cluster.evidence.settings = lambda: describe(
             self._host.shared_config, self._node.config.keys, self.tokens(), has_urls=bool(self._alert_urls())
@@ -531,10 +533,11 @@ class Api:
             "latest": self._recent.latest,
         }
 
-    def _explain(self, arguments: Arguments) -> Answer:
-        from .explain import explain_address, explain_client, known_lease, with_block
+    def _explain(self, arguments: Arguments) -> replies.LocalExplanation:
+        from .explain import LeaseRow, explain_address, explain_client, known_lease, with_block
 
         subject = arguments["subject"]
+        row = cast("LeaseRow", self._leases_of_node.row)  # it gets only IPv4 leases
         now, has_ipv6 = self._clock(), bool(self._node.config.policy.subnets6)
         if (prefix := prefix_argument(arguments, "subject")) is not None:
             return self._explainer6.address(prefix)
@@ -542,7 +545,7 @@ class Api:
             return self._explainer6.client(duid)
         chaddr = parse_mac(subject) or self._reserved_device(subject) or self._hosts.device_called(subject)
         if chaddr is not None:
-            explained = explain_client(self._node, self._pool, chaddr, now, self._leases_of_node.row)
+            explained = explain_client(self._node, self._pool, chaddr, now, row)
             explained["because"] += self._hosts.explain(chaddr, now)
             explained = self._explainer6.with_device(explained, chaddr) if has_ipv6 else explained
             lease = known_lease(self._node.inspect, chaddr)
@@ -555,7 +558,7 @@ class Api:
             raise RequestError(
                 f"{subject!r} is neither an IP address (10.0.0.5), a hardware address (02:00:00:00:00:01) nor a DUID"
             ) from None
-        explained = explain_address(self._node, self._pool, address, now, self._leases_of_node.row)
+        explained = explain_address(self._node, self._pool, address, now, row)
         lease = self._node.inspect.record(address) if has_ipv6 and address < FIRST_SLOT else None
         if lease and lease.state == "leased":
             explained = self._explainer6.with_holder(explained, lease.chaddr)
@@ -683,10 +686,6 @@ class Api:
 
 def _serve(command: Command[Reply], handler: Handler[Reply]) -> tuple[str, Handler[Any]]:
     """Return a row of the handler table. The signature makes mypy compare the handler with the command's reply."""
-    return command, handler
-
-
-def _unchecked(command: str, handler: Handler[Any]) -> tuple[str, Handler[Any]]:
     return command, handler
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
-from typing import Any
+from typing import TYPE_CHECKING
 
 from ...console.durations import duration, is_endless
 from ...core import Node, Pool, dotted
@@ -22,7 +22,10 @@ from .health import listed
 from .rows import address_text, block_row, holder_text, mac_text, node_text
 from .waits import why_reserved_is_withheld, why_withheld
 
-LeaseRow = Callable[[StoredLease], Mapping[str, object]]
+if TYPE_CHECKING:
+    from ...control_protocol import replies
+
+LeaseRow = Callable[[StoredLease], "replies.Lease"]
 
 OUTCOMES = {
     "offered": "answered with an offer",
@@ -107,17 +110,22 @@ _DENIALS = frozenset(
 )
 
 
-def explain_address(node: Node, pool: Pool, address: Address, now: float, row: LeaseRow) -> dict[str, object]:
+def explain_address(node: Node, pool: Pool, address: Address, now: float, row: LeaseRow) -> replies.LocalExplanation:
     """Describe an address: its block, its lease and recent request outcomes for it."""
-    answer: dict[str, object] = {"address": dotted(address), "in_pool": address in pool}
     if address not in pool:
         decisions = decisions_for_address(node, address, None) if address < FIRST_SLOT else []
-        return answer | {
-            "block": None, "lease": None, "reserved": False,
+        return {
+            "address": dotted(address),
+            "in_pool": False,
+            "block": None,
+            "lease": None,
+            "reserved": False,
             "decisions": [_decision_row(*each, now) for each in decisions],
-            "because": [f"{dotted(address)} is not in the pool {pool}: no server leases it, and a client on "
-                        "this network that asks for it is refused."],
-        }  # fmt: skip
+            "because": [
+                f"{dotted(address)} is not in the pool {pool}: no server leases it, and a client on "
+                "this network that asks for it is refused."
+            ],
+        }
     index = pool.index_of(address)
     inspect = node.inspect
     block, lease = inspect.block(index, now), inspect.lease(address)
@@ -148,7 +156,9 @@ def explain_address(node: Node, pool: Pool, address: Address, now: float, row: L
         because.append("The address has no lease: it is free.")
     because += _describe_subnet(node, address, now) + withheld
     decisions = decisions_for_address(node, address, lease)
-    return answer | {
+    return {
+        "address": dotted(address),
+        "in_pool": True,
         "block": block_row(block, pool) if block is not None else None,
         "lease": row(lease) if lease is not None else None,
         "reserved": reserved,
@@ -157,7 +167,7 @@ def explain_address(node: Node, pool: Pool, address: Address, now: float, row: L
     }
 
 
-def explain_client(node: Node, pool: Pool, chaddr: bytes, now: float, row: LeaseRow) -> dict[str, Any]:
+def explain_client(node: Node, pool: Pool, chaddr: bytes, now: float, row: LeaseRow) -> replies.LocalExplanation:
     """Describe a client: its lease, that lease's address block and recent request outcomes."""
     inspect = node.inspect
     lease = inspect.lease_of(chaddr)
@@ -217,12 +227,12 @@ def decisions_for_address(node: Node, address: Address, lease: StoredLease | Non
     return sorted(found, key=lambda each: each[1].at)
 
 
-def _decision_row(chaddr: bytes, decision: Decision, now: float) -> dict[str, object]:
+def _decision_row(chaddr: bytes, decision: Decision, now: float) -> replies.Decision:
     address = dotted(decision.address) if decision.address else None
     return {"mac": mac_text(chaddr), **decision_fields(decision, now), "address": address}
 
 
-def decision_fields(decision: Decision, now: float) -> dict[str, object]:
+def decision_fields(decision: Decision, now: float) -> replies.DecisionFields:
     """Convert a decision to the fields of an API row that both families have."""
     return {
         "ago_s": round(max(0.0, now - decision.at), 1),
@@ -244,7 +254,7 @@ def reason_text(decision: Decision) -> str:
     return _REASONS.get(decision.reason, decision.reason.replace("-", " "))
 
 
-def describe_decision(row: Mapping[str, Any], outcomes: Mapping[str, str] = OUTCOMES) -> str:
+def describe_decision(row: replies.Decision | replies.Decision6, outcomes: Mapping[str, str] = OUTCOMES) -> str:
     """Say what became of a client's last message, given its API row."""
     about = f" for {row['address']}" if row["address"] else ""
     outcome = outcomes.get(row["outcome"], row["outcome"])
@@ -254,7 +264,9 @@ def describe_decision(row: Mapping[str, Any], outcomes: Mapping[str, str] = OUTC
     return f"{text}: {row['why']}." if row["why"] else f"{text}."
 
 
-def with_block(explained: dict[str, Any], node: Node, address: Address, now: float) -> dict[str, Any]:
+def with_block(
+    explained: replies.LocalExplanation, node: Node, address: Address, now: float
+) -> replies.LocalExplanation:
     """End an explanation with the block of its address, which matters least to most operators."""
     pool = node.subnets.pool
     if address not in pool:
@@ -263,7 +275,7 @@ def with_block(explained: dict[str, Any], node: Node, address: Address, now: flo
     sentences = _describe_claim(pool, pool.index_of(address), block, node.inspect)
     if block is not None and block.reason not in ("", NORMAL.reason, NOT_STORED.reason):
         sentences.append(f"In this block the server is {block.service}: {block.meaning}.")
-    return explained | {"because": explained["because"] + sentences}
+    return {**explained, "because": explained["because"] + sentences}
 
 
 def _describe_claim(pool: Pool, index: BlockIndex, block: BlockView | None, inspect: Inspection) -> list[str]:

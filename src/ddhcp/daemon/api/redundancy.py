@@ -4,16 +4,17 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Iterator, Sequence
-from shlex import quote
 from typing import TYPE_CHECKING
 
 from ...console.durations import duration
+from ...control_protocol import commands
 from ...core.authority.partners import DOWN, INTERRUPTED, NORMAL, STOPPED
 from ...core.authority.standing import DEMOTED
 from ...core.inspection.redundancy import RECOVERING, UNCONFIRMED
 from ...core.views import RedundancyView, ReplicaPeerView
 from ...primitives.identifiers import NodeIdentity
 from .health import Problem, finding, listed
+from .remedies import Remedy
 from .rows import address_text
 from .waits import time_left, wait_problems, wait_rows
 
@@ -53,7 +54,8 @@ def redundancy_status(view: RedundancyView, client_address: Callable[[NodeIdenti
                 "meaning": _meaning(peer, view),
                 "ends_s": None if peer.ends_s is None else math.ceil(peer.ends_s),
                 "at_end": _at_end(peer, view),
-                "command": _command(peer, view),
+                "command": str(remedy) if (remedy := _remedy(peer, view)) else None,
+                "remedy": remedy.as_json() if remedy else None,
             }
             for peer in view.peers
         ],
@@ -110,7 +112,7 @@ def _at_end(peer: ReplicaPeerView, view: RedundancyView) -> str | None:
     return "This server serves new clients" if view.unconfirmed_s else "That server is declared down"
 
 
-def _command(peer: ReplicaPeerView, view: RedundancyView) -> str | None:
+def _remedy(peer: ReplicaPeerView, view: RedundancyView) -> Remedy | None:
     """Return the command that gives clients more service, and is safe if the peer is off.
 
     ``end-wait`` is no such command: it is safe only if the operator knows which leases the peer has granted.
@@ -118,7 +120,7 @@ def _command(peer: ReplicaPeerView, view: RedundancyView) -> str | None:
     is_in_hand = peer.phase == DOWN.name or (peer.phase == STOPPED.name and not view.is_strict)
     if peer.is_running or is_in_hand or view.unconfirmed_s:
         return None
-    return f"ddhcpctl peer-down {quote(label(peer))}"
+    return Remedy(commands.PEER_DOWN, label(peer))
 
 
 def redundancy_problems(view: RedundancyView) -> Iterator[Problem]:
@@ -156,9 +158,11 @@ def _missing_peers(view: RedundancyView) -> Iterator[Problem]:
     silent = [peer for peer in unreachable if not peer.is_running]
     if silent:
         first = min(silent, key=lambda peer: (peer.phase == STOPPED.name, peer.silent_s))
+        outlook, remedies = _outlook(first, view)
         yield finding(
             "peer-missing",
-            f"No contact with {labels(silent)} for {duration(int(first.silent_s))}. {_outlook(first, view)}",
+            f"No contact with {labels(silent)} for {duration(int(first.silent_s))}. {outlook}",
+            remedies=remedies,
             subjects=map(label, silent),
         )
 
@@ -167,41 +171,43 @@ def _has_running_partner(view: RedundancyView) -> bool:
     return any(peer.is_partner and peer.phase == NORMAL.name for peer in view.peers)
 
 
-def _outlook(peer: ReplicaPeerView, view: RedundancyView) -> str:
+def _outlook(peer: ReplicaPeerView, view: RedundancyView) -> tuple[str, list[Remedy]]:
     """Say what the absence of a peer means for clients, and what the operator can do."""
-    name = quote(label(peer))
+    peer_down = Remedy(commands.PEER_DOWN, label(peer))
+    retire = Remedy(commands.RETIRE, label(peer))
     if _has_running_partner(view):
-        return f"The other servers go on. Start it again or, if it was replaced, run `ddhcpctl retire {name}`."
+        return f"The other servers go on. Start it again or, if it was replaced, run `{retire}`.", [retire]
     absent = _absent_partners(view)
     if len(absent) > 1 and any(x.phase != STOPPED.name for x in absent) and not view.unconfirmed_s:
-        commands = listed([f"`ddhcpctl peer-down {quote(label(x))}`" for x in absent if x.state != "down"])
+        remedies = [Remedy(commands.PEER_DOWN, label(x)) for x in absent if x.state != "down"]
+        lines = listed([f"`{each}`" for each in remedies])
         return (
             "Known leases are still renewed. Start one of the missing servers. If they are off and will stay off, run "
-            f"{commands}; their free addresses are then taken over after up to a lease time."
-        )
+            f"{lines}; their free addresses are then taken over after up to a lease time."
+        ), remedies
     if peer.phase == STOPPED.name:
         return (
-            f"{_MEANINGS[peer.phase]} Start it again. If it will stay off, `ddhcpctl peer-down {name}` takes over "
+            f"{_MEANINGS[peer.phase]} Start it again. If it will stay off, `{peer_down}` takes over "
             "the addresses that it has kept, and after a lease time those that it may renew. "
-            f"`ddhcpctl retire {name}` also removes it."
-        )
+            f"`{retire}` also removes it."
+        ), [peer_down, retire]
     if view.standing == DEMOTED.name:
         return (
             "That partner has taken over without hearing this server, which prolongs no lease and serves no new "
-            f"client. Repair the link or, if the partner is off, run `ddhcpctl peer-down {name}`."
-        )
+            f"client. Repair the link or, if the partner is off, run `{peer_down}`."
+        ), [peer_down]
     if view.unconfirmed_s > 0:
-        return "Known leases are still renewed."
+        return "Known leases are still renewed.", []
     if view.has_resigned:
         return (
             "Known leases are still renewed, but this server handed most free addresses over when it was shut down. "
-            f"Start the partner, or run `ddhcpctl peer-down {name}` if it is off and will stay off."
-        )
+            f"Start the partner, or run `{peer_down}` if it is off and will stay off."
+        ), [peer_down]
     until = "" if peer.ends_s is None else f" for another {_time(peer.ends_s)}"
     return (
         f"Known leases are still renewed, but its free addresses cannot be used{until}. If it is off and will stay "
-        f"off, `ddhcpctl peer-down {name}` takes them over."
-    )
+        f"off, `{peer_down}` takes them over."
+    ), [peer_down]
 
 
 def _time(seconds: float) -> str:

@@ -26,7 +26,7 @@ from ..shared_config.edits import Network
 from ..shared_config.entries import DENY, RESERVATION, reserved_address
 from ..shared_config.host_index import is_listed, whole
 from ..shared_config.manager import ConfigManager
-from ..shared_config.records import IPV6
+from ..shared_config.records import IPV6, LABEL
 from .arguments import RequestError
 from .edit_rules import as_reserved
 from .rows import ETHERNET_SIZE, host_fields, hostname_text, mac_text, reservation_row
@@ -110,6 +110,35 @@ class ReservationList:
             own = next(filter(None, map(_label, hosts)), None)
             row["label"] = own or self.label_of(bytes.fromhex((row["mac"] or "").replace(":", "")))
         return page
+
+    def with_names(self, log: replies.ChangeLog) -> replies.ChangeLog:
+        """Add the devices' names to the change log, whose keys have only their identifiers."""
+        for change in (change for entry in log["log"] for change in entry["changes"]):
+            if name := self._device_of(change):
+                change["device"] = name
+        return log
+
+    def _device_of(self, change: replies.ChangedEntry) -> str | None:
+        """Prefer the name by which the operator knows the device today. A removed reservation still tells its own."""
+        key = change["key"].removeprefix(IPV6)
+        if not key.startswith((RESERVATION, DENY, LABEL)):
+            return None
+        subject = key.split(" ")[1]
+        mac, identifier = read_mac(subject), client_ids.read_identifier(subject)
+        hosts = (
+            self._identified(identifier, identifier)
+            if identifier
+            else self._node.config.policy.hosts.with_mac(mac or b"")
+        )
+        logged = {each["name"]: each["after"] or each["before"] for each in change["fields"]}
+        names = (
+            self.label_of(mac) if mac else None,
+            *(_label(host) or hostname_text(host.hostname) for host in hosts),
+            logged.get(dhcp.NAME.name),
+            logged.get(dhcp.HOST_HOSTNAME.name),
+            self.name_of(mac) if mac else None,
+        )
+        return next(filter(None, names), None)
 
     def rows(self, skip: int, limit: int, *, only_inactive: bool = False) -> list[replies.SharedHost]:
         """Return a page of the shared reservations that have a MAC address."""

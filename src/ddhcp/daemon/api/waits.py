@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterator, Sequence
-from shlex import quote
 from typing import TYPE_CHECKING
 
 from ...console.durations import duration, is_endless
+from ...control_protocol import commands
 from ...core.authority.waits import ALL_FREE, ENDED, OWN_FREE, PARTNERS_FREE, REASONS
 from ...core.inspection.forecast import Forecast
 from ...core.inspection.redundancy import UNCONFIRMED
@@ -15,12 +15,13 @@ from ...core.inspection.tables import Inspection
 from ...core.views import RedundancyView, ReplicaPeerView, WaitView
 from ...primitives.identifiers import Address
 from .health import MAX_NAMED, Problem, finding, listed
+from .remedies import Remedy
 from .rows import address_text, leased_text, node_text
 
 if TYPE_CHECKING:
     from ...control_protocol import replies
 
-END_WAIT = "ddhcpctl end-wait"
+END_WAIT = Remedy(commands.END_WAIT)
 WHEN_TO_END = f"`ddhcpctl status` says when `{END_WAIT}` is safe"
 MAX_DESCRIBED = 3  # waits in one warning; the status's JSON has all
 SUBJECTS = {
@@ -91,11 +92,11 @@ def advice(inspect: Inspection, forecast: Forecast, names: Sequence[str], now: f
     if is_cut_off:
         steps.append("Repair the server link.")
     elif missing:
-        commands = " and ".join(f"`ddhcpctl peer-down {quote(name)}`" for name in missing)
-        steps.append(f"Restore contact or, if {servers} off and will stay off, run {commands}{_timer(peers)}.")
+        lines = " and ".join(f"`{Remedy(commands.PEER_DOWN, name)}`" for name in missing)
+        steps.append(f"Restore contact or, if {servers} off and will stay off, run {lines}{_timer(peers)}.")
     if forecast.needs_release:
-        commands = listed([f"`ddhcpctl release {name}`" for name in names[:MAX_NAMED]], len(names))
-        steps.append(f"{'After that, if' if missing else 'If'} the former client is gone, run {commands}.")
+        lines = listed([f"`ddhcpctl release {name}`" for name in names[:MAX_NAMED]], len(names))
+        steps.append(f"{'After that, if' if missing else 'If'} the former client is gone, run {lines}.")
     subject = f"{names[0]} is" if len(names) == 1 else "All are"
     when = _within(0.0 if is_cut_off else forecast.wait_s)
     return " ".join([*steps, f"{subject} {'then ' if steps else ''}available {when}."])
@@ -123,7 +124,7 @@ def wait_rows(view: RedundancyView) -> list[replies.RunningWait]:
             "addresses": REASONS[wait.reason].addresses,
             "subnets": list(wait.subnets),
             "ends_s": math.ceil(wait.ends_s),
-            "command": END_WAIT if REASONS[wait.reason].needless_if else None,
+            "command": str(END_WAIT) if REASONS[wait.reason].needless_if else None,
             "text": describe_waits([wait]),
         }
         for wait in view.waits
@@ -154,10 +155,24 @@ def takeover_text(view: RedundancyView) -> str | None:
 def wait_problems(view: RedundancyView, needed: list[str]) -> Iterator[Problem]:
     """Yield a warning for each kind of withheld addresses. ``needed``: the missing partners that delay a takeover."""
     if waits := _for(view, ALL_FREE):
-        yield finding("unconfirmed", f"{describe_waits(waits)} Contact with the partners ends the wait.")
+        yield _wait_finding(
+            "unconfirmed", f"{describe_waits(waits)} Contact with the partners ends the wait.", view, ALL_FREE
+        )
     if text := takeover_text(view):
-        yield finding(
-            "takeover-pending", text + (f" That also needs {listed(needed)} back or declared down." if needed else "")
+        yield _wait_finding(
+            "takeover-pending",
+            text + (f" That also needs {listed(needed)} back or declared down." if needed else ""),
+            view,
+            PARTNERS_FREE,
+            ENDED,
         )
     if waits := _for(view, OWN_FREE):
-        yield finding("recovering", f"{describe_waits(waits)} Known leases are renewed.")
+        yield _wait_finding("recovering", f"{describe_waits(waits)} Known leases are renewed.", view, OWN_FREE)
+
+
+def _wait_finding(name: str, text: str, view: RedundancyView, *kinds: str) -> Problem:
+    """Offer ``end-wait`` only if the text has its condition, which is that of each kind's longest wait."""
+    groups = [waits for kind in kinds if (waits := _for(view, kind))]
+    has_condition = any(REASONS[waits[0].reason].needless_if for waits in groups)
+    subnets = sorted(subnet for waits in groups for wait in waits for subnet in wait.subnets)
+    return finding(name, text, remedies=[END_WAIT] if has_condition else [], subnets=subnets)

@@ -7,7 +7,7 @@ messages.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
-from typing import Any, Final
+from typing import TYPE_CHECKING, Final
 
 from ....console.durations import duration
 from ....core import Node
@@ -21,15 +21,17 @@ from ....core.state.blocks import BlockState
 from ....core.state.decision_log import Decision
 from ....core.state.relation import is_listed6
 from ....primitives.identifiers import Address
-from ..arguments import Answer, RequestError
+from ..arguments import RequestError
 from ..explain import OUTCOMES, decision_fields, decisions_for_address, describe_decision, describe_lease, reason_text
 from ..health import listed
 from ..rows import mac_text, node_text
 from ..waits import why_reserved_is_withheld, why_withheld
 
-Row = dict[str, Any]
+if TYPE_CHECKING:
+    from ....control_protocol import replies
 
-_NOTHING_OF_IPV4: Final[Answer] = {"lease": None, "block": None, "decisions": []}
+
+_NOTHING_OF_IPV4: Final[replies.LocalExplanation] = {"because": [], "lease": None, "block": None, "decisions": []}
 # The decision log has the terms of DHCPv4 and of the swarm protocol.
 _MESSAGES: Final = {"DISCOVER": "SOLICIT", "RENEWLEASE": "REQUEST via another server"}
 _OUTCOMES: Final = OUTCOMES | {
@@ -59,11 +61,11 @@ class Explainer:
         self._slots = node.inspect.slots
         self._clock = clock
 
-    def address(self, wanted: Prefix) -> Answer:
+    def address(self, wanted: Prefix) -> replies.LocalExplanation:
         """Describe an address or prefix, or the delegated prefix that contains it."""
         node, now, found = self._node, self._clock(), self._slots.find(wanted)
         if found is None:
-            return _NOTHING_OF_IPV4 | {"address6": str(wanted), "decisions6": [], "because": [self._outside(wanted)]}
+            return {**_NOTHING_OF_IPV4, "address6": str(wanted), "decisions6": [], "because": [self._outside(wanted)]}
         slot, leased = found
         because = [] if leased == wanted else [f"{wanted} is part of the prefix {leased}."]
         hosts = [host for host in node.reservations() if leased in _reserved(host, node)]
@@ -76,7 +78,7 @@ class Explainer:
         if lease is not None and holder is not None and lease is self._slots.registration(slot):
             left = duration(max(0.0, lease.expires_at - now))
             because.append(f"DUID {holder.duid.hex(':')} has made this address itself, and registered it for {left}.")
-            return _NOTHING_OF_IPV4 | {"address6": str(leased), "decisions6": [], "because": because}
+            return {**_NOTHING_OF_IPV4, "address6": str(leased), "decisions6": [], "because": because}
         if lease is not None and holder is not None:
             because += describe_lease(lease, holder.text, f"DUID {holder.duid.hex(':')}", node.inspect, now)
         if hosts:
@@ -89,7 +91,7 @@ class Explainer:
             for chaddr, decision in decisions_for_address(node, slot, lease)
             if (client := holder if lease is not None and chaddr == lease.chaddr else self._slots.client(chaddr))
         ]
-        return _NOTHING_OF_IPV4 | {"address6": str(leased), "decisions6": decisions, "because": because}
+        return {**_NOTHING_OF_IPV4, "address6": str(leased), "decisions6": decisions, "because": because}
 
     def _record(self, slot: Address, leased: Prefix) -> tuple[StoredLease, Binding6] | tuple[None, None]:
         """Return the record of an address or prefix. Two addresses may share a slot."""
@@ -136,34 +138,33 @@ class Explainer:
             found.append(f"For it, this server is {block.service}: {block.meaning}.")
         return found
 
-    def client(self, duid: bytes) -> Answer:
+    def client(self, duid: bytes) -> replies.LocalExplanation:
         """Describe the client with a DUID."""
         clients = [each for each in self._slots.clients() if each[1].duid == duid]
         macs = {client.mac for _, client in clients}
         hosts = [x for x in self._node.reservations() if duid in x.duids or not macs.isdisjoint(x.hardware_addresses)]
-        return _NOTHING_OF_IPV4 | {"duid": duid.hex(":")} | self._describe(clients, hosts)
+        return {**self._describe(clients, hosts), "duid": duid.hex(":")}
 
-    def with_device(self, explained: Row, chaddr: bytes) -> Answer:
+    def with_device(self, explained: replies.LocalExplanation, chaddr: bytes) -> replies.LocalExplanation:
         """Add what DHCPv6 knows of a MAC address to its explanation for IPv4."""
         mac = chaddr[:MAC_SIZE]
         clients = self._clients_with(mac)
         found = self._describe(clients, list(self._node.config.policy.hosts.with_mac(mac)))
         is_unseen_in_ipv4 = not explained["decisions"] and explained["lease"] is None
         if is_unseen_in_ipv4 and (clients or not self._node.subnets.networks()):
-            found["because"] += [each for each in explained["because"] if each not in explained["if_nowhere"]]
-            return explained | found | {"if_nowhere": []}
-        return explained | found | {"because": explained["because"] + found["because"]}
+            because = found["because"] + [each for each in explained["because"] if each not in explained["if_nowhere"]]
+            return {**_joined(explained, found), "because": because, "if_nowhere": []}
+        return _joined(explained, found)
 
-    def with_holder(self, explained: Row, chaddr: bytes) -> Answer:
+    def with_holder(self, explained: replies.LocalExplanation, chaddr: bytes) -> replies.LocalExplanation:
         """Add the recent DHCPv6 messages of its client to the explanation of an IPv4 address."""
         found = self._describe(self._clients_with(chaddr[:MAC_SIZE]), ())
-        because = explained["because"] + found["because"]
-        return explained | found | {"because": because} if found["decisions6"] else explained
+        return _joined(explained, found) if found["decisions6"] else explained
 
     def _clients_with(self, mac: bytes) -> list[tuple[bytes, Binding6]]:
         return [each for each in self._slots.clients() if each[1].mac == mac]
 
-    def called(self, name: str) -> Answer | None:
+    def called(self, name: str) -> replies.LocalExplanation | None:
         """Describe the reserved or unserved DHCPv6 client with a name; None if there is none."""
         wanted = name.strip().lower()
         for host in self._node.reservations():
@@ -177,9 +178,11 @@ class Explainer:
             raise RequestError(f"{len(duids)} devices are called {name.strip()!r}: {names}; give the DUID of one")
         return self.client(duids[0]) if duids else None
 
-    def _describe(self, clients: Sequence[tuple[bytes, Binding6]], hosts: Iterable[Reservation]) -> Row:
+    def _describe(
+        self, clients: Sequence[tuple[bytes, Binding6]], hosts: Iterable[Reservation]
+    ) -> replies.LocalExplanation:
         now, because = self._clock(), []
-        rows: list[Row] = []
+        rows: list[replies.Decision6] = []
         for chaddr, client in clients:
             decisions = [self._row(client, each, now) for each in self._node.decisions.of(chaddr)]
             if decisions:
@@ -196,11 +199,12 @@ class Explainer:
         )
         if_nowhere = [] if clients else [silent]
         rows.sort(key=lambda row: -row["ago_s"])
-        return {"decisions6": rows, "because": because + if_nowhere, "if_nowhere6": if_nowhere}
+        return {**_NOTHING_OF_IPV4, "decisions6": rows, "because": because + if_nowhere, "if_nowhere6": if_nowhere}
 
-    def _row(self, client: Binding6, decision: Decision, now: float) -> Row:
+    def _row(self, client: Binding6, decision: Decision, now: float) -> replies.Decision6:
         row, leased = decision_fields(decision, now), self._slots.prefix_at(decision.address)
-        return row | {
+        return {
+            **row,
             "duid": client.duid.hex(":"),
             "iaid": client.iaid,
             "mac": mac_text(client.mac) or None,
@@ -213,6 +217,11 @@ class Explainer:
 def reason_text6(decision: Decision) -> str:
     """Say why a DHCPv6 message had its outcome."""
     return _REASONS.get(decision.reason) or reason_text(decision)
+
+
+def _joined(ipv4: replies.LocalExplanation, ipv6: replies.LocalExplanation) -> replies.LocalExplanation:
+    because = ipv4["because"] + ipv6["because"]
+    return {**ipv4, "because": because, "decisions6": ipv6["decisions6"], "if_nowhere6": ipv6["if_nowhere6"]}
 
 
 def _reserved(host: Reservation, node: Node) -> list[Prefix]:

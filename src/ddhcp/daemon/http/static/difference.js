@@ -28,14 +28,16 @@ function Line({ sign, name, value, other }) {
     </li>`;
 }
 
-function headingOf({ key, before, after }) {
+export const withDevice = (text, device) => (device ? `${text} (${device})` : text);
+
+function headingOf({ key, device, before, after }) {
   const [, part, subject] = key.match(/^(ipv6 )?(.*)$/s);
   const [kind, ...name] = subject.split(" ");
   if (!name.length) return "Global settings";
   if (kind === "order") return `Order of the ${name[0] === "class" ? "classes" : "subnets"}`;
-  if (kind === "label" || kind === "deny") return `Device ${name[0]}`;
+  if (kind === "label" || kind === "deny") return withDevice(`Device ${name[0]}`, device);
   const note = part ? ", IPv6" : before === null ? ", new" : after === null ? ", deleted" : "";
-  return subject[0].toUpperCase() + subject.slice(1) + note;
+  return withDevice(subject[0].toUpperCase() + subject.slice(1), device) + note;
 }
 
 export function Difference({ changes, changes_left_out: leftOut }) {

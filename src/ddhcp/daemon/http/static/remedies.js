@@ -7,8 +7,6 @@ import { href } from "./route.js";
 import { html } from "./view.js";
 
 const MAX_LINKS = 3;
-const COMMAND = /`ddhcpctl ([a-z-]+)(?: '([^`]*)'| ([^ `]+))?`/g; // an argument is quoted for the shell if need be
-const NETWORK = /(?<![\w.:])[0-9a-f.:]+\/\d+/g;
 
 const COMMANDS = {
   "peer-down": (name) => ({
@@ -45,29 +43,21 @@ const PAGES = [
   [/^peer|^subnet-not-redundant|unreplicated/, href("servers"), "Open the servers"],
 ];
 
-export function Command({ name, argument }) {
-  const { path, ...change } = COMMANDS[name](argument);
+export function Remedy({ command, node }) {
+  const { path, ...change } = COMMANDS[command](node);
   const run = () => openChange({ ...change, isImmediate: true, isDestructive: true, request: () => ({ method: "POST", path }) });
   return html`<${Action} run=${run}>${change.title}<//>`;
 }
 
-// The commands in a text that the dashboard can run.
-export function commandsIn(text) {
-  const found = new Map([...text.matchAll(COMMAND)].map(([whole, name, quoted, word]) => [whole, { name, argument: quoted ?? word }]));
-  return [...found.values()].filter(({ name }) => Object.hasOwn(COMMANDS, name));
-}
-
-export const Commands = ({ text }) => commandsIn(text).map((each) => html`<${Command} ...${each} />`);
-
 // `networks`: the subnets that have a page.
-export function Problem({ problem: { name, level, text }, networks }) {
-  const named = [...new Set(text.match(NETWORK))].filter((network) => networks.includes(network)).slice(0, MAX_LINKS);
+export function Problem({ problem: { name, level, text, remedies, subnets }, networks }) {
+  const named = subnets.filter((network) => networks.includes(network)).slice(0, MAX_LINKS);
   const [, page, title] = PAGES.find(([names]) => names.test(name)) ?? [];
   return html`
     <li class="problem" data-level=${level}>
       <p><strong>${level}: </strong><${Prose} text=${text} /></p>
       <div class="tools">
-        <${Commands} text=${text} />
+        ${remedies.map((remedy) => html`<${Remedy} ...${remedy} />`)}
         ${named.map((network) => html`<a class="button" href=${href("subnets", network)}>Open ${network}</a>`)}
         ${page && html`<a class="button" href=${page}>${title}</a>`}
       </div>

@@ -3,7 +3,7 @@
 import { get, saveFile } from "../api.js";
 import { checkedFile, Input, openChange } from "../change.js";
 import { status, useData } from "../data.js";
-import { Difference, totals } from "../difference.js";
+import { Difference, totals, withDevice } from "../difference.js";
 import { dateAndTime, plain, shortList } from "../format.js";
 import { Action, Button, Empty, Head, Loading, Panel, showNotice } from "../parts.js";
 import { html, useState } from "../view.js";
@@ -69,7 +69,7 @@ const resolve = (conflicts) => openChange({
 });
 
 function Entry({ entry, isLatest, version }) {
-  const keys = entry.changes.map((change) => change.key);
+  const keys = entry.changes.map(({ key, device }) => withDevice(key, device));
   const withoutKeys = entry.command === "config-resolve" ? "Conflicts resolved" : totals(entry);
   const [isOpen, setOpen] = useState(false);
   const { data } = useData(isOpen && entry.changes_left_out ? `config/log?version=${entry.version}` : null, { everyMs: 600000 });

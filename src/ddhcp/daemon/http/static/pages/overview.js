@@ -4,7 +4,7 @@ import { get, send } from "../api.js";
 import { refresh, status, useData } from "../data.js";
 import { count, dateAndTime, plain, plural, round, shortList } from "../format.js";
 import { Action, Head, Loading, Panel } from "../parts.js";
-import { commandsIn, Problem } from "../remedies.js";
+import { Problem } from "../remedies.js";
 import { href } from "../route.js";
 import { Sparkline } from "../sparkline.js";
 import { html, shared, useEffect } from "../view.js";
@@ -49,7 +49,7 @@ async function runCheck(kept = {}) {
     const { config } = await get("status"); // an edit during the check outdates it too
     const answer = await send({ method: "POST", path: "check" });
     const data = await get("status");
-    const isInStatus = ({ name, text }) => !text.startsWith("On ") && data.problems.some((problem) => problem.name === name);
+    const isInStatus = ({ name, server }) => !server && data.problems.some((problem) => problem.name === name);
     const further = answer.findings.filter((finding) => !isInStatus(finding));
     status.set({ data });
     check.set({ answer, at: Date.now() / 1000, further, basis: basisOf({ ...data, config }) });
@@ -68,7 +68,7 @@ function CheckResult({ answer: { servers, subnets, findings }, at }) {
 
 // The worst problems come first, and among equals those that a button mends.
 function Problems({ id, title, problems, networks }) {
-  const rank = ({ level, text }) => 2 * (level !== "failing") + !commandsIn(text).length;
+  const rank = ({ level, remedies }) => 2 * (level !== "failing") + !remedies.length;
   return problems.length > 0 && html`
     <${Panel} title=${title}>
       <ul id=${id} class="problems">

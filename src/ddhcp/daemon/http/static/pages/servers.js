@@ -3,7 +3,7 @@
 import { status, useData } from "../data.js";
 import { count, duration, nodeName, plain, plural } from "../format.js";
 import { Empty, Head, Loading, Panel, Pill, Prose } from "../parts.js";
-import { Command, Commands, commandsIn } from "../remedies.js";
+import { Remedy } from "../remedies.js";
 import { useMayChange } from "../session.js";
 import { html } from "../view.js";
 
@@ -29,7 +29,7 @@ function ThisServer({ name, address, client_address: onLink, version, uptime_s: 
 
 // `failover` is missing for a peer that shares no leases with this server. Its names and texts are the daemon's.
 function Peer({ peer, failover }) {
-  const { state, phase, meaning, command, ends_s: ends, at_end: atEnd } = failover ?? peer;
+  const { state, phase, meaning, command, remedy, ends_s: ends, at_end: atEnd } = failover ?? peer;
   const facts = [
     peer.software || peer.kind,
     failover?.client_address ?? peer.reached_at,
@@ -38,19 +38,18 @@ function Peer({ peer, failover }) {
     failover && (failover.partner ? "failover partner" : "keeps copies of leases"),
   ];
   const mayChange = useMayChange();
-  const advice = command ? `\`${command}\`` : "";
   return html`
     <li class="head">
       <div>
         <p><strong>${nodeName(peer)}</strong> <${Pill} level=${state === "up" && !command && !ends ? "ok" : "warning"}>${phase ?? state}<//></p>
         ${meaning && html`<p><${Prose} text=${meaning} /> ${ends > 0 && `${atEnd} in ${duration(ends)}.`}</p>`}
-        ${command && !(mayChange && commandsIn(advice).length) && html`<p>Command: <code>${plain(command)}</code></p>`}
+        ${command && !mayChange && html`<p>Command: <code>${plain(command)}</code></p>`}
         <p class="quiet small">${plain(facts.filter(Boolean).join(" · "))}</p>
       </div>
       <div class="tools">
         ${peer.dashboard && html`<a class="button" href=${peer.dashboard} rel="noreferrer">Dashboard of ${nodeName(peer)}</a>`}
-        <${Commands} text=${advice} />
-        ${failover && state !== "up" && !advice.includes(" retire ") && html`<${Command} name="retire" argument=${peer.name || peer.address} />`}
+        ${remedy && html`<${Remedy} ...${remedy} />`}
+        ${failover && state !== "up" && html`<${Remedy} command="retire" node=${peer.name || peer.address} />`}
       </div>
     </li>`;
 }

@@ -4,7 +4,6 @@ import { useData } from "../data.js";
 import { count, duration, plain, shortList } from "../format.js";
 import { editEntry, entriesPath, EntryFacts, removeEntry } from "../forms.js";
 import { Action, Empty, Facts, Head, isNearlyFull, Loading, Panel, percentUsed, Pill, Prose, Usage } from "../parts.js";
-import { Commands } from "../remedies.js";
 import { href, setQuery } from "../route.js";
 import { html, useState } from "../view.js";
 
@@ -109,7 +108,7 @@ function ServerEvidence({ name, state, evidence, age_s: age, relay }) {
 const InForce = ({ subnet }) => html`
   <${Panel} title="Servers" tools=${html`<${Redundancy} ...${subnet.redundancy} />`}>
     ${subnet.redundancy.text && html`
-      <p><${Prose} text=${subnet.redundancy.text} /></p><div class="tools"><${Commands} text=${subnet.redundancy.text} /></div>`}
+      <p><${Prose} text=${subnet.redundancy.text} /></p>`}
     <ul class="entries">${subnet.redundancy.servers.map(ServerEvidence)}</ul>
   <//>
   <${Panel} title="What clients get" tools=${html`<a href=${href("devices", "", { subnet: subnet.network })}>Show devices</a>`}>

@@ -1,0 +1,41 @@
+"""A finding carries the commands and subnets of its text as data, from which the dashboard makes its buttons."""
+
+import re
+import shlex
+
+import pytest
+
+from support.api_host import Host, problems
+from support.virtual_lan import VirtualLan
+
+
+def recommended(problem):
+    """Return the remedies, after comparing them with the commands in the text."""
+    remedies = [list(filter(None, each.values())) for each in problem["remedies"]]
+    named = re.findall(r"`ddhcpctl ((?:peer-down|retire|end-wait)[^`]*)`", problem["text"])
+    assert remedies == list(map(shlex.split, dict.fromkeys(named)))
+    return [each[0] for each in remedies]
+
+
+@pytest.mark.parametrize(
+    ("servers", "end", "ended", "expected"),
+    [
+        (2, "kill", [1], ["peer-down"]),
+        (2, "stop", [1], ["peer-down", "retire"]),
+        (3, "kill", [1], ["retire"]),
+        (3, "kill", [1, 2], ["peer-down", "peer-down"]),
+    ],
+)
+def test_the_remedies_of_an_outage_end_its_findings(servers, end, ended, expected):
+    lan = VirtualLan(servers)
+    lan.arrive(4)
+    for number in ended:
+        getattr(lan, end)(number)
+    lan.run_for(30)
+    assert recommended(problems(lan)["peer-missing"]) == expected
+    for remedy in problems(lan)["peer-missing"]["remedies"]:
+        Host(lan, 0).ask(**remedy)
+    lan.run_for(1)
+    assert "peer-missing" not in problems(lan)
+    for problem in problems(lan).values():
+        recommended(problem)
