@@ -47,42 +47,15 @@ class Replies6(Component):
     def bindings(self, transaction: Transaction, now: float) -> None:
         """Answer a Solicit, Request, Renew or Rebind with the IAs that have been decided."""
         request, client = transaction.request, transaction.client
-        ias: list[Ia] = []
-        given: list[tuple[Association, IaLease]] = []
         bound = [each for each in transaction.associations if each.slot]
-        t1_s = t2_s = INFINITE_LEASE_S if bound else UNSERVED_RETRY_S  # for a client with only deprecated addresses
-        for each in transaction.associations:
-            leases: list[IaLease] = []
-            if each.slot:
-                terms = self._policies.terms_of(client, each.pool)
-                leases.append(self._lease(each, terms, now))
-                given.append((each, leases[0]))
-                timers = _timers_s(terms, leases[0])
-                t1_s, t2_s = min(t1_s, timers[0]), min(t2_s, timers[1])
-            if each.withdrawn:
-                leases += each.withdrawn
-            if leases or each.status is not None:
-                # dhclient discards an IA with a status, and would go on using what that IA withdraws.
-                _add(ias, Ia(each.ia.kind, each.ia.iaid, 0, 0, leases, None if leases else each.status))
-        if bound and transaction.commits:
-            t1_s = self._retries.t1_s(transaction, t1_s, now)
-        for ia in ias:
-            if len(client.relative) > 1 and ia.kind == c.OPT_IA_PD:
-                ia.leases.sort(key=self._precedence)
-            if any(lease.valid_s for lease in ia.leases):
-                ia.t1_s, ia.t2_s = t1_s, t2_s
+        ias, given = self._ias(transaction, bool(bound), now)
         terms = self._policies.terms_of(client, bound[0].pool if bound else 0)
         options = self._options(transaction, terms)
         if bound and (fqdn := request.fqdn) is not None:
             name = client.host.hostname if client.host is not None else b""
             options[c.OPT_CLIENT_FQDN] = fqdn_reply(self._context.config.fqdn_policy, fqdn, terms.domain, name)
         if not transaction.commits:
-            is_whole = len(bound) == sum(bool(x.slot or x.attempts) for x in transaction.associations)
-            is_best = bound and is_whole and transaction.is_preferred and self._context.config.policy.authoritative
-            if c.OPT_PREFERENCE in terms.options:  # clients do not ask for it
-                options[c.OPT_PREFERENCE] = terms.options[c.OPT_PREFERENCE]
-            elif is_best and c.OPT_PREFERENCE not in terms.suppressed:
-                options[c.OPT_PREFERENCE] = _HIGHEST_PREFERENCE
+            self._add_preference(options, transaction, terms, bound)
             self._send(transaction, c.ADVERTISE, ias, options)
             return
         if request.kind == c.SOLICIT:
@@ -94,6 +67,46 @@ class Replies6(Component):
     def _precedence(self, lease: IaLease) -> tuple[bool, int]:
         """Put the newest usable prefix first, for a router that takes only one."""
         return not lease.preferred_s, self._prefixes.age_rank(lease.address)
+
+    def _ias(
+        self, transaction: Transaction, has_binding: bool, now: float
+    ) -> tuple[list[Ia], list[tuple[Association, IaLease]]]:
+        """Return the IAs of an answer, which share the shortest timers, and the lease of each bound association."""
+        ias: list[Ia] = []
+        given: list[tuple[Association, IaLease]] = []
+        t1_s = t2_s = INFINITE_LEASE_S if has_binding else UNSERVED_RETRY_S  # if all addresses are deprecated
+        for each in transaction.associations:
+            leases: list[IaLease] = []
+            if each.slot:
+                terms = self._policies.terms_of(transaction.client, each.pool)
+                leases.append(self._lease(each, terms, now))
+                given.append((each, leases[0]))
+                timers = _timers_s(terms, leases[0])
+                t1_s, t2_s = min(t1_s, timers[0]), min(t2_s, timers[1])
+            if each.withdrawn:
+                leases += each.withdrawn
+            if leases or each.status is not None:
+                # dhclient discards an IA with a status, and would go on using what that IA withdraws.
+                _add(ias, Ia(each.ia.kind, each.ia.iaid, 0, 0, leases, None if leases else each.status))
+        if has_binding and transaction.commits:
+            t1_s = self._retries.t1_s(transaction, t1_s, now)
+        for ia in ias:
+            if len(transaction.client.relative) > 1 and ia.kind == c.OPT_IA_PD:
+                ia.leases.sort(key=self._precedence)
+            if any(lease.valid_s for lease in ia.leases):
+                ia.t1_s, ia.t2_s = t1_s, t2_s
+        return ias, given
+
+    def _add_preference(
+        self, options: dict[int, bytes], transaction: Transaction, terms: Terms, bound: list[Association]
+    ) -> None:
+        """Give an Advertise the configured preference, else the highest if no other server would offer more."""
+        is_whole = len(bound) == sum(bool(x.slot or x.attempts) for x in transaction.associations)
+        is_best = bound and is_whole and transaction.is_preferred and self._context.config.policy.authoritative
+        if c.OPT_PREFERENCE in terms.options:  # clients do not ask for it
+            options[c.OPT_PREFERENCE] = terms.options[c.OPT_PREFERENCE]
+        elif is_best and c.OPT_PREFERENCE not in terms.suppressed:
+            options[c.OPT_PREFERENCE] = _HIGHEST_PREFERENCE
 
     def _lease(self, association: Association, terms: Terms, now: float) -> IaLease:
         assert self._leases.plan.slots is not None

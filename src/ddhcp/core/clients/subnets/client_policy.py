@@ -283,25 +283,26 @@ class PolicyResolver(Component):
             return False
         return not any(plan.scope_at(x) is not None or any(x in each for each in plan.networks) for x in routers)
 
-    def _make(
-        self, link: ClientLink, scope: ScopeNumber, reservation: Reservation | None, classes: tuple[ClientClass, ...]
-    ) -> ClientPolicy:
+    def _layers(
+        self, scope: ScopeNumber, reservation: Reservation | None, classes: tuple[ClientClass, ...]
+    ) -> list[Profile]:
+        """Return the profiles that apply to a client, the most specific one last."""
         subnet = self._plan.subnet(scope)
-        network = self._network(link, scope)
-        classes = tuple(
-            x for x in classes if not (x.subnets or x.subnets6) or any(network.prefix in each for each in x.subnets)
-        )
         layers = [self._policy.everyone]
         layers += [subnet.profile] if subnet is not None else []
         layers += [each.profile for each in classes]
         layers += [reservation.profile] if reservation is not None else []
-        options = _overlaid(self._options(link, scope, network), layers, network)
-        forced = {code for layer in layers for code in layer.forced}
-        if reservation is not None and reservation.hostname:
-            options[c.OPT_HOSTNAME] = reservation.hostname
-            forced.add(c.OPT_HOSTNAME)
-        options = {code: value for code, value in options.items() if value}  # an empty value removes an option
-        options = _with_nul(options, _BOOT_STRINGS)
+        return layers
+
+    def _make(
+        self, link: ClientLink, scope: ScopeNumber, reservation: Reservation | None, classes: tuple[ClientClass, ...]
+    ) -> ClientPolicy:
+        network = self._network(link, scope)
+        classes = tuple(
+            x for x in classes if not (x.subnets or x.subnets6) or any(network.prefix in each for each in x.subnets)
+        )
+        layers = self._layers(scope, reservation, classes)
+        options, forced = _client_options(self._options(link, scope, network), layers, network, reservation)
         lease_s = most_specific(layers, "lease_time_s", None) or self._context.lease_time_s
         reserved = reservation.address if reservation is not None else None
         source = own_address(link, network)
@@ -313,8 +314,8 @@ class PolicyResolver(Component):
             network=network,
             source=source,
             server_id=int.from_bytes(options[c.OPT_SERVER_ID], "big"),
-            options=OptionSet(options, sorted(forced)),
-            options_with_nul=OptionSet(_with_nul(options, _STRINGS), sorted(forced)),
+            options=OptionSet(options, forced),
+            options_with_nul=OptionSet(_with_nul(options, _STRINGS), forced),
             lease_s=lease_s,
             min_s=min(lease_s, most_specific(layers, "min_lease_s", None) or DEFAULT_MIN_LEASE_S),
             max_s=max(lease_s, most_specific(layers, "max_lease_s", None) or 0),
@@ -331,6 +332,19 @@ class PolicyResolver(Component):
             t2_s=most_specific(layers, "rebinding_time_s", None) or 0,
             classes=classes,
         )
+
+
+def _client_options(
+    of_network: Mapping[int, GivenOption], layers: list[Profile], network: Network, reservation: Reservation | None
+) -> tuple[dict[int, bytes], list[int]]:
+    """Return a client's options, and the codes of those that it gets without asking."""
+    options = _overlaid(of_network, layers, network)
+    forced = {code for layer in layers for code in layer.forced}
+    if reservation is not None and reservation.hostname:
+        options[c.OPT_HOSTNAME] = reservation.hostname
+        forced.add(c.OPT_HOSTNAME)
+    options = {code: value for code, value in options.items() if value}  # an empty value removes an option
+    return _with_nul(options, _BOOT_STRINGS), sorted(forced)
 
 
 def _overlaid(of_network: Mapping[int, GivenOption], layers: list[Profile], network: Network) -> dict[int, bytes]:
