@@ -171,6 +171,18 @@ def addresses(client, code):
     return [str(IPv4Address(value[at : at + 4])) for at in range(0, len(value), 4)]
 
 
+def test_a_refused_device_is_reserved_from_the_list(pair, page):
+    closed = pair.shared().replace('name = "home"', 'name = "home"\nonly = "known"')
+    pair.attic.run("cat >/run/closed.toml; ddhcpctl config apply --yes /run/closed.toml", given=closed)
+    pair.settle()
+    client = Client("thermostat")
+    assert not pair.switch.lease([client], 1)
+    go(page, "devices?show=refused")
+    expect(device_row(page, "thermostat")).to_contain_text(f"No address in {LAN}: its subnet's ranges are only for")
+    change(page, "Reserve for thermostat", {"address": "192.168.1.61"})
+    pair.reboot_into(client, "192.168.1.61")
+
+
 def test_the_check_proves_redundancy_and_finds_a_deaf_partner(pair, page):
     press(page, "Check now")
     expect(page.locator("#check-result")).to_contain_text("Checked 5 subnets on attic, cellar")

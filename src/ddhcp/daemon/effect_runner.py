@@ -40,7 +40,7 @@ class EffectRunner(Outbox):
 
     ``send`` transmits a datagram, and may be replaced as ``transmit``. ``report`` logs an exception from the node.
     ``listeners`` see every hook call, even without a hook command. ``on_memo`` receives management messages.
-    ``on_rows`` may add to a batch of store rows. ``on_row`` sees each row, even without a store.
+    ``on_rows`` may add to a batch of store rows. ``row_listeners`` see each row, even without a store.
     ``handling``: DHCP processing time without the commit. ``store_error``: why the latest commit failed, or None.
     """
 
@@ -70,7 +70,7 @@ class EffectRunner(Outbox):
         self.listeners: list[Callable[[tuple[str, ...]], None]] = []
         self.on_memo: Callable[[f.HeardMemo, float], None] = lambda effect, now: None
         self.on_rows: Callable[[list[f.StoreEffect]], None] = lambda rows: None
-        self.on_row: Callable[[f.StoreEffect], None] | None = None
+        self.row_listeners: list[Callable[[f.StoreEffect], None]] = []
         self.has_stopped = False
         self.store_error: str | None = None
         self.handling = Histogram(HANDLING_BOUNDS_S)
@@ -98,8 +98,8 @@ class EffectRunner(Outbox):
 
     def store(self, effect: f.StoreEffect) -> None:
         super().store(effect)
-        if self.on_row is not None:
-            self.on_row(effect)
+        for listener in self.row_listeners:
+            listener(effect)
 
     def tell(self, effect: f.Log) -> None:
         self._log.write(effect.level, effect.event, effect.fields)

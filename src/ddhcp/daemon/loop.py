@@ -58,6 +58,7 @@ from .shared_config.readiness import lacks_policy
 
 if TYPE_CHECKING:  # optional components are imported on first use
     from ..settings.listen_address import ListenAddress
+    from .alerts.new_devices import NewDevices
     from .alerts.service import Alerts
     from .http.access import Access
     from .http.service import HttpServer
@@ -207,6 +208,7 @@ class Loop:
         self._http: HttpServer | None = None
         self._names: NameService | None = None
         self._alerts: Alerts | None = None
+        self._new_devices: NewDevices | None = None
         self._routes: PrefixRoutes | None = None
         self._names_store: Path | None = None
         self._backoff_until = self._rebuild_at = self._survey_at = 0.0
@@ -241,7 +243,7 @@ class Loop:
         node = self._node
         routes = PrefixRoutes(RouteTable(), node.lease_at, lambda: node.config.policy, self._log)
         self._routes = self._links.prefix_routes = routes
-        self._effect_runner.on_row = routes.on_row
+        self._effect_runner.row_listeners.append(routes.on_row)
         self._effect_runner.listeners.append(routes.on_hook)
 
     def open_http(self, listen: ListenAddress, names: tuple[str, ...], access: Access) -> None:
@@ -294,6 +296,23 @@ class Loop:
             api.alerts = self._alerts
         if self._alerts is not None:
             self._alerts.configure(settings)
+        self._configure_new_devices(self._config.effective.settings)
+
+    def _configure_new_devices(self, settings: Settings) -> None:
+        path = self._store.path and self._store.path.with_name(f"{self._store.path.name}.devices")
+        is_wanted = settings[schema.NEW_DEVICES] or "new-device" in settings[schema.HOOK_EVENTS]
+        if self._new_devices is None and self._alerts is not None and is_wanted:
+            from .alerts.new_devices import NewDevices
+
+            self._new_devices = NewDevices(
+                self._node, self._cluster.evidence, self._alerts, self._config.runtime.background, path, boot_time
+            )
+            self._effect_runner.row_listeners.append(self._new_devices.on_row)
+        if self._new_devices is not None:
+            self._new_devices.configure(settings)
+        elif path is not None and not is_wanted:
+            with contextlib.suppress(OSError):
+                path.unlink()  # nothing would let its entries expire
 
     def _on_memo(self, memo: f.HeardMemo, now: float) -> None:
         self._survey_at = 0.0  # a transfer must not lose time with each of its messages
@@ -516,6 +535,8 @@ class Loop:
             deadlines.append(self._hooks.deadline())
         if self._alerts is not None:
             deadlines.append(self._alerts.deadline())
+        if self._new_devices is not None:
+            deadlines.append(self._new_devices.deadline())
         if self._control is not None:
             deadlines.append(self._control.deadline())
         if self._request_queue is not None:
@@ -539,6 +560,8 @@ class Loop:
             self._guard.run(self._routes.run, now)
         if self._hooks is not None:
             self._guard.run(self._hooks.kill_overdue, now)
+        if self._new_devices is not None:
+            self._guard.run(self._new_devices.run, now)
         if self._alerts is not None:
             self._guard.run(self._alerts.run, now)
         if self._control is not None:
@@ -597,6 +620,7 @@ class Loop:
         self._recorder.set_retention(settings[schema.HISTORY], now)
         self.warn_about_networks(settings)
         self._configure_names(settings)
+        self._configure_new_devices(settings)
 
     def _apply_change(self, change: Change, now: float) -> None:
         """Apply a reloaded configuration."""

@@ -13,6 +13,7 @@ EVENTS = {
     "peer-up": "peer-up",
     "peer-down": "peer-down",
     "finding": "finding",
+    "new-device": "new-device",
 }
 # Calls with arguments, which a hook that expects IPv4 addresses must not get.
 IPV6_CALLS = ("lease6", "release6")

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from ipaddress import IPv4Network, ip_address
+from ipaddress import IPv4Network, IPv6Network, ip_address
 from urllib.parse import urlsplit
 
 from ..core import Pool, PoolError
@@ -12,6 +12,7 @@ from ..primitives.identifiers import Address
 from ..swarm import MAX_NAME_BYTES, MULTICAST_PORT, UNICAST_PORT
 from . import dhcp, failover, names
 from .addresses import NETWORK, AddressRange
+from .addresses6 import NETWORK6, EitherFamily
 from .duid import DUID
 from .durations import Seconds
 from .families import has_dhcp6, networks4
@@ -307,6 +308,18 @@ SHARE_ALERT_URLS: Setting[bool | None] = Setting(
     example=False,
     reloadable=True,
 )
+NEW_DEVICES = Setting(
+    "alerts.new-devices", BOOLEAN, False, "Send a message when a device gets its first lease", reloadable=True
+)
+NEW_DEVICE_SUBNETS: Setting[tuple[IPv4Network | IPv6Network, ...]] = Setting(
+    "alerts.new-device-subnets",
+    ListOf(EitherFamily(NETWORK, NETWORK6), dhcp.MAX_LIST),
+    (),
+    "Report new devices, by message or to the hook, only in the subnets within these networks",
+    "all subnets",
+    example=["10.0.0.0/24"],
+    reloadable=True,
+)
 ALERT_DELAY = Setting(
     "alerts.delay",
     Seconds(0, 86400),
@@ -449,7 +462,7 @@ SETTINGS: tuple[Setting[object], ...] = (
     *failover.SETTINGS,
     REGISTRY_ENDPOINTS, REGISTRY_ADDRESS, REGISTRY_SWARM, REGISTRY_CA, REGISTRY_CERT, REGISTRY_KEY, REGISTRY_USER,
     REGISTRY_PASSWORD_FILE,
-    HOOK, HOOK_EVENTS, ALERT_URL_FILE, SHARE_ALERT_URLS,
+    HOOK, HOOK_EVENTS, ALERT_URL_FILE, SHARE_ALERT_URLS, NEW_DEVICES, NEW_DEVICE_SUBNETS,
     ALERT_DELAY, STORE_PATH, RENEWAL_SLACK, HISTORY, CONTROL_SOCKET,
     HTTP_LISTEN, HTTP_NAMES, HTTP_TOKEN_FILE, HTTP_READ_TOKEN_FILE, HTTP_OPEN, HTTP_CERT_FILE, HTTP_KEY_FILE,
     *names.SETTINGS,
@@ -462,8 +475,8 @@ UNSET_BY_DEFAULT: tuple[Setting[object], ...] = (KEY_MODE, SYSLOG, TENTATIVE_TIM
 
 
 def wants_alerts(settings: Settings) -> bool:
-    """Return whether findings that begin or end are reported, by message or to the hook."""
-    return settings[ALERT_URL_FILE] is not None or hooks_findings(settings)
+    """Return whether findings or new devices are reported, by message or to the hook."""
+    return settings[ALERT_URL_FILE] is not None or hooks_findings(settings) or "new-device" in settings[HOOK_EVENTS]
 
 
 def hooks_findings(settings: Settings) -> bool:

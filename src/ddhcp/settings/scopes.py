@@ -22,6 +22,8 @@ class Scope(enum.Enum):
 SHARED: Final[tuple[Setting[object], ...]] = (
     schema.NETWORK_SETTING,
     schema.HISTORY,
+    schema.NEW_DEVICES,
+    schema.NEW_DEVICE_SUBNETS,
     *(each for each in dhcp.SETTINGS if each is not dhcp.RELAY_INTERFACES),
     *names.POLICY,
     *failover.SETTINGS,

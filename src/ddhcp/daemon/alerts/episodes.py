@@ -10,6 +10,7 @@ from ..api.findings import FAILING, FINDINGS
 from ..api.health import Problem
 
 RELEARN_S: Final = 90.0  # after a restart, in which the evidence for a standing finding returns
+NEW_DEVICE: Final = "new-device"  # the name of the one alert that is no finding, and so never ends
 
 Key = tuple[str, str]  # a finding's name and subject
 

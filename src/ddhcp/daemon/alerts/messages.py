@@ -4,12 +4,17 @@ from __future__ import annotations
 
 import time
 from collections.abc import Collection, Sequence
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from ...console.durations import duration
+from ..api.device_names import device_text
 from ..api.findings import FAILING, FINDINGS
 from ..api.health import MAX_NAMED, listed
-from .episodes import Alert
+from .episodes import NEW_DEVICE, Alert
+from .known_devices import NewDevice
+from .outbox import MAX_DEVICES
+
+MAX_DEVICES_LISTED: Final = 10  # a chat message may have as few as 2,000 characters
 
 
 class Message(NamedTuple):
@@ -34,12 +39,14 @@ def compose(server: str, alerts: Sequence[Alert], flapping: Collection[str], ret
     gone = [x for x in alerts if x.name == "peer-missing" and x.has_ended and x.subject in retired]
     groups: dict[tuple[str, bool], list[Alert]] = {}
     for each in sorted(alerts, key=lambda alert: (alert.has_ended, alert.level != FAILING)):
-        if each not in gone:
+        if each not in gone and each.name != NEW_DEVICE:
             groups.setdefault((each.name, each.has_ended), []).append(each)
     parts = [Message(_heading(group), _paragraph(group, flapping), _kind(group[0])) for group in groups.values()]
     if gone:
         heading = f"Server retired ({_one_line(listed([each.subject for each in gone]))})"
         parts.append(Message(heading, f"{heading}\nIf only one server is left, add another for failover.", "info"))
+    if devices := [each for each in alerts if each.name == NEW_DEVICE]:
+        parts.append(_new_devices(devices))
     worst, *others = parts
     title = f"[ddhcp] {server}: {worst.title}" + (f" (+{len(others)} more)" if others else "")
     return Message(title, "\n\n".join(each.body for each in parts), worst.kind)
@@ -49,6 +56,22 @@ def framed(message: Message, dashboard: str, impact: str = "") -> Message:
     """Begin a message with the ``impact`` on devices, and end it with the dashboard's URL. Either may be empty."""
     paragraphs = (_one_line(impact), message.body, dashboard and f"Dashboard: {dashboard}")
     return message._replace(body="\n\n".join(filter(None, paragraphs)))
+
+
+def device_line(device: NewDevice) -> str:
+    """Describe a new device."""
+    place = f"{device.address} in {device.subnet}" if device.subnet else device.address
+    return f"{device_text(device.id, device.name)}, {device.vendor or 'vendor unknown'}, {place}"
+
+
+def _new_devices(devices: Sequence[Alert]) -> Message:
+    heading = "New device" if len(devices) == 1 else f"{len(devices):,} new devices"
+    if len(devices) == MAX_DEVICES:
+        heading = f"At least {heading}"
+    lines = [heading, *(_one_line(each.text) for each in devices[:MAX_DEVICES_LISTED])]
+    if len(devices) > MAX_DEVICES_LISTED:
+        lines.append(f"and {len(devices) - MAX_DEVICES_LISTED:,} more")
+    return Message(heading, "\n".join(lines), "info")
 
 
 def _kind(alert: Alert) -> str:

@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import Final
 
-from .episodes import Alert, Key
+from .episodes import NEW_DEVICE, Alert, Key
 
 MAX_PER_HOUR: Final = 5  # messages about one finding; odd, so that a flapping one is last reported as present
 MAX_WAITING: Final = 4096  # changes; the oldest is dropped
+MAX_DEVICES: Final = 2000  # among them; further ones are dropped, so that a crowd displaces no finding
 FIRST_RETRY_S: Final = 10.0
 LONGEST_RETRY_S: Final = 600.0
 _HOUR_S: Final = 3600.0
@@ -26,7 +27,12 @@ class Outbox:
 
     def add(self, alerts: Iterable[Alert]) -> None:
         """Queue changes."""
+        devices = sum(name == NEW_DEVICE for name, _ in self.waiting)
         for each in alerts:
+            if each.name == NEW_DEVICE:
+                devices += 1
+                if devices > MAX_DEVICES:
+                    continue
             self.waiting[each.key] = each
             if len(self.waiting) > MAX_WAITING:
                 del self.waiting[next(iter(self.waiting))]

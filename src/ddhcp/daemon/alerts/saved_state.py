@@ -9,7 +9,7 @@ from typing import Final
 
 from ..api.findings import FINDINGS
 from ..runtime.files import read_text, replace_text
-from .episodes import Alert
+from .episodes import NEW_DEVICE, Alert
 
 SENT: Final = "sent"
 UNSENT: Final = "unsent"
@@ -35,6 +35,6 @@ def load(path: Path) -> State:
 def _alert(row: object) -> Alert | None:
     match row:
         case [str(name), str(subject), str(level), str(text), float(since), bool(has_ended), float(lasted_s)]:
-            if name in FINDINGS and 0 <= since < _MAX_TIME and 0 <= lasted_s < _MAX_TIME:
+            if (name in FINDINGS or name == NEW_DEVICE) and 0 <= since < _MAX_TIME and 0 <= lasted_s < _MAX_TIME:
                 return Alert(name, subject, level, text, since, has_ended, lasted_s)
     return None

@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 import math
 import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
 from pathlib import Path
 from typing import Any, Final
@@ -25,9 +25,10 @@ from ..runtime.deferred import Deferred
 from . import saved_state
 from .delivery import Job, deliver
 from .destinations import NO_TOPIC, Destination, pinned, read_destinations
-from .episodes import Alert, Episodes
+from .episodes import NEW_DEVICE, Alert, Episodes
 from .impact import impact_of
-from .messages import compose, framed, trial_message
+from .known_devices import NewDevice
+from .messages import compose, device_line, framed, trial_message
 from .outbox import Outbox
 from .saved_state import SENT, UNSENT
 
@@ -145,6 +146,26 @@ class Alerts:
         if self._hooks is not None:
             self._hooks.call_for_event("finding", fields)
 
+    def announce(self, devices: Sequence[NewDevice], *, by_message: bool) -> None:
+        """Report new devices to the log and the hook, and if wanted in one message."""
+        for each in devices:
+            fields = {
+                "device": each.id,
+                "name": each.name,
+                "vendor": each.vendor,
+                "address": each.address,
+                "subnet": each.subnet,
+            }
+            self._log.write(logging.INFO, "new-device", fields)
+            if self._hooks is not None:
+                self._hooks.call_for_event("new-device", fields)
+        if by_message:
+            alerts = [Alert(NEW_DEVICE, each.id, "info", device_line(each), time.time()) for each in devices]
+            for outbox in self._outboxes.values():
+                outbox.add(alerts)
+            self._is_unsaved = True
+            self._look_at = self._clock()
+
     def _impact(self, found: list[Problem], now: float) -> str:
         peers = self._node.inspect.known_peers(now)
         return impact_of(found, [label(peer) for peer in peers if peer.is_partner and peer.state == "up"])
@@ -161,7 +182,8 @@ class Alerts:
                 flapping = {each.name for each in due if outbox.messages_left(each.name, now) == 1}
                 retired = {node_name(self._node, each) for each in self._node.inspect.retired()}
                 message = compose(self._node.config.name, due, flapping, retired)
-                jobs.append((destination.url, framed(message, self._dashboard(), self._impact(found, now))))
+                impact = "" if all(each.name == NEW_DEVICE for each in due) else self._impact(found, now)
+                jobs.append((destination.url, framed(message, self._dashboard(), impact)))
 
         def done(errors: list[str] | Exception) -> None:
             self._is_sending = False

@@ -20,10 +20,12 @@ from ..links.examination import Examination, Link, Results
 from ..runtime.deferred import Deferred, settled
 from . import messages as m
 from .reports import (
+    NO_DEVICE_NEWS,
     Absentee,
     Answer,
     Complaint,
     Conflict,
+    DeviceNews,
     LocalSetting,
     Offered,
     Path,
@@ -86,6 +88,7 @@ class Evidence:
         self.settings: Callable[[], list[LocalSetting]] = list  # those that partners compare
         self.examine: Callable[[Examination], Deferred[Results]] = lambda _: settled(Results({}, {}))
         self.problems: Callable[[], list[Complaint]] = list
+        self.device_news: Callable[[], DeviceNews] = lambda: NO_DEVICE_NEWS
         self.reports: dict[NodeIdentity, Dated] = {}
         self.checked: dict[NodeIdentity, Dated] = {}
         self.latest: OrderedDict[NodeIdentity, Dated] = OrderedDict()
@@ -205,13 +208,18 @@ class Evidence:
                 self._checking.remove(source)
                 self._due_at = now
                 self.run(now)
-            reply(self._report(now))
+            reply(self._report(now)._replace(device_news=self._device_news_for(source, now)))
         else:
             before = self._trials.get(source)
             if before is None or before[0] != request.number or now > before[1] + TRIAL_REPLAY_S:
                 remember(self._trials, source, (request.number, now, self._run_trial(now)), MAX_SERVERS)
                 self._checking = self._trials.keys() & {source, *self._checking}
             self._trials[source][2].then(reply)
+
+    def _device_news_for(self, peer: NodeIdentity, now: float) -> DeviceNews:
+        """Name devices only to a partner, which hears the same clients anyway."""
+        is_partner = any(x.address == peer and x.is_partner for x in self._node.inspect.known_peers(now))
+        return self.device_news() if is_partner else NO_DEVICE_NEWS
 
     def _used(self) -> list[SubnetReach]:
         return [subnet for subnet in self._node.subnets.reach.subnets() if subnet.key is not None]

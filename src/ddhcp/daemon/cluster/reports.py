@@ -70,6 +70,16 @@ class LocalSetting(NamedTuple):
     is_shared: bool = False  # the sender follows the shared configuration
 
 
+class DeviceNews(NamedTuple):
+    """What partners tell each other so that one of them announces a new device."""
+
+    waiting: list[str]  # the devices that the sender is about to announce
+    known: list[str]  # of those that wait at its partners, the ones that need no notice
+
+
+NO_DEVICE_NEWS: Final = DeviceNews([], [])
+
+
 class Report(NamedTuple):
     """A server's evidence. ``identifiers``: its machine's IP addresses, and its DUID."""
 
@@ -79,6 +89,7 @@ class Report(NamedTuple):
     dashboard: str = ""  # its URL, if other machines can open it
     lead_time_s: int = 0  # 0 from a version that does not tell
     settings: list[LocalSetting] = []  # noqa: RUF012 - never changed
+    device_news: DeviceNews = NO_DEVICE_NEWS
 
 
 class Offered(NamedTuple):

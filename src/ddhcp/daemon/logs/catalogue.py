@@ -461,6 +461,11 @@ EVENTS: tuple[LogEvent, ...] = (
         state="`began` or `ended`", finding="the problem's name", subject="server, interface or subnet, if any",
         severity="`warning` or `failing`", text="cause and cure",
     ),
+    _event(
+        "new-device", _I, "A device got its first lease. Logged only if its alert or hook event is on.",
+        device="MAC address, or else client identifier or DUID", name="the host name that it sent",
+        vendor="by the MAC address", address=ADDRESS, subnet="its network",
+    ),
     _event("alert-sent", _I, "An alert was delivered.", destination="number and scheme of the URL"),
     _event("alert-failed", _W, "An alert could not be sent.", destination="number and scheme of the URL", error=ERROR),
     _event("hook-failed", _E, "The hook command could not be run.", command="path of the hook", error=ERROR),

@@ -53,6 +53,7 @@ _GROUPS: Final = {
     for setting in settings
 }  # fmt: skip
 _TABLE_GROUPS: Final = {
+    "alerts": "Alerts",
     "conflicts": "Address conflicts",
     "limits": "Limits",
     "names": "Names",

@@ -7,6 +7,8 @@ from typing import Final
 _TITLES: Final = {
     "accepted-servers": "Other DHCP servers that are intended",
     "address": "Fixed address",
+    "alerts.new-device-subnets": "Report new devices only in",
+    "alerts.new-devices": "Report new devices",
     "all-of": "In all of these classes",
     "any-of": "In any of these classes",
     "boot-url": "Boot URL for IPv6",

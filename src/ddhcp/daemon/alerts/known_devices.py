@@ -1,0 +1,90 @@
+"""The devices that have had a lease, so that each is announced once, and their file beside the lease store."""
+
+from __future__ import annotations
+
+import json
+from collections import OrderedDict
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from ...core.state.limits import remember
+from ..runtime.files import read_text, replace_text
+
+MAX_KNOWN: Final = 100_000  # the device that was seen longest ago is evicted
+KNOWN_FOR_S: Final = 90 * 86400.0  # after a device's last lease
+RESOLUTION_S: Final = 86400.0  # of that time, so that renewals do not rewrite the file
+
+
+class NewDevice(NamedTuple):
+    """A device that awaits its notice. ``id``: its MAC address, or else its client identifier or DUID."""
+
+    id: str
+    name: str
+    vendor: str
+    address: str
+    subnet: str
+
+
+class Sighting(NamedTuple):
+    """When a device had a lease, in Unix time."""
+
+    first_at: int  # 0 once it was announced
+    last_at: int
+
+
+class KnownDevices:
+    """The sightings by device, the least recent first. ``is_unsaved``: they differ from the file."""
+
+    def __init__(self, sightings: Mapping[str, Sighting]) -> None:
+        self.sightings = OrderedDict(sightings)
+        self.is_unsaved = False
+
+    def note(self, device: str, at: float) -> bool:
+        """Remember that a device had a lease at a time. Returns whether it was unknown."""
+        before = self.sightings.get(device)
+        if before is None or at >= before.last_at + RESOLUTION_S:
+            self._set(device, Sighting(int(at) if before is None else before.first_at, int(at)))
+        return before is None
+
+    def note_announced(self, device: str, at: float) -> None:
+        """Remember that no server has to announce a device any more."""
+        self._set(device, Sighting(0, int(at)))
+
+    def _set(self, device: str, sighting: Sighting) -> None:
+        remember(self.sightings, device, sighting, MAX_KNOWN)
+        self.is_unsaved = True
+
+    def was_known(self, device: str, at: float) -> bool:
+        """Return whether a device was announced, or had a lease before a time."""
+        return device in self.sightings and self.sightings[device].first_at < at
+
+    def expire(self, unix_time: float) -> None:
+        """Forget the devices that have been away for long."""
+        for device in [key for key, each in self.sightings.items() if unix_time > each.last_at + KNOWN_FOR_S]:
+            del self.sightings[device]
+            self.is_unsaved = True
+
+
+def save(path: Path, sightings: Mapping[str, Sighting], waiting: Sequence[NewDevice]) -> None:
+    """Replace the file, which has one JSON array per line. Raises OSError."""
+    # Row by row, because one call of the encoder would keep the event loop's thread waiting.
+    lines = [json.dumps([device, *each]) for device, each in sightings.items()]
+    replace_text(path, "\n".join([*map(json.dumps, waiting), *lines, ""]), 0o600)
+
+
+def load(path: Path) -> tuple[dict[str, Sighting], list[NewDevice]]:
+    """Return what this version can read of the file."""
+    sightings = {}
+    waiting = []
+    for line in read_text(path).splitlines():
+        try:
+            row = json.loads(line)
+        except ValueError:
+            continue
+        match row:
+            case [str(device), int(first_at), int(last_at)]:
+                sightings[device] = Sighting(first_at, last_at)
+            case [str(), str(), str(), str(), str()]:
+                waiting.append(NewDevice(*row))
+    return sightings, waiting

@@ -1,0 +1,221 @@
+"""Decide which devices are new, and which server announces them.
+
+Every lease that this node stores, also as a replica, makes its device known. An unknown device is new only if this node
+has heard it ask for offers, which excludes imports, synchronisation and the renewals of a former server's clients.
+
+Partners hear the same devices. Each tells the others which devices it is about to announce, and which of theirs are no
+news. A server leaves a device to a partner with a lower identity only while that partner lists the device. So a dead or
+older partner, or one without alerts, loses no notice.
+"""
+
+from __future__ import annotations
+
+import math
+import time
+from collections.abc import Callable, Sequence
+from functools import partial
+from ipaddress import IPv4Network, IPv6Network, ip_network
+from pathlib import Path
+from typing import Any, Final
+
+from ...control_protocol.vendors import vendor_of
+from ...core import Node, dotted
+from ...core.effects import SaveLease, StoreEffect
+from ...core.pool import FIRST_SLOT
+from ...core.records import StoredLease
+from ...core.state.decision_log import DISCOVERED_WITHIN_S, MAX_NAME_BYTES
+from ...settings import Settings, schema
+from ..api.rows import ETHERNET_SIZE, holder_text, mac_text
+from ..cluster.evidence import Evidence
+from ..cluster.reports import DeviceNews
+from ..runtime.deferred import Deferred
+from . import known_devices
+from .known_devices import KNOWN_FOR_S, RESOLUTION_S, KnownDevices, NewDevice
+from .service import Alerts
+
+MAX_WAITING: Final = 4096  # devices; further ones become known without a notice
+LOOK_AFTER_S: Final = 2.0  # a lease may be replicated before its client's messages are handled here
+GATHER_S: Final = 30.0  # without a further device; partners exchange their reports twice in this time
+LONGEST_GATHERING_S: Final = 300.0
+NEWS_FOR_S: Final = 900.0  # a partner may still announce a device whose lease alone has arrived here
+SAVE_EVERY_S: Final = 600.0  # unless the waiting devices have changed
+LEASES_PER_STEP: Final = 500  # read in one iteration of the event loop
+
+
+class NewDevices:
+    """Passes the devices that get their first lease to ``alerts``. The state is saved at ``path``."""
+
+    def __init__(
+        self,
+        node: Node,
+        evidence: Evidence,
+        alerts: Alerts,
+        run_in_thread: Callable[[Callable[[], Any]], Deferred[Any]],
+        path: Path | None,
+        clock: Callable[[], float],
+    ) -> None:
+        self._node = node
+        self._evidence = evidence
+        self._alerts = alerts
+        self._run_in_thread = run_in_thread
+        self._clock = clock
+        self._path = path
+        sightings, waiting = ({}, []) if self._path is None else known_devices.load(self._path)
+        self._known = KnownDevices(sightings)
+        self._unjudged: dict[str, tuple[StoredLease, float]] = {}  # first leases with their time, by device
+        self._waiting = {each: clock() for each in waiting}  # since when
+        self._saved_waiting = waiting
+        self._unread: list[tuple[bool, int]] = []  # of replicas or own leases, from this address on
+        self._subnets: Sequence[IPv4Network | IPv6Network] = ()
+        self._by_message = False
+        self._is_on = False
+        self._is_saving = False
+        self._look_at = clock()
+        self._read_at = clock()
+        self._save_at = clock()
+        evidence.device_news = self._news
+
+    def configure(self, settings: Settings) -> None:
+        """Apply the settings. A server whose notices would reach nobody leaves them to its partners."""
+        self._by_message = settings[schema.NEW_DEVICES] and bool(self._alerts.urls)
+        is_on = self._by_message or "new-device" in settings[schema.HOOK_EVENTS]
+        self._subnets = settings[schema.NEW_DEVICE_SUBNETS]
+        if is_on != self._is_on:
+            self._read_at = self._clock()
+        if not is_on:
+            self._waiting.clear()
+        self._is_on = is_on
+
+    def on_row(self, effect: StoreEffect) -> None:
+        """Look at a row for the lease store."""
+        if self._is_on and isinstance(effect, SaveLease):
+            now = self._clock()
+            device = self._note(effect.lease, now)
+            if device and effect.lease.state == "leased" and len(self._unjudged) + len(self._waiting) < MAX_WAITING:
+                self._unjudged[device] = (effect.lease, now)
+                self._look_at = min(self._look_at, now + LOOK_AFTER_S)
+
+    def _note(self, lease: StoredLease, now: float) -> str:
+        """Remember a lease's device. Returns its identifier if it was unknown, else ""."""
+        ended_ago_s = max(0.0, now - lease.expires_at)
+        if lease.state not in ("leased", "released", "expired") or ended_ago_s > KNOWN_FOR_S:
+            return ""
+        device = _device_of(lease)
+        return device if self._known.note(device, time.time() - ended_ago_s) else ""
+
+    def deadline(self) -> float:
+        """Return when :meth:`run` is next due."""
+        return min(self._look_at, self._read_at, self._save_due_at())
+
+    def run(self, now: float) -> None:
+        """Read the leases once a day, announce the devices that are due, and save the state."""
+        if now >= self._read_at:
+            self._read_leases(now)
+        if now >= self._look_at:
+            self._look_at = now + LOOK_AFTER_S if self._unjudged or self._waiting else math.inf
+            self._judge(now)
+            self._announce_due(now)
+            if list(self._waiting) != self._saved_waiting:
+                self._known.is_unsaved = True
+                self._save_at = now
+        if self._path is not None and now >= self._save_due_at():
+            self._save(self._path, now)
+
+    def _read_leases(self, now: float) -> None:
+        """Take one step through the lease table. A device with a long lease causes no row for months."""
+        if self._is_on:
+            self._unread = self._unread or [(copies, at) for at in (FIRST_SLOT, 0) for copies in (True, False)]
+            copies, at = self._unread.pop()
+            leases, following = self._node.inspect.leases(at, LEASES_PER_STEP, copies=copies, ipv6=at >= FIRST_SLOT)
+            for lease in leases:
+                self._note(lease, now)
+            if following is not None:
+                self._unread.append((copies, following))
+            if self._unread:
+                return
+        self._unread = []
+        self._known.expire(time.time())
+        self._read_at = now + RESOLUTION_S
+
+    def _judge(self, now: float) -> None:
+        for device, (lease, at) in list(self._unjudged.items()):
+            if now < at + LOOK_AFTER_S:
+                break
+            del self._unjudged[device]
+            if self._has_asked_for_offers(lease, at) and not self._is_reserved(lease):
+                found = self._describe(device, lease)
+                if not self._subnets or (found.subnet and any(map(ip_network(found.subnet).overlaps, self._subnets))):
+                    self._waiting[found] = at
+
+    def _has_asked_for_offers(self, lease: StoredLease, leased_at: float) -> bool:
+        recent = [each for each in self._node.decisions.of(lease.chaddr) if each.at >= leased_at - DISCOVERED_WITHIN_S]
+        # A DISCOVER that was left to the partner has no decision, but the selection that followed has one.
+        return any(each.message == "DISCOVER" or each.reason == "other-server-chosen" for each in recent)
+
+    def _is_reserved(self, lease: StoredLease) -> bool:
+        hosts = self._node.config.policy.hosts
+        return lease.address in hosts.by_address or bool(hosts.with_mac(_mac_of(lease)))
+
+    def _describe(self, device: str, lease: StoredLease) -> NewDevice:
+        slots = self._node.inspect.slots
+        binding = slots.binding(lease) if lease.address >= FIRST_SLOT else None
+        subnet = self._node.subnets.network_at(lease.address) if binding is None else slots.subnet_of(binding)
+        name = lease.hostname[:MAX_NAME_BYTES].decode(errors="replace")
+        return NewDevice(
+            id=device,
+            name="".join(filter(str.isprintable, name)),
+            vendor=vendor_of(mac_text(_mac_of(lease))) or "",
+            address=dotted(lease.address) if binding is None else binding.text,
+            subnet="" if subnet is None else str(subnet),
+        )
+
+    def _announce_due(self, now: float) -> None:
+        told = self._evidence.latest
+        no_news = {device for each in told.values() for device in each.report.device_news.known}
+        self._settle([each for each in self._waiting if each.id in no_news])
+        times = self._waiting.values()
+        if not times or now < min(max(times) + GATHER_S, min(times) + LONGEST_GATHERING_S):
+            return
+        ahead = [each for peer, each in told.items() if peer < self._node.inspect.address and now < each.at + GATHER_S]
+        theirs = {device for each in ahead for device in each.report.device_news.waiting}
+        if due := [each for each, at in self._waiting.items() if now >= at + GATHER_S and each.id not in theirs]:
+            self._settle(due)
+            self._alerts.announce(due, by_message=self._by_message)
+
+    def _settle(self, devices: Sequence[NewDevice]) -> None:
+        for each in devices:
+            del self._waiting[each]
+            self._known.note_announced(each.id, time.time())
+
+    def _news(self) -> DeviceNews:
+        waiting = {each.id for each in self._waiting}
+        asked = {device for each in self._evidence.latest.values() for device in each.report.device_news.waiting}
+        before = time.time() - NEWS_FOR_S
+        return DeviceNews(list(waiting), [each for each in asked - waiting if self._known.was_known(each, before)])
+
+    def _save_due_at(self) -> float:
+        return self._save_at if self._path is not None and self._known.is_unsaved and not self._is_saving else math.inf
+
+    def _save(self, path: Path, now: float) -> None:
+        def done(error: Exception | None) -> None:
+            self._is_saving = False
+            self._known.is_unsaved |= error is not None  # a failing disk is a finding of its own
+
+        self._save_at = now + SAVE_EVERY_S
+        self._saved_waiting = list(self._waiting)
+        work = partial(known_devices.save, path, dict(self._known.sightings), self._saved_waiting)
+        running = self._run_in_thread(work)
+        self._is_saving = True
+        self._known.is_unsaved = False
+        running.then(done)
+
+
+def _mac_of(lease: StoredLease) -> bytes:
+    return lease.chaddr[:ETHERNET_SIZE] if lease.address < FIRST_SLOT else lease.binding6.mac
+
+
+def _device_of(lease: StoredLease) -> str:
+    """Identify a device alike in both families, where DHCPv6 reveals its MAC address."""
+    if lease.address < FIRST_SLOT:
+        return holder_text(lease)
+    return mac_text(lease.binding6.mac) or lease.binding6.duid.hex(":")
