@@ -13,7 +13,6 @@ from socket import AF_INET, AF_INET6, inet_pton
 from typing import Any
 
 from ..console.durations import duration
-from ..primitives.identifiers import FORMER_HOST
 from .client_ids import device_of, identifiers_of, read_identifier
 from .ipv6_subjects import read_duid, read_prefix
 from .vendors import vendor_of
@@ -217,7 +216,7 @@ def with_location(explained: Row, clients: Iterable[Row], clients6: Iterable[Row
     found = [row for row in clients if row["node"] is not None or row.get("lessor")]
     found6 = sorted({row["address"]: row for row in clients6}.values(), key=address_order)
     locations = []
-    for row in (x for x in (*found, *found6) if (x["state"], x["hostname"]) != ("kept", FORMER_HOST)):
+    for row in (x for x in (*found, *found6) if not x.get("former_host")):
         who = row.get("label") or row["hostname"] or (row["mac"] or row["duid"] if "duid" in row else device_of(row))
         who += f" ({row['maker']})" if row["maker"] else ""
         if row["state"] != "leased":

@@ -148,7 +148,12 @@ def is_conflict(key: bytes) -> bool:
 
 def is_former_host(key: bytes) -> bool:
     """Return whether a key is from :func:`for_former_host`."""
-    return (duid(key) if ia_kind(key) else client_id(key)).startswith(_FORMER_HOST)
+    return names_former_host(duid(key) if ia_kind(key) else client_id(key))
+
+
+def names_former_host(identifier: bytes) -> bool:
+    """Return whether a DUID or client identifier is one that :func:`for_former_host` has made up."""
+    return identifier.startswith(_FORMER_HOST)
 
 
 def _as_sent(key: bytes) -> bytes:

@@ -11,6 +11,7 @@ from ...control_protocol import client_ids
 from ...control_protocol.ipv6_subjects import read_duid
 from ...core import Node, dotted
 from ...core.pool import FIRST_SLOT
+from ...dhcp.keys import names_former_host
 from ...primitives.identifiers import Address, NodeIdentity
 from ...settings import dhcp
 from ..cluster.dispatcher import ClusterDispatcher
@@ -262,7 +263,8 @@ def _released_fields(client: Client) -> replies.Released:
     if client.address < FIRST_SLOT:
         return {"released": dotted(client.address), "mac": mac_text(client.mac)}
     fields = binding_fields(client.binding)
-    return {"released": fields["address"], "mac": fields["mac"], "duid": fields["duid"]}
+    duid = "" if client.state == "kept" and names_former_host(client.binding.duid) else fields["duid"]
+    return {"released": fields["address"], "mac": fields["mac"], "duid": duid}
 
 
 def _lease_row(client: Client) -> replies.BlockingLease:

@@ -132,9 +132,14 @@ def lease_row(
         "reserved": inspect.is_for_a_host(lease.address),
     }
     if lease.address >= FIRST_SLOT:
-        row6: replies.Lease6 = {**binding_fields(inspect.slots.binding(lease)), **fields}
+        binding = inspect.slots.binding(lease)
+        row6: replies.Lease6 = {**binding_fields(binding), **fields}
+        if lease.state == "kept" and keys.names_former_host(binding.duid):
+            row6.update({"former_host": True, "duid": ""})
         return row6
     row: replies.Lease = {**_ipv4_fields(lease, pool), **fields}
+    if lease.state == "kept" and keys.is_former_host(lease.identity):
+        row.update({"former_host": True, "client_id": None})
     return row
 
 

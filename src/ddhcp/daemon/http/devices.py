@@ -154,6 +154,8 @@ class _Devices(dict[str, _Device]):
 
 
 def _key(lease: Object) -> str:
+    if lease.get("former_host"):
+        return str(lease["address"])
     return lease["mac"] or lease["duid"] if "duid" in lease else client_ids.device_of(lease)
 
 
