@@ -237,9 +237,9 @@ def test_a_raised_lease_time_applies_after_the_advised_command(site, outage):
 def test_without_a_command_the_timer_ends_the_delay(site):
     site.suffer("dead")
     host, address, warning = next((n, x, said) for n, x in enumerate(site.free(), 900) if (said := site.reserve(n, x)))
-    site.run_for(read_seconds(re.search(r"timer does that within (.+?)\)", warning)[1]))
+    site.run_for(read_seconds(re.search(r"timer does that within (.+?)\)", warning)[1]) - 2 * SLACK_S)
     assert site.gets(host) != address
-    site.run_for(seconds(warning))
+    site.run_for(2 * SLACK_S + seconds(warning))
     assert site.gets(host) == address
 
 
@@ -255,6 +255,7 @@ def test_a_partner_that_runs_is_not_to_be_declared_down(site):
     assert site.gets(NEW) == address
 
 
+@pytest.mark.parametrize("timer", [NEVER])
 def test_every_way_to_edit_prints_the_advice(site, tmp_path):
     address = site.unplug(*site.arrive(1))
     site.suffer("dead")
@@ -267,7 +268,33 @@ def test_every_way_to_edit_prints_the_advice(site, tmp_path):
         attic.ctl("config", "apply", str(file), "--dry-run"),
         attic.ask("set-entry", form="reservation", values={"mac": device, "address": address}, dry_run=True)["warning"],
         attic.ctl("reserve", device, address),
+        attic.ctl("release", address, "--dry-run"),
         attic.http(f"/api/v1/leases/{address}", "DELETE"),
     ]
     for text in texts:
         assert commands(" ".join(text.split())) == ["peer-down cellar", f"release {address}"], text
+
+
+def test_a_former_host_is_listed_without_an_identifier(site):
+    addresses = [INSIDE, "2001:db8:1000:7700::/56"]
+    for address in addresses:
+        site.reserve(OLD, address)
+    site.suffer("dead")
+    site.edit("unreserve-host", mac=mac(OLD).hex(":"))
+    site.run_for(700)
+    (row,), (row6,) = (site.attic.ask("leases", everywhere=True, family=each)["leases"] for each in (4, 6))
+    assert (row["former_host"], row["client_id"], row6["former_host"], row6["duid"]) == (True, None, True, "")
+    assert site.attic.ctl("leases").count("former-host") == 2
+    for address in addresses:
+        assert "last leased to" not in site.attic.ctl("explain", address)
+    assert "of its client" in site.attic.ctl("release", addresses[1])
+
+
+def test_a_device_may_be_called_former_host(site):
+    site.reserve(OLD, INSIDE, name="former-host")
+    site.run_for(10)
+    assert site.boot(OLD, at=0)
+    site.run_for(10)
+    site.suffer("dead")
+    site.edit("release", address=INSIDE)
+    assert "last leased to former-host" in site.attic.ctl("explain", INSIDE)

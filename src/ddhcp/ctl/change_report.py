@@ -62,8 +62,8 @@ def clients_affected(reply: replies.Change) -> int:
 
 
 def warnings(reply: replies.Change) -> Iterator[str]:
-    """Format what a change makes worse for clients."""
-    return (f"warning: {each}" for each in reply.get("warnings", ()))
+    """Format what a change makes worse for clients, and what of it must wait."""
+    return (f"warning: {each}" for each in (*reply.get("warnings", ()), reply.get("warning")) if each)
 
 
 def log_entry(entry: replies.LoggedChange) -> Iterator[str]:

@@ -42,8 +42,6 @@ def _report(options: argparse.Namespace, reply: replies.Change, *lines: str) -> 
     else:
         _say(options, reply, *lines, *confirmations(reply))
     print_lines(*warnings(reply))
-    if reply.get("warning"):
-        print_lines(f"warning: {reply['warning']}")
     return reply
 
 
@@ -116,7 +114,8 @@ def _reserve_host(daemon: Daemon, options: argparse.Namespace, client: ClientLoo
     if lease := reply.get("blocked_by"):
         holder = f"{lease['hostname']} ({lease['mac']})" if lease["hostname"] else lease["mac"]
         lines.append(f"{address} is still leased to {holder} for up to {duration(lease['expires_in_s'])}.")
-        lines.append(f"If that client is gone, free it now: ddhcpctl release {address}")
+        if "warning" not in reply:  # which has the commands that help
+            lines.append(f"If that client is gone, free it now: ddhcpctl release {address}")
     return _report(options, reply, *lines)
 
 
@@ -261,8 +260,11 @@ def release(daemon: Daemon, options: argparse.Namespace) -> Printed:
     ((address, holder),) = leases.items()
     reply = _ask(daemon, options, commands.RELEASE, address=address, **holder)
     has_mac = (reply["mac"] or "").strip("0:")
-    who = reply["mac"] if has_mac else reply.get("duid", "its client")
-    return _say(options, reply, f"{reply['released']} of {who} is released, and free once the servers agree")
+    who = reply["mac"] if has_mac else reply.get("duid") or "its client"
+    _say(options, reply, f"{reply['released']} of {who} is released, and free once the servers agree")
+    if "warning" in reply and not options.json:
+        print_lines(f"warning: {reply['warning']}")
+    return reply
 
 
 def _leases_to_release(client: ClientLookup) -> dict[str, Object]:

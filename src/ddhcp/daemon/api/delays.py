@@ -10,9 +10,9 @@ from dataclasses import dataclass
 from functools import reduce
 from itertools import islice
 from operator import or_
-from shlex import quote
 from typing import Final
 
+from ...control_protocol import commands
 from ...core import Node, Pool
 from ...core.address_set import AddressSet
 from ...core.authority.partners import STOPPED
@@ -25,6 +25,7 @@ from ...primitives.identifiers import Address, ScopeNumber
 from .applied_config import AppliedConfig
 from .health import counted, listed
 from .redundancy import label, labels
+from .remedies import Remedy
 from .rows import leased_text
 from .waits import advice, describe_waits, running_waits
 
@@ -168,8 +169,8 @@ def _raised_times(absent: list[ReplicaPeerView]) -> str:
     )
     if any(peer.is_running for peer in absent):
         return text
-    commands = " and ".join(f"`ddhcpctl retire {quote(label(peer))}`" for peer in absent)
-    return f"{text} If it will never return, run {commands}; the longer time then applies from each next renewal."
+    lines = " and ".join(f"`{Remedy(commands.RETIRE, label(peer))}`" for peer in absent)
+    return f"{text} If it will never return, run {lines}; the longer time then applies from each next renewal."
 
 
 def _kept_by_stopped(

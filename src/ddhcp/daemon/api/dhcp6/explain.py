@@ -104,12 +104,11 @@ class Explainer:
         inspect, found = self._node.inspect, self._slots.find(reserved)
         if found is None:
             return []
-        if withheld := why_reserved_is_withheld(inspect, found[0], str(reserved), now):
-            return withheld
+        withheld = why_reserved_is_withheld(inspect, found[0], str(reserved), now)
         lease, holder = self._record(*found)
         if lease is None or holder is None or lease.state != "leased" or is_listed6(holder, host):
-            return []
-        return describe_lease(lease, holder.text, f"DUID {holder.duid.hex(':')}", inspect, now)
+            return withheld
+        return describe_lease(lease, holder.text, f"DUID {holder.duid.hex(':')}", inspect, now) + withheld
 
     def _outside(self, wanted: Prefix) -> str:
         for subnet in self._node.config.policy.subnets6:

@@ -1,6 +1,6 @@
 // The page of one device or address: leases, reservations, recent decisions and history.
 
-import { get, withQuery } from "../api.js";
+import { get, send, withQuery } from "../api.js";
 import { Input, openChange } from "../change.js";
 import { status, useData } from "../data.js";
 import { count, dateAndTime, duration, plain, shortList } from "../format.js";
@@ -97,19 +97,22 @@ function setName(device, { version, entries: [entry] }) {
   });
 }
 
-const release = (lease) => openChange({
-  title: `Release ${lease.address}`,
-  help: "The device is not notified, and may use the address until it next renews.",
+async function release(lease) {
   // Naming the holder protects another client that got the address while the dialog was open.
-  request() {
-    const holder = new URLSearchParams(lease.duid ? { duid: lease.duid } : { mac: lease.mac, client_id: lease.client_id ?? "" });
-    return { method: "DELETE", path: `leases/${lease.address}?${holder}` };
-  },
-  action: "Release",
-  isImmediate: true,
-  isDestructive: true,
-  done: `${lease.address} released.`,
-});
+  const holder = new URLSearchParams(lease.duid ? { duid: lease.duid } : { mac: lease.mac, client_id: lease.client_id ?? "" });
+  const request = { method: "DELETE", path: `leases/${lease.address}?${holder}` };
+  // The dialog reports a failure, when it sends the request itself.
+  const { warning = "" } = await send({ ...request, path: `${request.path}&dry_run=true` }).catch(() => ({}));
+  openChange({
+    title: `Release ${lease.address}`,
+    help: `The device is not notified, and may use the address until it next renews. ${warning}`,
+    request: () => request,
+    action: "Release",
+    isImmediate: true,
+    isDestructive: true,
+    done: `${lease.address} released.`,
+  });
+}
 
 function Lease(lease) {
   const { address, state, expires_in_s: left, node, there_s: there } = lease;
@@ -119,7 +122,7 @@ function Lease(lease) {
     <li key=${address} class="lease">
       <p><span class="mono">${address}</span> <${Pill} level=${LEVELS[state]}>${state}<//></p>
       <p class="quiet small">${[end, place].filter(Boolean).join(" · ")}</p>
-      ${state === "leased" && html`<${Action} class="small" run=${() => release(lease)} aria-label=${`Release ${address}`}>Release<//>`}
+      ${["leased", "kept"].includes(state) && !lease.former_host && html`<${Action} class="small" run=${() => release(lease)} aria-label=${`Release ${address}`}>Release<//>`}
     </li>`;
 }
 
