@@ -272,7 +272,7 @@ class SubnetRedundancy(TypedDict):
 
 class CheckedServer(TypedDict):
     name: str
-    state: Annotated[str, one_of("checked", "no-answer", "absent")]
+    state: Annotated[str, one_of("checked", "no-answer", "absent", "not-asked")]
 
 
 class CheckedSubnet(TypedDict):

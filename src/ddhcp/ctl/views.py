@@ -66,7 +66,7 @@ def _server_rows(found: replies.Status) -> Rows:
     yield "state", f"{state}, up {duration(found['uptime_s'])}, ddhcp {_software(found)}"
     for peer in _replica_peers(found):
         if peer["partner"] or peer["state"] != "up":
-            yield from _partner_rows(peer)
+            yield from _partner_rows(peer, is_muted=peer["partner"] and found["store_error"] is not None)
     if stop := found.get("stop"):
         yield "to stop", f"{'safe' if stop['safe'] else 'not safe'}. {stop['reason']}"
 
@@ -75,9 +75,13 @@ def _replica_peers(found: replies.Status) -> list[replies.ReplicaPeer]:
     return found["redundancy"]["peers"] if "redundancy" in found else []
 
 
-def _partner_rows(peer: replies.ReplicaPeer) -> Rows:
+def _partner_rows(peer: replies.ReplicaPeer, *, is_muted: bool) -> Rows:
     address = peer.get("client_address") or peer.get("reached_at", peer["address"])
     label = " at ".join(filter(None, (peer["name"], address)))
+    if is_muted:
+        yield "partner", f"{label}: last heard {duration(peer['silent_s'])} ago"
+        yield "", peer.get("meaning", "")
+        return
     silence = "" if peer["state"] == "up" else f", silent for {duration(peer['silent_s'])}"
     is_unreached = peer["state"] == "up" and peer.get("phase") == "unconfirmed"
     state = "not reached yet" if is_unreached else peer["state"]

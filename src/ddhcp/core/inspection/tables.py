@@ -99,6 +99,11 @@ class Inspection(Component):
         """The node's own address on the server link (16 bytes), zeros before that is known."""
         return self._context.address
 
+    @property
+    def is_muted(self) -> bool:
+        """Whether this node sends nothing to its partners, because it cannot write to its store."""
+        return self._context.is_muted
+
     def introduce(self, address: NodeIdentity, name: str) -> None:
         """Show a node that this one has never heard under the name that a partner knows. No decision depends on it."""
         remember(self._introduced, address, name, MAX_INTRODUCED)

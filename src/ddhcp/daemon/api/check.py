@@ -21,7 +21,7 @@ from .subnets import node_name
 if TYPE_CHECKING:
     from ...control_protocol import replies
 
-CHECKED, NO_ANSWER, ABSENT = SERVER_STATES = ("checked", "no-answer", "absent")
+CHECKED, NO_ANSWER, ABSENT, NOT_ASKED = SERVER_STATES = ("checked", "no-answer", "absent", "not-asked")
 # A peer's are from before the trial.
 _JUDGED_HERE: Final = ("subnet-unserved", "subnet-not-redundant", "settings-differ")
 _WHERE_DNS: Final = "in `dns-servers`, for all subnets or in a subnet's own options: ddhcpctl config edit"
@@ -60,6 +60,8 @@ class Check:
         known = self._node.inspect.known_peers(clock())
         peers = [peer for peer in known if peer.is_partner or len(known) < MAX_SERVERS]
         states = {NO_PEER: CHECKED} | {x.address: NO_ANSWER if x.state == "up" else ABSENT for x in peers}
+        if self._node.inspect.is_muted:
+            states.update((peer.address, NOT_ASKED) for peer in peers)
 
         def try_all(before: Reports) -> Deferred[replies.Check]:
             able = [peer for peer in before if peer != NO_PEER]
@@ -70,7 +72,7 @@ class Check:
         def conclude(trials: Mapping[NodeIdentity, Trial], reports: Reports) -> replies.Check:
             evidence.checked = dict(reports)
             missing = [x.address for x in self._node.inspect.known_peers(clock()) if x.state != "up"]
-            states.update((peer, ABSENT) for peer in (*missing, *evidence.absentees()) if peer in states)
+            states.update((peer, ABSENT) for peer in (*missing, *evidence.absentees()) if states.get(peer) == NO_ANSWER)
             states.update((peer, CHECKED) for peer in trials if peer in reports)
             return self._answer(states, trials, reports, left_out=len(known) - len(peers))
 

@@ -49,6 +49,7 @@ from .health import DaemonState, Problem, problems, worst_level
 from .key_command import rotate_key, rotation_problems
 from .lease_list import LeaseList
 from .local_settings import Tokens, describe, setting_problems
+from .muted import known_while_muted
 from .own_address import own_address_problems
 from .redundancy import is_off, redundancy_problems, redundancy_status
 from .rows import (
@@ -334,6 +335,8 @@ class Api:
             found += [*ipv6_problems, *ignored_clients(node, self._recent, now)]
         if self.alerts is not None:
             found += self.alerts.problems()
+        if inspect.is_muted:
+            found = known_while_muted(found)
         found.sort(key=lambda problem: problem.level != FAILING)
         wait = inspect.wait(now)
         margin_s = inspect.promise_margin_s(now)
@@ -380,7 +383,7 @@ class Api:
             },
             "ipv6": ipv6,
             "peers": _peer_counts(peers),
-            "redundancy": redundancy_status(redundancy, inspect.client_address),
+            "redundancy": redundancy_status(redundancy, inspect.client_address, is_muted=inspect.is_muted),
             "subnet_redundancy": self._redundancy.counts(now),
             "stop": stop_safety(node, redundancy, self._redundancy.judgements(now).values()),
             "subnets_lacking_redundancy": self._redundancy.lacking(self._host.shared_config.effective.settings, now),

@@ -14,6 +14,7 @@ from ...core.inspection.redundancy import RECOVERING, UNCONFIRMED
 from ...core.views import RedundancyView, ReplicaPeerView
 from ...primitives.identifiers import NodeIdentity
 from .health import Problem, finding, listed
+from .muted import MUTED
 from .remedies import Remedy
 from .rows import address_text
 from .waits import time_left, wait_problems, wait_rows
@@ -33,9 +34,11 @@ PHASES = tuple(_MEANINGS)
 _DEMOTED = " Until then this server serves no new client, as its partner may have leased any free address."
 
 
-def redundancy_status(view: RedundancyView, client_address: Callable[[NodeIdentity], str]) -> replies.Redundancy:
+def redundancy_status(
+    view: RedundancyView, client_address: Callable[[NodeIdentity], str], *, is_muted: bool
+) -> replies.Redundancy:
     """Return the status's "redundancy" object, which shows how well leases are replicated."""
-    return {
+    status: replies.Redundancy = {
         "leases": view.leases - view.leases6,
         "unreplicated": view.unreplicated - view.unreplicated6,
         "leases6": view.leases6,
@@ -64,6 +67,9 @@ def redundancy_status(view: RedundancyView, client_address: Callable[[NodeIdenti
         "waits": wait_rows(view),
         "lease_cap_s": view.lease_cap_s,
     }
+    for row in status["peers"] if is_muted else ():
+        row.update({"meaning": MUTED, "ends_s": None, "at_end": None, "command": None, "remedy": None})
+    return status
 
 
 def wait_s(view: RedundancyView) -> float:

@@ -64,7 +64,9 @@ def _unanswered(
     subnets: list[str] = []
     remedies: list[Remedy] = []
     is_failing = found.is_failing
-    if found.reason not in _NO_ADDRESS:
+    if node.inspect.is_muted:
+        cause = "this server cannot write to its disk"
+    elif found.reason not in _NO_ADDRESS:
         cause = _SILENCES.get(found.reason, f"{found.reason}. See the log")
     elif full := [each for each in rooms if not each.free]:
         subnets = networks_of(node, full)

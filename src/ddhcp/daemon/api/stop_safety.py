@@ -9,6 +9,7 @@ from ...core import Node
 from ...core.authority.partners import NORMAL
 from ...core.views import RedundancyView
 from .health import counted, listed
+from .muted import MUTED
 from .redundancy import labels, wait_s
 from .subnet_redundancy import PROVEN, UNPROVEN, Judgement
 
@@ -29,6 +30,8 @@ def stop_safety(node: Node, view: RedundancyView, judged: Iterable[Judgement]) -
 
 def _objections(node: Node, view: RedundancyView, served: Sequence[Judgement]) -> Iterator[str]:
     """Yield the reasons against a stop, causes before their consequences."""
+    if node.inspect.is_muted:
+        yield MUTED
     if not node.config.replicas:
         yield "Replication is turned off (swarm.replicas)."
     if missing := [peer for peer in view.peers if peer.is_partner and peer.state == "unreachable"]:

@@ -20,6 +20,7 @@ from ...settings import Settings, dhcp
 from ..cluster.evidence import SETTLE_S, TRIAL_S, Dated, Evidence
 from ..cluster.reports import NEVER, Answer, SubnetReport
 from .health import MAX_NAMED, Problem, counted, finding, listed
+from .muted import MUTED
 from .subnets import node_name
 
 if TYPE_CHECKING:
@@ -54,10 +55,11 @@ class Server:
 
 @dataclass(slots=True)
 class Judgement:
-    """The servers of a subnet."""
+    """The servers of a subnet. ``is_muted``: this server cannot write to its disk, and so asks no partner."""
 
     subnet: SubnetReach
     servers: list[Server] = field(default_factory=list)
+    is_muted: bool = False
 
     def count(self, *states: str) -> int:
         """Return the number of servers in these states."""
@@ -82,6 +84,8 @@ class Judgement:
         """Why the subnet is not known to be redundant, and what helps."""
         if self.state in (REDUNDANT, UNUSED):
             return ""
+        if self.is_muted:
+            return MUTED
         if self.state == UNPROVEN:
             names = listed([server.name for server in self.servers if server.state == UNPROVEN])
             test = "Between failover partners, the next client shows that, or `ddhcpctl check` on a common link."
@@ -264,7 +268,7 @@ class SubnetRedundancy:
         serving = node.subnets.reach.servers(subnets, [*partners, *others])
         compared = {peer: reports[peer] for peer in (NO_PEER, *partners) if peer in reports}
         last = [x for peer, x in self._evidence.latest.items() if not partners.get(peer, True) and peer not in reports]
-        found = {subnet.network: Judgement(subnet) for subnet in subnets}
+        found = {subnet.network: Judgement(subnet, is_muted=inspect.is_muted) for subnet in subnets}
         names = {peer: node_name(node, peer or inspect.address) for peer in (NO_PEER, *partners, *others)}
         for subnet in subnets:
             if subnet.key is None:
@@ -289,12 +293,15 @@ class SubnetRedundancy:
     def _peers(self, now: float) -> tuple[dict[NodeIdentity, bool], list[NodeIdentity]]:
         """Return whether each partner is up, and the other servers that are up."""
         inspect = self._node.inspect
-        partners = {peer.address: peer.state == "up" for peer in inspect.known_peers(now) if peer.is_partner}
+        known = [peer for peer in inspect.known_peers(now) if peer.is_partner]
+        partners = {peer.address: peer.is_running if inspect.is_muted else peer.state == "up" for peer in known}
         others = [peer.address for peer in inspect.peers(now) if peer.state == "up" and peer.address not in partners]
         return partners, others
 
     def _in_round(self, name: str, peer: NodeIdentity, seen: Mapping[NodeIdentity, _Seen], gone: list[_Seen]) -> Server:
         """Judge this server or a partner by its report. An older version has none, but answers trial requests."""
+        if self._node.inspect.is_muted:
+            return Server(name, UNREADY if peer == NO_PEER else UNPROVEN)
         if peer in seen:
             return _compared(name, seen[peer], [each for other, each in seen.items() if other != peer], gone)
         return _by_answers(name, [self._node.inspect.client_address(peer)], seen.values())

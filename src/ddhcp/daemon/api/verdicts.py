@@ -17,6 +17,7 @@ from ..cluster.evidence import Evidence
 from ..cluster.reports import Absentee
 from .arguments import Arguments, RequestError
 from .health import MAX_NAMED
+from .muted import MUTED
 from .redundancy import label, labels, takeover_needs, wait_s
 from .rows import address_text
 from .waits import takeover_text, wait_rows
@@ -31,7 +32,7 @@ def declare_peer_down(
     node: Node, feed: Callable[[DeclarePeerDown], None], arguments: Arguments, evidence: Evidence, now: float
 ) -> replies.PeerDown:
     """Execute ``peer-down`` (Kea's partner-down). Raises :class:`RequestError` if the peer is still running."""
-    peer = _silent(_find_peer(node, arguments, evidence, {}, now))
+    peer = _silent(node, _find_peer(node, arguments, evidence, {}, now))
     feed(DeclarePeerDown(peer.address))
     view = node.inspect.redundancy(now)
     return {
@@ -50,7 +51,7 @@ def retire_peer(
     node: Node, feed: Callable[[RetirePeer], None], arguments: Arguments, evidence: Evidence, now: float
 ) -> replies.Retired:
     """Execute ``retire``, also for a server that only the partners know. Raises :class:`RequestError` if it runs."""
-    peer = _silent(_find_peer(node, arguments, evidence, evidence.absentees(), now))
+    peer = _silent(node, _find_peer(node, arguments, evidence, evidence.absentees(), now))
     feed(RetirePeer(peer.address))
     view = node.inspect.redundancy(now)
     return {
@@ -69,7 +70,9 @@ def end_waits(node: Node, feed: Callable[[EndWaits], None], now: float) -> repli
     return {"ended_s": math.ceil(wait_s(view)), "others": others}
 
 
-def _silent(peer: ReplicaPeerView) -> ReplicaPeerView:
+def _silent(node: Node, peer: ReplicaPeerView) -> ReplicaPeerView:
+    if peer.is_running and node.inspect.is_muted:
+        raise RequestError(f"{label(peer)} still runs. {MUTED}", "conflict")
     if peer.state == "up":
         heard = f"is up (last heard {duration(int(peer.silent_s))} ago); stop it, and"
         why = "has not been reached yet;" if peer.phase == UNCONFIRMED else heard

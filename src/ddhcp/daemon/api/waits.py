@@ -15,6 +15,7 @@ from ...core.inspection.tables import Inspection
 from ...core.views import RedundancyView, ReplicaPeerView, WaitView
 from ...primitives.identifiers import Address
 from .health import MAX_NAMED, Problem, finding, listed
+from .muted import MUTED
 from .remedies import Remedy
 from .rows import address_text, leased_text, node_text
 
@@ -79,6 +80,8 @@ def why_reserved_is_withheld(inspect: Inspection, address: Address, text: str, n
 
 def advice(inspect: Inspection, forecast: Forecast, names: Sequence[str], now: float) -> str:
     """Put a forecast into words. ``names``: its addresses or prefixes; none for a new range."""
+    if inspect.is_muted:
+        return MUTED
     peers = [peer for peer in inspect.known_peers(now) if peer.address in forecast.missing]
     is_cut_off = any(peer.is_running for peer in peers)
     missing = sorted(inspect.name_of(node) or str(address_text(node)) for node in forecast.missing)

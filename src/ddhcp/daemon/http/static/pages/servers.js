@@ -28,7 +28,7 @@ function ThisServer({ name, address, client_address: onLink, version, uptime_s: 
 }
 
 // `failover` is missing for a peer that shares no leases with this server. Its names and texts are the daemon's.
-function Peer({ peer, failover }) {
+function Peer({ peer, failover, isStoreFailing }) {
   const { state, phase, meaning, command, remedy, ends_s: ends, at_end: atEnd } = failover ?? peer;
   const facts = [
     peer.software || peer.kind,
@@ -49,7 +49,7 @@ function Peer({ peer, failover }) {
       <div class="tools">
         ${peer.dashboard && html`<a class="button" href=${peer.dashboard} rel="noreferrer">Dashboard of ${nodeName(peer)}</a>`}
         ${remedy && html`<${Remedy} ...${remedy} />`}
-        ${failover && state !== "up" && html`<${Remedy} command="retire" node=${peer.name || peer.address} />`}
+        ${failover && state !== "up" && !isStoreFailing && html`<${Remedy} command="retire" node=${peer.name || peer.address} />`}
       </div>
     </li>`;
 }
@@ -77,7 +77,7 @@ export function Servers() {
     <${Panel}>
       <ul id="servers" class="entries">
         ${data && html`<${ThisServer} ...${data} />`}
-        ${peers.map((peer) => html`<${Peer} key=${peer.address} peer=${peer} failover=${failover.get(peer.address)} />`)}
+        ${peers.map((peer) => html`<${Peer} key=${peer.address} peer=${peer} failover=${failover.get(peer.address)} isStoreFailing=${Boolean(data?.store_error)} />`)}
       </ul>
       <${Loading} ...${loaded} />
       ${loaded.data?.left_out > 0 && html`<${Empty}>${count(loaded.data.left_out)} more are not shown.<//>`}

@@ -22,7 +22,7 @@ const SERVER_STATES = {
   unreached: ["warning", "Others got clients' messages that it did not."],
   silent: ["warning", "Its replies do not arrive."],
   "not-serving": [null, "It has no interface or relay there."],
-  unready: ["warning", "It lacks free addresses or lease records there."],
+  unready: ["warning", "It lacks free addresses or lease records there, or cannot write to its disk."],
   absent: ["warning", "It is stopped or unreachable."],
 };
 

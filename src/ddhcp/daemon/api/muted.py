@@ -1,0 +1,39 @@
+"""What a server reports while it is muted: it cannot write to its disk, and so sends nothing to its partners.
+
+The partners then seem unreachable, whether or not they and the link are sound.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Final
+
+from .health import Problem
+
+MUTED: Final = "This server cannot write to its disk, and sends nothing to its partners until the disk is repaired."
+
+# The findings that a muted server's own silence can cause.
+UNKNOWN_WHILE_MUTED: Final = frozenset(
+    {
+        "peer-missing",
+        "peer-partitioned",
+        "leases-unreplicated",
+        "no-peers",
+        "peers-unanswered",
+        "peers-unreachable",
+        "multicast-filtered",
+        "plans-differ",
+        "disputes",
+        "unconfirmed",
+        "recovering",
+        "takeover-pending",
+        "clients-waiting",
+        "subnet-unserved",
+        "subnet-not-redundant",
+    }
+)
+
+
+def known_while_muted(problems: Iterable[Problem]) -> list[Problem]:
+    """Leave out the findings that would blame a partner or the link for the disk."""
+    return [each for each in problems if each.name not in UNKNOWN_WHILE_MUTED]

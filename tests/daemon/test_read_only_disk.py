@@ -1,0 +1,55 @@
+"""A server that cannot write to its disk blames only the disk, although its partner then seems unreachable."""
+
+from __future__ import annotations
+
+import json
+import re
+from dataclasses import replace
+
+import pytest
+
+from ddhcp.core import events as e
+from support.lived_in.network import newcomer
+from support.lived_in.virtual import lived_in  # noqa: F401
+
+BLAME = re.compile(
+    r"peer-down|retire|the server link|firewall|cable|No contact|Bring back|take part|start it", re.IGNORECASE
+)
+
+
+def set_disk(lan, error):
+    server = lan.servers[0]
+    state = replace(server.daemon_state(), store_error=error, uptime_s=9000)
+    server.daemon_state = lambda: state
+    lan.feed(0, e.StoreHealth(error is None))
+    return server
+
+
+def names(problems):
+    return {each["name"] for each in problems}
+
+
+@pytest.mark.parametrize("partner_runs", [True, False])
+def test_every_view_blames_only_the_disk(lived_in, partner_runs):  # noqa: F811
+    before = names(lived_in.servers[0].ask("check")["findings"])
+    attic = set_disk(lived_in, "attempt to write a readonly database")
+    if not partner_runs:
+        lived_in.kill(1)
+    for seconds in (0, 100, 3000):
+        lived_in.run_for(seconds)
+        check = attic.ask("check")
+        assert bool(lived_in.residents.boot(newcomer(1))) == partner_runs
+        status = attic.ask("status")
+        for found in (status["problems"], check["findings"]):
+            assert names(found) - before - {"clients-unanswered", "pool-nearly-full"} == {"store-failing"}
+        release = attic.ask("release", address=lived_in.residents.addresses["tv"], dry_run=True)
+        texts = [status["problems"], status["redundancy"], status["stop"], check, attic.ask("subnets"), release]
+        assert not BLAME.findall(json.dumps(texts))
+        assert {each["redundancy"]["state"] for each in check["subnets"]} == {"single" if partner_runs else "none"}
+        assert [each["state"] for each in check["servers"]] == ["checked", "not-asked"]
+        assert "unreachable" not in attic.ctl("status")
+    if partner_runs:
+        assert "disk is repaired" in attic.ctl("peer-down", "cellar", status=1)
+    set_disk(lived_in, None)
+    lived_in.pass_time(70)
+    assert ("peer-missing" in names(attic.ask("status")["problems"])) != partner_runs
