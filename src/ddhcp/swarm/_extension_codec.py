@@ -70,6 +70,7 @@ _SOFTWARE, _IDENTITY = 1, 3
 _CLIENT, _CLAIM, _PLAN, _BLOCKS, _NEAR, _SERVED = range(6, 12)
 
 _BLOCK_SECTION, _HIGH_HALVES = 32, 33
+_LEDGER_PAGE: Final = 34
 _NAME, _MEMO, _WANTED, _SUBNETS = 13, 14, 15, 16
 
 # Flags, by command.
@@ -220,12 +221,14 @@ def _write_surrender(m: Surrender) -> Encoded:
 def _write_sync(m: Sync) -> Encoded:
     fixed = SYNC_HEAD.pack(m.incarnation, m.addressee, m.number, m.base, m.acknowledged, m.sequence, m.seen)
     sections = [(_BLOCK_SECTION, write_block_section(section)) for section in m.sections]
+    if m.page:
+        sections.append((_LEDGER_PAGE, m.page))
     return c.SYNC, _IS_STOPPING * m.is_stopping, fixed, sections
 
 
 def _read_sync(flags: int, fixed: tuple[bytes, bytes, int, int, int, int, int], fields: Fields) -> Sync:
     sections = [read_block_section(value) for value in all_fields(fields, _BLOCK_SECTION)]
-    return Sync(*fixed, sections, bool(flags & _IS_STOPPING))
+    return Sync(*fixed, sections, bool(flags & _IS_STOPPING), next(all_fields(fields, _LEDGER_PAGE), b""))
 
 
 _WRITERS: dict[type, Callable[..., Encoded]] = {

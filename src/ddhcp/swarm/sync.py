@@ -15,6 +15,7 @@ from ._errors import DecodeError
 MAX_MEMBERS: Final = 18  # per replica set; this many and the largest record fit into one datagram
 NOT_LOST: Final = 0xFFFFFFFF  # in place of the seconds since a data loss, for a member that had none
 MAX_IDENTITY: Final = 256
+LEDGER_PAGE_SIZE: Final = 1000  # bytes of the ledger in one segment
 NO_STAMP: Final = -1  # in the records of versions before 0.6
 
 # States of a record.
@@ -144,6 +145,7 @@ class Sync:
     if it only acknowledges. ``base``: the lowest number that the sender still retransmits. ``acknowledged``: the sender
     has stored the receiver's segments up to this one. ``sequence``: the sender's commit sequence; ``seen``: the highest
     that it saw from the receiver's earlier incarnations. ``is_stopping``: the sender is shutting down.
+    ``page``: a part of the sender's ledger of terms and losses.
     """
 
     incarnation: bytes
@@ -155,6 +157,7 @@ class Sync:
     seen: int
     sections: list[BlockSection]
     is_stopping: bool = False
+    page: bytes = b""
 
 
 def write_block_section(section: BlockSection) -> bytes:
