@@ -27,7 +27,8 @@ def sources() -> dict[str, str]:
         lines = text.splitlines()
         for node in ast.walk(ast.parse(text)):
             if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef) and node.name.startswith("test_"):
-                source = "\n".join(lines[node.lineno - 1 : node.end_lineno])
+                first = min(each.lineno for each in (node, *node.decorator_list))
+                source = "\n".join(lines[first - 1 : node.end_lineno])
                 found[node.name] = found.get(node.name, "") + source
     return found
 
@@ -63,6 +64,15 @@ def test_the_source_cites_no_rule_numbers() -> None:
         for numbers in re.findall(r"\brules? ((?:[A-Z]\d+(?:, | and )?)+)", path.read_text()):
             named |= set(re.findall(r"[A-Z]\d+", numbers))
     assert named == set(), "cite the RFC section instead"
+
+
+def test_each_promise_has_quick_tests() -> None:
+    rows = re.findall(r"^\| (?!promise|---).+", RULES.partition("## Promises of durability")[2], re.MULTILINE)
+    named = [re.findall(r"`(test_\w+)`", row) for row in rows]
+    quick = {name for name, source in sources().items() if "@pytest.mark.slow" not in source}
+    assert len(rows) > 40
+    assert all(named)
+    assert set().union(*named) - quick == set()
 
 
 def test_each_kea_test_has_a_counterpart_or_a_reason() -> None:

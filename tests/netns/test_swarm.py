@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 
+from ddhcp.ctl.daemon_client import Daemon
 from ddhcp.swarm import MULTICAST_PORT, UNICAST_PORT, is_sealed
 from ddhcp.testbed.mesh import GRANTED, Mesh
 from ddhcp.testbed.programs import UDHCPC
@@ -162,3 +163,24 @@ def test_the_key_is_rotated_without_dropping_messages(make_mesh: Callable[[int],
     for realm in range(2):
         assert counter(mesh, realm, "swarm.drop.unknown-key") == 0
         assert counter(mesh, realm, "swarm.drop.bad-seal") == 0
+    key(directories[0] / "9-new")  # the old key again
+    reload_all(4)
+    mesh.join(0, UDHCPC)
+    wait_until(lambda: counter(mesh, 1, "swarm.drop.unknown-key"), PATIENCE_S, "the removed key to be refused")
+
+
+def test_share_clients_applies_from_the_start_and_at_a_reload(make_mesh: Callable[[int], Mesh], tmp_path: Path) -> None:
+    mesh = make_mesh(2)
+    file = tmp_path / "own.toml"
+    file.write_text("swarm.share-clients = false")
+    private = mesh.start(0, *NODE, "-F", str(file))
+    asking = Daemon(mesh.start(1, *NODE).socket)
+    mesh.wait_for_blocks(PATIENCE_S)
+
+    def missing() -> list[str]:
+        return [node["why"] for node in asking.ask("leases", everywhere=True)["nodes"]["missing"]]
+
+    wait_until(lambda: missing() == ["private"], PATIENCE_S, "the refusal")
+    file.write_text("swarm.share-clients = true")
+    private.process.send_signal(signal.SIGHUP)
+    wait_until(lambda: not missing(), PATIENCE_S, "the list")
