@@ -10,12 +10,15 @@ import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from ipaddress import IPv6Network
 from socket import AF_INET, AF_INET6, inet_pton
-from typing import Any
+from typing import TYPE_CHECKING, Any, cast
 
 from ..console.durations import duration
 from .client_ids import device_of, identifiers_of, read_identifier
 from .ipv6_subjects import read_duid, read_prefix
 from .vendors import vendor_of
+
+if TYPE_CHECKING:
+    from . import replies
 
 Row = dict[str, Any]
 
@@ -143,7 +146,7 @@ def less_complete(nodes: Row, others: Row) -> Row:
     return max(nodes, others, key=gaps)
 
 
-def about(explained: Row) -> Callable[[Row], bool]:
+def about(explained: replies.LocalExplanation) -> Callable[[Row], bool]:
     """Build a filter for the clients that a ``ddhcpctl explain`` result concerns."""
     if "duid" in explained:
         return name_filter(explained["duid"])
@@ -151,13 +154,12 @@ def about(explained: Row) -> Callable[[Row], bool]:
     return lambda row: row["mac"] == mac if mac is not None else row["address"] == address
 
 
-def only_address(explained: Row) -> str | None:
+def only_address(explained: replies.LocalExplanation) -> str | None:
     """Return the single address that a ``ddhcpctl explain`` result concerns, or None if there may be others."""
     if explained.get("mac") is None:
-        address: str | None = explained.get("address")
-        return address
-    lease = explained.get("lease") or {}
-    return lease["address"] if lease.get("state") == "leased" else None
+        return explained.get("address")
+    lease = explained.get("lease")
+    return lease["address"] if lease and lease["state"] == "leased" else None
 
 
 def name_filter(name: str) -> Callable[[Row], bool]:
@@ -196,7 +198,7 @@ def _ambiguous(name: str, called: Sequence[Row]) -> ValueError:
     return ValueError(f"several clients are called {name!r}: {addresses}{more}; give the address of one")
 
 
-def ipv6_subjects(subject: str, explained: Row, clients: Sequence[Row]) -> list[str]:
+def ipv6_subjects(subject: str, explained: replies.LocalExplanation, clients: Sequence[Row]) -> list[str]:
     """Return what to look for among the DHCPv6 leases, given the result and IPv4 leases of ``ddhcpctl explain``."""
     exact = explained.get("address6") or explained.get("duid") or explained.get("mac")
     if exact is not None:
@@ -205,13 +207,15 @@ def ipv6_subjects(subject: str, explained: Row, clients: Sequence[Row]) -> list[
     return [subject, *(row["mac"] for row in clients)] if is_name else []
 
 
-def is_own_lease(explained: Row) -> bool:
+def is_own_lease(explained: replies.LocalExplanation) -> bool:
     """Return whether an explanation is about a running lease in the node's own block, to which peers add nothing."""
-    lease, block = explained.get("lease") or {}, explained.get("block") or {}
-    return lease.get("state") == "leased" and block.get("state_name") == "ours"
+    lease, block = explained.get("lease"), explained.get("block")
+    return bool(lease and block and lease["state"] == "leased" and block["state_name"] == "ours")
 
 
-def with_location(explained: Row, clients: Iterable[Row], clients6: Iterable[Row] = ()) -> Row:
+def with_location(
+    explained: replies.LocalExplanation, clients: Iterable[Row], clients6: Iterable[Row] = ()
+) -> replies.Explanation:
     """Add the node that currently serves the client to a ``ddhcpctl explain`` result."""
     found = [row for row in clients if row["node"] is not None or row.get("lessor")]
     found6 = sorted({row["address"]: row for row in clients6}.values(), key=address_order)
@@ -232,9 +236,14 @@ def with_location(explained: Row, clients: Iterable[Row], clients6: Iterable[Row
         locations.append(f"{who} has {row['address']}. It has been at {row['node']}{since}{heard}.")
     superseded = [
         reason
-        for key, rows in (("if_nowhere", found), ("if_nowhere6", found6))
+        for reasons, rows in ((explained.get("if_nowhere", ()), found), (explained.get("if_nowhere6", ()), found6))
         if any(row["state"] == "leased" for row in rows)
-        for reason in explained.get(key, ())
+        for reason in reasons
     ]
     because = [*locations, *(reason for reason in explained["because"] if reason not in superseded)]
-    return explained | {"because": because, "clients": found, "clients6": found6}
+    return {
+        **explained,
+        "because": because,
+        "clients": cast("list[replies.Lease]", found),
+        "clients6": cast("list[replies.Lease6]", found6),
+    }

@@ -155,7 +155,7 @@ class ClientLookup:
         if not devices and not self.address:
             with contextlib.suppress(CtlError):  # the daemon also knows the names of devices without an address
                 mac = self._daemon.ask(commands.EXPLAIN, subject=self._subject.strip()).get("mac")
-                return {(str(mac),): None} if mac else {}
+                return {(mac,): None} if mac else {}
         return devices
 
     def _identified(self, identifier: bytes) -> str:

@@ -242,8 +242,8 @@ def explain(daemon: Daemon, options: argparse.Namespace) -> Printed:
             device = found.get("mac") or found.get("duid")
             clients = daemon.clients_about(device) if device else iter(())
         rows = list(filter(about(found), map(with_vendor, clients)))
-        found = with_location(found, rows, ipv6_leases(daemon, *ipv6_subjects(options.subject, found, rows)))
-        if nodes is not None and not found["clients"] and not found["clients6"]:
+        found = located = with_location(found, rows, ipv6_leases(daemon, *ipv6_subjects(options.subject, found, rows)))
+        if nodes is not None and not located["clients"] and not located["clients6"]:
             warn_missing(nodes)
     except UnsupportedByClassic:
         found = _explain_classic(daemon, options.subject)
@@ -251,10 +251,10 @@ def explain(daemon: Daemon, options: argparse.Namespace) -> Printed:
     return found
 
 
-def _request_explanation(daemon: Daemon, subject: str) -> Object:
+def _request_explanation(daemon: Daemon, subject: str) -> replies.LocalExplanation:
     """Ask the daemon to explain the lease state of an address, prefix or client."""
     try:
-        return dict(daemon.ask(commands.EXPLAIN, subject=subject))
+        return daemon.ask(commands.EXPLAIN, subject=subject)
     except UnsupportedByClassic:
         raise
     except CtlError as refusal:
@@ -267,10 +267,10 @@ def _request_explanation(daemon: Daemon, subject: str) -> Object:
         if address is None:
             is_ambiguous = "are called" in str(refusal)
             raise CtlError(str(refusal) if is_ambiguous else f"{refusal}, and no client has that name") from None
-    return dict(daemon.ask(commands.EXPLAIN, subject=address))
+    return daemon.ask(commands.EXPLAIN, subject=address)
 
 
-def _explain_classic(daemon: Daemon, subject: str) -> Object:
+def _explain_classic(daemon: Daemon, subject: str) -> replies.LocalExplanation:
     """Explain an address from a classic (ddhcpd) daemon's block table."""
     from ipaddress import AddressValueError, IPv4Address
 
@@ -284,10 +284,18 @@ def _explain_classic(daemon: Daemon, subject: str) -> Object:
             because = [f"Block {row['index']} ({row['first']} to {row['last']}) is {row['state_name']}: {who}."]
             return {
                 "address": subject,
+                "lease": None,
+                "decisions": [],
                 "block": row,
                 "because": [*because, "A classic daemon reports no further details."],
             }
-    return {"address": subject, "block": None, "because": ["No server claims its block, as far as this server knows."]}
+    return {
+        "address": subject,
+        "lease": None,
+        "decisions": [],
+        "block": None,
+        "because": ["No server claims its block, as far as this server knows."],
+    }
 
 
 def top(daemon: Daemon, options: argparse.Namespace) -> Printed | None:

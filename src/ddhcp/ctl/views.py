@@ -584,10 +584,11 @@ def _abbreviate(values: Sequence[object]) -> str:
     return ", ".join(map(str, values[:_MAX_LISTED])) + (f" and {more} more" if more > 0 else "")
 
 
-def explanation(found: Object) -> RenderableType:
+def explanation(found: replies.LocalExplanation) -> RenderableType:
     """Render the output of ``ddhcpctl explain`` for an address or client."""
     subject = found.get("address") or found.get("address6") or found.get("duid") or found.get("mac")
-    rows = sorted([*found.get("decisions", ()), *found.get("decisions6", ())], key=lambda row: -row["ago_s"])
+    rows: list[replies.Decision | replies.Decision6] = [*found.get("decisions", ()), *found.get("decisions6", ())]
+    rows.sort(key=lambda row: -row["ago_s"])
     because = Table.grid(padding=(0, 1, 0, 0))  # gives bullets a hanging indent
     for reason in found["because"]:
         because.add_row("-", text(reason))
@@ -595,12 +596,12 @@ def explanation(found: Object) -> RenderableType:
         return Group(text(subject, "bold"), because)
     decisions = Table.grid(padding=(0, 2, 0, 0))
     for row in reversed(rows):
-        whose = [] if subject in (found.get("mac"), found.get("duid")) else [text(row["mac"] or row["duid"])]
+        whose = [] if subject in (found.get("mac"), found.get("duid")) else [text(row["mac"] or row.get("duid"))]
         decisions.add_row(text(f"{duration(row['ago_s']):>7} ago", "dim"), *whose, _decision(row))
     return Group(text(subject, "bold"), because, Text("\nRecent decisions of this server:"), decisions)
 
 
-def _decision(row: Object) -> Text:
+def _decision(row: replies.Decision | replies.Decision6) -> Text:
     line = Text()
     line.append(safe(row["message"]), "bold")
     line.append(f" for {safe(row['address'])} " if row["address"] else " ")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from functools import partial
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from starlette.applications import Starlette
 from starlette.convertors import StringConvertor, register_url_convertor
@@ -13,6 +13,7 @@ from starlette.requests import ClientDisconnect, Request
 from starlette.responses import JSONResponse, Response
 from starlette.routing import Route
 
+from ...control_protocol.commands import Command
 from ..api.arguments import RequestError
 from ..api.request_queue import Busy
 from ..runtime.budgets import OverBudget
@@ -26,9 +27,12 @@ from .queries import Queries, Unavailable
 from .routes import ENDPOINTS, EVENT_STREAM, PREFIX
 from .static_files import FILES
 
+if TYPE_CHECKING:
+    from ...control_protocol import replies
+
 _STATUS_CODES = {"bad-request": 400, "not-found": 404, "conflict": 409}
 
-RenderMetrics = Callable[[Mapping[str, Any]], bytes]
+RenderMetrics = Callable[[metrics.Measured], bytes]
 
 
 class _PrefixConvertor(StringConvertor):
@@ -74,7 +78,7 @@ async def _dispatch(queries: Queries, endpoint: Endpoint, request: Request) -> R
     parsed = endpoint.parse(request.path_params, request.query_params.multi_items(), body)
     if isinstance(endpoint.handler, str):
         run = queries.change if endpoint.is_change else queries.command
-        answer = await run(endpoint.handler, **parsed.arguments)
+        answer: Any = await run(Command(endpoint.handler), **parsed.arguments)
     else:
         answer = await endpoint.handler(queries, **parsed.arguments)
     return answer if isinstance(answer, Response) else _json(answer | parsed.receipt)
@@ -88,7 +92,7 @@ async def _static_file(path: str, request: Request) -> Response:
 
 
 async def _metrics(queries: Queries, render: RenderMetrics, request: Request) -> Response:
-    status = {**await queries.status(), **await queries.subnets()}
+    status: metrics.Measured = {**await queries.status(), **await queries.subnets()}
     return Response(render(status), media_type=metrics.CONTENT_TYPE)
 
 
@@ -115,7 +119,7 @@ async def _redundancy(queries: Queries, request: Request) -> Response:
     return _json(answer, 200 if is_redundant else 503)
 
 
-def _is_ready(status: Mapping[str, Any]) -> bool:
+def _is_ready(status: replies.Status) -> bool:
     return not (status["health"] == "failing" or status["learning"] or status["stopping"])
 
 

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from ipaddress import ip_address
 from typing import Final
 
-from ...control_protocol import client_ids
+from ...control_protocol import client_ids, commands
 from ...control_protocol.client_search import address_order, folded, less_complete, matcher
 from ...control_protocol.vendors import vendor_of
 from ..api.commands import API_VERSION
@@ -196,14 +196,14 @@ async def _collect(queries: Queries, *, quick: bool = False, about: str | None =
     for subject in subjects:
         skip: int | None = 0
         while skip is not None:
-            page = await queries.command("reservations", skip=skip, limit=ROWS_PER_STEP, about=subject)
+            page = await queries.command(commands.RESERVATIONS, skip=skip, limit=ROWS_PER_STEP, about=subject)
             found["hosts"] += [row for row in page["hosts"] if not about or row not in found["hosts"]]
             for name in ("shared", "denied") if subject == about else ():  # the command does not filter these
                 found[name] += [row for row in page[name] if about in (None, row["mac"])]
             skip = None if quick else page["next"]
     devices.add_reservations(found)
-    for refusal in (await queries.command("refused", about=about))["refused"]:
-        devices.of(refusal["mac"] or refusal["duid"]).add_refusal(refusal)
+    for refusal in (await queries.command(commands.REFUSED, about=about))["refused"]:
+        devices.of(refusal["mac"] or str(refusal["duid"])).add_refusal(dict(refusal))
     return {"devices": devices, "nodes": nodes | ({"too_many_clients": True} if devices.is_truncated else {})}
 
 
@@ -243,11 +243,11 @@ async def get_device(queries: Queries, *, subject: str) -> Object:
     """Return the device that an address, MAC address, DUID or name stands for, and how it is served."""
     explained = await queries.explain(subject)
     leases = [*explained["clients"], *explained["clients6"]]
-    holder: Object = next((row for row in leases if row["state"] == "leased"), {})
+    holder: Object = next((dict(row) for row in leases if row["state"] == "leased"), {})
     key = explained.get("mac") or (_key(holder) if holder else explained.get("duid")) or subject
     devices = (await queries.scan(_collect(queries, about=key)))["devices"]
     found = devices.get(key) or next((each for each in devices.values() if each.hosts), None)
     if found is None and key in (explained.get("mac"), explained.get("duid")):
         found = _Device(key)
     device = found and found.as_json() | {"mac": found.mac or explained.get("mac")}
-    return explained | {"device": device}
+    return {**explained, "device": device}

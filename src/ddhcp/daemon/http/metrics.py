@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
-from typing import Any
+from typing import Literal, cast
 
 from prometheus_client import CollectorRegistry
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, HistogramMetricFamily, InfoMetricFamily
@@ -11,6 +11,7 @@ from prometheus_client.exposition import CONTENT_TYPE_LATEST, generate_latest
 from prometheus_client.metrics_core import Metric
 from prometheus_client.registry import Collector
 
+from ...control_protocol import replies
 from ...primitives.histogram import Histogram
 from ..api.findings import FAILING, STATUS_FINDINGS
 from ..api.redundancy import PHASES
@@ -24,6 +25,7 @@ _GAUGES = frozenset({"dhcp.waiting", "swarm.forwards", "ddhcp.peers"})
 _WATCHED_EVENTS = ("blocks_lost", "disputes_won", "claims_yielded")
 _DIRECTIONS = {"recv": "received", "send": "sent"}
 
+_UsageKey = Literal["size", "used", "free"]
 Labelled = dict[tuple[str, ...], int]
 
 
@@ -106,8 +108,12 @@ def _histogram(name: str, text: str, histogram: Histogram) -> Metric:
     return HistogramMetricFamily(name, text, buckets=buckets, sum_value=histogram.sum_s)
 
 
+class Measured(replies.Status, replies.Subnets):
+    """The replies from which the metrics derive."""
+
+
 class _Snapshot(Collector):
-    def __init__(self, status: Mapping[str, Any], histograms: Mapping[str, Histogram], requests: Labelled) -> None:
+    def __init__(self, status: Measured, histograms: Mapping[str, Histogram], requests: Labelled) -> None:
         self._status = status
         self._histograms = histograms
         self._requests = requests
@@ -119,8 +125,8 @@ class _Snapshot(Collector):
         counters = Counters(self._status["statistics"])
         yield from _dhcp_counters("ddhcp_dhcp", "DHCP", counters.dhcp["dhcp"])
         yield _counter("ddhcp_dhcp_bytes", "Bytes of DHCP packets", ("direction",), counters.dhcp["dhcp"].bytes)
-        if self._status.get("ipv6"):
-            yield from _ipv6(self._status)
+        if ipv6 := self._status.get("ipv6"):
+            yield from _ipv6(self._status, ipv6)
             yield from _dhcp_counters("ddhcp_dhcp6", "DHCPv6", counters.dhcp["dhcp6"])
         yield from _counters(counters)
         yield _histogram(
@@ -131,7 +137,7 @@ class _Snapshot(Collector):
         yield _counter("ddhcp_http_requests", "HTTP requests by status", ("status",), self._requests)
 
 
-def _node(status: Mapping[str, Any]) -> Iterable[Metric]:
+def _node(status: Measured) -> Iterable[Metric]:
     info = InfoMetricFamily("ddhcp", "Software version, ID, pool and name of the node")
     info.add_metric(
         (),
@@ -143,14 +149,20 @@ def _node(status: Mapping[str, Any]) -> Iterable[Metric]:
     yield info
     yield _gauge("ddhcp_start_time_seconds", "Start time of the daemon, in Unix time", status["started_at"])
     yield _gauge("ddhcp_pool_addresses", "Addresses in the pool", status["pool"]["addresses"])
-    for name, key, text in (
+    gauges: tuple[tuple[str, _UsageKey, str], ...] = (
         ("ddhcp_subnet_addresses", "size", "Dynamic addresses of a subnet"),
         ("ddhcp_subnet_used_addresses", "used", "Dynamic addresses in use in the whole swarm"),
         ("ddhcp_subnet_free_addresses", "free", "Dynamic addresses that are free in the whole swarm"),
-    ):
+    )
+    for name, key, text in gauges:
         yield _gauges(name, text, "subnet", {row["network"]: row[key] for row in status.get("subnets", ())})
     yield _gauge("ddhcp_pool_block_size", "Addresses per block", status["pool"]["block_size"])
-    yield _gauges("ddhcp_pool_blocks", "Blocks in the pool by state, as seen by this node", "state", status["blocks"])
+    yield _gauges(
+        "ddhcp_pool_blocks",
+        "Blocks in the pool by state, as seen by this node",
+        "state",
+        cast("Mapping[str, int]", status["blocks"]),
+    )
     leases = {state: status["leases"][state] for state in ("leased", "offered", "free")}
     yield _gauges("ddhcp_leases", "Addresses in this node's blocks by state", "state", leases)
     yield _gauge("ddhcp_clients_waiting", "Clients waiting for a free address", status["leases"]["waiting"])
@@ -184,7 +196,7 @@ def _node(status: Mapping[str, Any]) -> Iterable[Metric]:
     )
 
 
-def _redundancy(status: Mapping[str, Any]) -> Iterable[Metric]:
+def _redundancy(status: replies.Redundancy) -> Iterable[Metric]:
     yield _gauge("ddhcp_leases_stored", "Active leases on this node, replicas included", status["leases"])
     yield _gauge("ddhcp_leases_unreplicated", "Stored leases that lack a reachable replica", status["unreplicated"])
     yield _gauge("ddhcp_recovering_seconds", "Time until allocation resumes after data loss", status["recovering_s"])
@@ -212,33 +224,41 @@ def _redundancy(status: Mapping[str, Any]) -> Iterable[Metric]:
     yield _gauge("ddhcp_wait_seconds", "Time until all waits for unknown leases have ended", status["wait_s"])
 
 
-def _subnet_redundancy(subnets: list[Mapping[str, Any]]) -> Iterable[Metric]:
+def _subnet_redundancy(subnets: list[replies.SubnetFields]) -> Iterable[Metric]:
     used = {row["network"]: row["redundancy"] for row in subnets if row["redundancy"]["state"] != UNUSED}
-    for name, key, text in (
-        ("ddhcp_subnet_proven_servers", "proven", "Servers that the clients of a subnet demonstrably reach"),
-        ("ddhcp_subnet_possible_servers", "possible", "Proven servers of a subnet, and those without evidence"),
-    ):
-        yield _gauges(name, text, "subnet", {network: found[key] for network, found in used.items()})
+    yield _gauges(
+        "ddhcp_subnet_proven_servers",
+        "Servers that the clients of a subnet demonstrably reach",
+        "subnet",
+        {network: found["proven"] for network, found in used.items()},
+    )
+    yield _gauges(
+        "ddhcp_subnet_possible_servers",
+        "Proven servers of a subnet, and those without evidence",
+        "subnet",
+        {network: found["possible"] for network, found in used.items()},
+    )
 
 
-def _ipv6(status: Mapping[str, Any]) -> Iterable[Metric]:
-    pools = {}
+def _ipv6(status: Measured, ipv6: replies.Status6) -> Iterable[Metric]:
+    pools: dict[tuple[str, str], replies.Usage] = {}
     for subnet in status.get("subnets6", ()):
         pools[subnet["network"], "addresses"] = subnet
         pools.update({(subnet["network"], pool["prefix"]): pool for pool in subnet["prefix_pools"]})
-    for key, text in (("size", ""), ("used", " that are in use"), ("free", " that are free")):
+    gauges: tuple[tuple[_UsageKey, str], ...] = (("size", ""), ("used", " that are in use"), ("free", " that are free"))
+    for key, text in gauges:
         help_text = f"Dynamic addresses of an IPv6 subnet, or prefixes of a pool{text}, in the whole swarm"
         metric = GaugeMetricFamily(f"ddhcp_dhcp6_pool_{key}", help_text, labels=("subnet", "pool"))
         for labels, usage in pools.items():
             metric.add_metric(labels, usage[key])
         yield metric
-    leases, redundancy = status["ipv6"]["leases"], status["redundancy"]
+    leases, redundancy = ipv6["leases"], status["redundancy"]
     by_state = {state: leases[state] for state in ("leased", "offered", "free")}
     yield _gauges("ddhcp_dhcp6_leases", "Addresses and prefixes in this node's blocks by state", "state", by_state)
     yield _gauge("ddhcp_dhcp6_clients_waiting", "IAs waiting for a free address or prefix", leases["waiting"])
     yield _gauge("ddhcp_dhcp6_leases_stored", "Active DHCPv6 leases, replicas included", redundancy["leases6"])
     yield _gauge("ddhcp_dhcp6_leases_unreplicated", "Those that lack a reachable replica", redundancy["unreplicated6"])
-    yield _gauge("ddhcp_dhcp6_routes", "Routes to delegated prefixes that this node keeps", status["ipv6"]["routes"])
+    yield _gauge("ddhcp_dhcp6_routes", "Routes to delegated prefixes that this node keeps", ipv6["routes"])
 
 
 def _dhcp_counters(prefix: str, name: str, found: DhcpCounters) -> Iterable[Metric]:
@@ -261,7 +281,7 @@ def _counters(found: Counters) -> Iterable[Metric]:
     yield _counter("ddhcp_daemon_events", "Internal errors and dropped work by event", ("event",), found.daemon_events)
 
 
-def exposition(status: Mapping[str, Any], histograms: Mapping[str, Histogram], requests: Labelled) -> bytes:
+def exposition(status: Measured, histograms: Mapping[str, Histogram], requests: Labelled) -> bytes:
     """Render the node's status in the Prometheus text format. ``requests`` counts HTTP requests by status code."""
     registry = CollectorRegistry(auto_describe=False)
     registry.register(_Snapshot(status, histograms, requests))

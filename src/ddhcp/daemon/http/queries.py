@@ -7,10 +7,11 @@ import contextlib
 import time
 from collections import deque
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
-from functools import reduce
+from functools import partial, reduce
 from ipaddress import IPv4Network, IPv6Network, ip_address, ip_network
-from typing import Any
+from typing import TYPE_CHECKING, Any, TypeVar
 
+from ...control_protocol import commands
 from ...control_protocol.client_search import (
     FIRST_CURSORS,
     Ranking,
@@ -28,7 +29,9 @@ from ...control_protocol.client_search import (
     with_location,
     with_vendor,
 )
+from ...control_protocol.commands import Command, Reply
 from ...control_protocol.lease_counts import count_leases
+from ...control_protocol.map_parts import joined_map
 from ...settings import dhcp
 from ..api.arguments import RequestError
 from ..api.commands import API_VERSION
@@ -38,7 +41,11 @@ from ..api.request_queue import Busy, RequestQueue
 from ..logs.recent import RecentEvents
 from .access import CALLER
 
+if TYPE_CHECKING:
+    from ...control_protocol import replies
+
 Object = dict[str, Any]
+T = TypeVar("T")
 
 TIMEOUT_S = 5.0
 CHANGE_TIMEOUT_S = 120.0  # changes wait for peers, and reloading 100,000 reservations takes 15 s
@@ -68,25 +75,25 @@ class Queries:
     def __init__(self, request_queue: RequestQueue, recent: RecentEvents) -> None:
         self._request_queue = request_queue
         self._recent = recent
-        self._cache: dict[tuple[object, ...], tuple[float, asyncio.Future[Object]]] = {}
+        self._cache: dict[tuple[object, ...], tuple[float, asyncio.Future[Any]]] = {}
         self._samples: deque[Object] = deque(maxlen=SAMPLES)
         self._scan_slots = asyncio.Semaphore(MAX_SCANS)
         self._listing_hosts = asyncio.Lock()  # a list of all takes 1 kB for each, so one is built at a time
         self._scans = 0  # running or queued
 
-    async def command(self, command: str, /, **arguments: object) -> Object:
+    async def command(self, command: Command[Reply], /, **arguments: object) -> Reply:
         """Run a read-only control command. Raises ValueError if the daemon rejects it."""
         return await self._run(command, arguments, TIMEOUT_S)
 
-    async def change(self, command: str, /, **arguments: object) -> Object:
+    async def change(self, command: Command[Reply], /, **arguments: object) -> Reply:
         """Run a control command that changes state, and invalidate the cache. Raises ValueError if it is rejected."""
         answer = await self._run(command, arguments | {"by": CALLER.get().signature}, CHANGE_TIMEOUT_S)
         self._cache.clear()
         return answer
 
-    async def _run(self, command: str, arguments: Object, timeout_s: float) -> Object:
+    async def _run(self, command: Command[Reply], arguments: Object, timeout_s: float) -> Reply:
         loop = asyncio.get_running_loop()
-        future: asyncio.Future[Object] = loop.create_future()
+        future: asyncio.Future[Reply] = loop.create_future()
 
         def settle(answer: object) -> None:
             if future.done():
@@ -107,10 +114,10 @@ class Queries:
         except TimeoutError:
             raise Unavailable("the daemon did not answer in time") from None
 
-    async def cached(self, key: tuple[object, ...], ttl_s: float, make: Callable[[], Awaitable[Object]]) -> Object:
+    async def cached(self, key: tuple[object, ...], ttl_s: float, make: Callable[[], Awaitable[T]]) -> T:
         """Return a cached API response at most ``ttl_s`` old, or call ``make``. Concurrent callers share one call."""
         now = time.monotonic()
-        entry = self._cache.get(key)
+        entry: tuple[float, asyncio.Future[T]] | None = self._cache.get(key)
         if entry is not None and (not entry[1].done() or (now - entry[0] < ttl_s and not _failed(entry[1]))):
             return await asyncio.shield(entry[1])
         self._cache = {k: x for k, x in self._cache.items() if not x[1].done() or now - x[0] < MAX_CACHED_S}
@@ -121,22 +128,22 @@ class Queries:
         self._cache[key] = (now, future)
         return await asyncio.shield(future)
 
-    async def status(self) -> Object:
+    async def status(self) -> replies.Status:
         """Return the node's status."""
-        return await self.cached(("status",), STATUS_TTL_S, lambda: self.command("status"))
+        return await self.cached(("status",), STATUS_TTL_S, lambda: self.command(commands.STATUS))
 
     async def caller(self) -> Object:
         """Return the name of the request's token, and whether it permits changes."""
         caller = CALLER.get()
         return {"api": API_VERSION, "name": caller.name, "named": caller.is_named, "may_change": caller.may_change}
 
-    async def config_status(self) -> Object:
+    async def config_status(self) -> replies.ConfigStatus:
         """Return the state of the shared configuration, which takes as long as a peer needs to confirm it."""
-        return await self._run("config-status", {}, CHANGE_TIMEOUT_S)
+        return await self._run(commands.CONFIG_STATUS, {}, CHANGE_TIMEOUT_S)
 
-    async def subnets(self) -> Object:
+    async def subnets(self) -> replies.Subnets:
         """Return the subnets and their utilisation."""
-        return await self.cached(("subnets",), STATUS_TTL_S, lambda: self.command("subnets"))
+        return await self.cached(("subnets",), STATUS_TTL_S, lambda: self.command(commands.SUBNETS))
 
     async def host(self, mac: str) -> Object:
         """Return the reservations of a MAC address or DUID that are in force."""
@@ -146,65 +153,44 @@ class Queries:
             raise RequestError(f"{mac} has no reservation", "not-found")
         return {"api": API_VERSION, "hosts": hosts}
 
-    async def hosts(self, about: str | None = None) -> list[Object]:
+    async def hosts(self, about: str | None = None) -> list[replies.Host]:
         """Return the reservations in force: all, or those ``about`` an address, device or name."""
         if about is not None:
             return await self._hosts(about)
         async with self._listing_hosts:
             return await self._hosts(None)
 
-    async def _hosts(self, about: str | None) -> list[Object]:
-        hosts, skip = [], 0
+    async def _hosts(self, about: str | None) -> list[replies.Host]:
+        hosts = []
+        skip: int | None = 0
         while True:
-            page = await self.command("reservations", skip=skip, about=about, limit=ROWS_PER_STEP)
+            page = await self.command(commands.RESERVATIONS, skip=skip, about=about, limit=ROWS_PER_STEP)
             hosts += page["hosts"]
             if not page["left_out"]:
                 return hosts
             skip = page["next"]
 
-    async def map(self, first: int | None, count: int | None, cells: int) -> Object:
+    async def map(self, first: int | None, count: int | None, cells: int) -> replies.Map:
         """Return which node owns each of ``count`` address blocks from ``first``, for the dashboard's map."""
         blocks = (await self.status())["pool"]["blocks"]
         count = None if count is None else min(count, blocks)
         key = ("map", first, count, cells)
         return await self.cached(key, MAP_TTL_S, lambda: self._map(first, count, cells))
 
-    async def _map(self, first: int | None, count: int | None, cells: int) -> Object:
-        whole: Object | None = None
-        after: int | None = None
-        owners: dict[tuple[str | None, str], Object] = {}
-        places: dict[tuple[str | None, str], int] = {}
-        found: dict[int, dict[tuple[int, int], int]] = {}
-        for _ in range(MAX_STEPS):
-            answer = await self.command("map", first=first, count=count, cells=cells, after=after)
-            whole = whole or answer
-            slots = []
-            for owner in answer["owners"]:
-                key = (owner["address"], owner["node_id"])
-                owners[key] = owner
-                slots.append(places.setdefault(key, len(places)))
-            for cell, counts in answer["cells"]:
-                into = found.setdefault(cell, {})
-                for slot, state, blocks in counts:
-                    at = (slots[slot], state)
-                    into[at] = into.get(at, 0) + blocks
-            after = answer["next"]
-            if after is None:
-                break
-        assert whole is not None
-        return whole | {
-            "owners": list(owners.values()),
-            "cells": [[cell, [[s, state, n] for (s, state), n in at.items()]] for cell, at in sorted(found.items())],
-            "next": after,
-        }
+    async def _map(self, first: int | None, count: int | None, cells: int) -> replies.Map:
+        read = partial(self.command, commands.MAP, first=first, count=count, cells=cells)
+        parts = [await read()]
+        while parts[-1]["next"] is not None and len(parts) < MAX_STEPS:
+            parts.append(await read(after=parts[-1]["next"]))
+        return joined_map(parts)
 
     async def blocks(self, **arguments: Any) -> Object:
         """Return a page of the address blocks in use."""
-        return await self.scan(self._page("blocks", **arguments))
+        return await self.scan(self._page(commands.BLOCKS, **arguments))
 
     async def leases(self, **arguments: Any) -> Object:
         """Return a page of this node's leases."""
-        return await self.scan(self._page("leases", **arguments))
+        return await self.scan(self._page(commands.LEASES, **arguments))
 
     async def events(self, after: int | None, limit: int) -> Object:
         """Return recent log events. The buffer is thread-safe, so this works even while the main loop is stalled."""
@@ -218,7 +204,7 @@ class Queries:
             "latest": recent.latest,
         }
 
-    async def scan(self, scan: Coroutine[object, object, Object]) -> Object:
+    async def scan(self, scan: Coroutine[object, object, T]) -> T:
         """Run a query that scans many leases or blocks, with at most ``MAX_SCANS`` running at once."""
         if self._scans >= MAX_QUEUED_SCANS:
             scan.close()
@@ -230,7 +216,7 @@ class Queries:
         finally:
             self._scans -= 1
 
-    async def _page(self, command: str, limit: int, after: object, **arguments: object) -> Object:
+    async def _page(self, command: Command[Any], limit: int, after: object, **arguments: object) -> Object:
         rows: list[Object] = []
         answer: Object = {}
         for _ in range(MAX_STEPS):
@@ -291,7 +277,7 @@ class Queries:
             if after is None:
                 break
             answer = await self.command(
-                "leases", everywhere=True, family=family, count=True, limit=MAX_PAGE, after=after
+                commands.LEASES, everywhere=True, family=family, count=True, limit=MAX_PAGE, after=after
             )
             total += sum(answer["states"].get(state, 0) for state in states)
             after = answer["next"]
@@ -313,34 +299,36 @@ class Queries:
             await self._ask_peers(family)
         after, limit = first or FIRST_CURSORS[family], MAX_PAGE if about else ROWS_PER_STEP
         for _ in range(MAX_STEPS):
-            answer = await self.command("leases", everywhere=True, family=family, limit=limit, after=after, about=about)
-            yield answer | {"leases": [with_vendor(row) for row in answer["leases"]]}
-            after = answer["next"]
-            if after is None:
+            answer = await self.command(
+                commands.LEASES, everywhere=True, family=family, limit=limit, after=after, about=about
+            )
+            yield {**answer, "leases": [with_vendor(row) for row in answer["leases"]]}
+            if answer["next"] is None:
                 return
+            after = answer["next"]
 
     async def _ask_peers(self, family: int) -> None:
         for _ in range(PEER_POLLS):
-            answer = await self.command("leases", everywhere=True, family=family, limit=1)
+            answer = await self.command(commands.LEASES, everywhere=True, family=family, limit=1)
             if not answer["nodes"]["waiting"]:
                 return
 
-    async def explain(self, subject: str) -> Object:
+    async def explain(self, subject: str) -> replies.Explanation:
         """Explain how an address or client is served, and by which node."""
         return await self.scan(self._explain(subject))
 
-    async def _explain(self, subject: str) -> Object:
+    async def _explain(self, subject: str) -> replies.Explanation:
         try:
-            found = await self.command("explain", subject=subject)
+            found = await self.command(commands.EXPLAIN, subject=subject)
         except ValueError:
             address = await self._address_of(subject)
             if address is None:
                 raise
-            found = await self.command("explain", subject=address)
+            found = await self.command(commands.EXPLAIN, subject=address)
         if (address := only_address(found)) is not None:
             if not is_own_lease(found):
                 await self._ask_peers(4)
-            answer = await self.command("leases", everywhere=True, after=address, limit=1)
+            answer = await self.command(commands.LEASES, everywhere=True, after=address, limit=1)
             clients = list(filter(about(found), map(with_vendor, answer["leases"])))
         else:
             device = found.get("mac") or found.get("duid")
@@ -383,11 +371,11 @@ def network_of(text: str) -> IPv4Network | IPv6Network:
         raise RequestError("subnet must be a network such as 10.0.5.0/24 or 2001:db8:5::/64") from None
 
 
-def _failed(future: asyncio.Future[Object]) -> bool:
+def _failed(future: asyncio.Future[Any]) -> bool:
     return future.done() and (future.cancelled() or future.exception() is not None)
 
 
-def _sample(status: Object) -> Object:
+def _sample(status: replies.Status) -> Object:
     counters = status["statistics"]
     return {
         "time": round(time.time(), 1),

@@ -7,6 +7,7 @@ from typing import Any
 
 from starlette.responses import Response
 
+from ...control_protocol import commands
 from ...ctl.connection import CtlError
 from ...ctl.spreadsheet import read_reservations, write_leases, write_reservations
 from ..api.arguments import RequestError
@@ -21,8 +22,8 @@ async def import_hosts(queries: Queries, *, data: bytes, source: str, **edit: ob
         sheet = read_reservations(data, source)
     except CtlError as error:
         raise RequestError(str(error)) from None
-    answer = await queries.change("import-hosts", hosts=sheet.hosts, **edit)
-    return answer | {"ignored_columns": sheet.ignored_columns, "ignored_rows": sheet.ignored_rows}
+    answer = await queries.change(commands.IMPORT_HOSTS, hosts=sheet.hosts, **edit)
+    return {**answer, "ignored_columns": sheet.ignored_columns, "ignored_rows": sheet.ignored_rows}
 
 
 async def export_hosts(queries: Queries, *, family: str) -> Response:

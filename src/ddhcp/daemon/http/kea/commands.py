@@ -8,6 +8,7 @@ from collections.abc import Awaitable, Callable, Mapping
 from typing import Final
 
 from .... import __version__
+from ....control_protocol import commands
 from ...api.arguments import Arguments, RequestError
 from ..queries import Object, Queries
 from . import hosts, leases, statistics, subnets
@@ -55,7 +56,7 @@ async def _config(queries: Queries, arguments: Arguments) -> Object:
 async def _write_config(queries: Queries, arguments: Arguments) -> Object:
     if arguments.get("filename"):
         raise unsupported("filename")
-    status = await queries.command("status")
+    status = await queries.command(commands.STATUS)
     if status["store"] == "memory":
         raise RequestError("this server keeps nothing on disk; start it with --store")
     if unsaved := [each["text"] for each in status["problems"] if each["name"] == "config-not-saved"]:

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from ipaddress import IPv4Address
-from typing import Final
+from typing import TYPE_CHECKING, Final, Literal
 
-from ....control_protocol import client_ids
+from ....control_protocol import client_ids, commands
 from ....control_protocol.ipv6_subjects import read_duid
 from ....primitives.digests import blake2b
 from ...api.arguments import MAX_NUMBER, Arguments, RequestError, address_argument, int_argument, mac_argument
@@ -15,12 +15,20 @@ from .options import option_data, options_argument
 from .subnets import GLOBAL, Subnets
 from .wire import changed, listing, not_found, octets_argument, reply, text_argument, u32_argument, unsupported
 
+if TYPE_CHECKING:
+    from ....control_protocol import replies
+
 _FRESH_S: Final = 2.0  # for which a list of all hosts is reused; a change of the shared configuration ends that
 _PAGING_S: Final = 60.0  # the same for later pages
 _NO_ADDRESS: Final = "0.0.0.0"
 _DROP: Final = "DROP"  # Kea's built-in class of clients that get no answer
 # The key of a row's identifiers by Kea's name for them.
-_IDENTIFIERS: Final = {"hw-address": "macs", "client-id": "client_ids", "duid": "duids", "circuit-id": "circuit_ids"}
+_IDENTIFIERS: Final[dict[str, Literal["macs", "duids", "client_ids", "circuit_ids"]]] = {
+    "hw-address": "macs",
+    "client-id": "client_ids",
+    "duid": "duids",
+    "circuit-id": "circuit_ids",
+}
 # The management API's name of a field by Kea's.
 _TEXTS: Final = {"hostname": "name", "boot-file-name": "boot_file", "server-hostname": "server_name"}
 # The identifiers by which a reservation can be changed, and what the management API wants before each.
@@ -30,7 +38,7 @@ _WRITTEN: Final = frozenset((
 ))  # fmt: skip
 
 
-def _records(row: Object, subnets: Subnets) -> Iterator[Object]:
+def _records(row: replies.Host, subnets: Subnets) -> Iterator[Object]:
     """Yield a reservation as one of Kea's for each IPv4 subnet that it is for."""
     if not row["address"] and (row["address6"] or row["prefix"]):
         return
@@ -68,13 +76,13 @@ async def all_hosts(queries: Queries, max_age_s: float = _FRESH_S) -> dict[int, 
         records = {_position(record): record for row in rows for record in _records(row, subnets)}
         return {"hosts": dict(sorted(records.items()))}
 
-    config = (await queries.command("status"))["config"]
+    config = (await queries.command(commands.STATUS))["config"]
     key = ("kea hosts", config["version"], config["entries"])
     found: dict[int, Object] = (await queries.cached(key, max_age_s, lambda: queries.scan(collect())))["hosts"]
     return found
 
 
-async def _find(queries: Queries, subnets: Subnets, arguments: Arguments) -> tuple[Object, Object] | None:
+async def _find(queries: Queries, subnets: Subnets, arguments: Arguments) -> tuple[replies.Host, Object] | None:
     """Return the row and the record of the host that is named by its subnet, and its address or an identifier."""
     number, named = u32_argument(arguments, "subnet-id"), {}
     if "ip-address" in arguments:
@@ -133,7 +141,7 @@ async def update(queries: Queries, arguments: Arguments) -> Object:
     return changed("Host updated.", await _write(queries, arguments, is_new=False))
 
 
-async def _write(queries: Queries, arguments: Arguments, *, is_new: bool) -> Object:
+async def _write(queries: Queries, arguments: Arguments, *, is_new: bool) -> replies.HostChange:
     host = arguments.get("reservation")
     if not isinstance(host, dict):
         raise RequestError('"reservation" must be an object')
@@ -156,12 +164,19 @@ async def _write(queries: Queries, arguments: Arguments, *, is_new: bool) -> Obj
         _require_editable(before[0])
     address = await _free_address(queries, subnets, host, device)
     return await queries.change(
-        "reserve-host", mac=device, subnet=subnets.rows[number]["network"], address=address, replace=True, limit=0,
-        only="new" if is_new else "existing", **{name: host.get(key, "") for key, name in _TEXTS.items()},
+        commands.RESERVE_HOST,
+        mac=device,
+        subnet=subnets.rows[number]["network"],
+        address=address,
+        replace=True,
+        limit=0,
+        only="new" if is_new else "existing",
+        **{name: host.get(key, "") for key, name in _TEXTS.items()},
         next_server="" if host.get("next-server") in (None, _NO_ADDRESS) else host["next-server"],
-        classes=[each for each in classes if each != _DROP], deny=_DROP in classes,
+        classes=[each for each in classes if each != _DROP],
+        deny=_DROP in classes,
         options=options_argument(host, before[0]["options"] if before else {}),
-    )  # fmt: skip
+    )
 
 
 def _identifier(host: Arguments) -> tuple[str, str]:
@@ -175,7 +190,7 @@ def _identifier(host: Arguments) -> tuple[str, str]:
     return kind, identifier
 
 
-def _devices(row: Object) -> list[str]:
+def _devices(row: replies.Host) -> list[str]:
     return [prefix + each.lower() for kind, prefix in _PREFIXES.items() for each in row[_IDENTIFIERS[kind]]]
 
 
@@ -191,7 +206,7 @@ async def _free_address(queries: Queries, subnets: Subnets, host: Arguments, dev
     return address
 
 
-def _require_editable(row: Object) -> None:
+def _require_editable(row: replies.Host) -> None:
     if not row["shared"]:
         raise RequestError(f"the reservation of {row['name']} is in this server's own file; change it there and reload")
     if len(row["macs"] or _devices(row)) != 1 or len(row["subnets"]) != 1:
@@ -206,6 +221,6 @@ async def delete(queries: Queries, arguments: Arguments) -> Object:
     row = found[0]
     _require_editable(row)
     answer = await queries.change(
-        "unreserve-host", mac=_devices(row)[0], subnet=row["subnets"][0], address=row["address"], limit=0
+        commands.UNRESERVE_HOST, mac=_devices(row)[0], subnet=row["subnets"][0], address=row["address"], limit=0
     )
     return changed("Host deleted.", answer)

@@ -5,10 +5,10 @@ from __future__ import annotations
 import time
 from collections.abc import AsyncIterator, Callable
 from ipaddress import IPv4Address
-from typing import Final
+from typing import TYPE_CHECKING, Final, cast
 
 from ....console.durations import is_endless
-from ....control_protocol import client_ids
+from ....control_protocol import client_ids, commands
 from ....control_protocol.client_search import FIRST_CURSORS
 from ....control_protocol.ipv6_subjects import MAX_SUBJECT
 from ....settings.addresses import read_mac
@@ -17,6 +17,9 @@ from ...api.declarations import MAX_PAGE
 from ..queries import MAX_STEPS, ROWS_PER_STEP, Object, Queries
 from .subnets import Subnets
 from .wire import MAX_U32, changed, listing, not_found, octets_argument, reply, text_argument, u32_argument
+
+if TYPE_CHECKING:
+    from ....control_protocol import replies
 
 STATES: Final = {"leased": 0, "declined": 1}  # Kea reclaims or never stores the others
 _POLLS: Final = 10  # of up to 1.5 s each, for the peers' leases
@@ -29,16 +32,16 @@ class Incomplete(RequestError):
     """Some leases are unknown. Clients would take a list without them for proof that they have ended."""
 
 
-async def collect(queries: Queries) -> Object:
+async def collect(queries: Queries) -> replies.QueriedNodes:
     """Have the node ask its peers for their leases, and return the summary of who has answered."""
     for _ in range(_POLLS):
-        nodes: Object = (await queries.command("leases", everywhere=True, limit=1))["nodes"]
+        nodes = (await queries.command(commands.LEASES, everywhere=True, limit=1))["nodes"]
         if not nodes["waiting"]:
             break
     return nodes
 
 
-def _require_complete(nodes: Object) -> None:
+def _require_complete(nodes: replies.QueriedNodes) -> None:
     if nodes["too_many_clients"]:
         raise Incomplete("the list of leases is incomplete: the other servers have more than this one collects")
     if nodes["waiting"]:
@@ -48,13 +51,13 @@ def _require_complete(nodes: Object) -> None:
         raise Incomplete(f"the list of leases is incomplete: it lacks those of {names}; see: ddhcpctl peers")
 
 
-async def _rows(queries: Queries, first: str, about: str | None) -> AsyncIterator[Object]:
+async def _rows(queries: Queries, first: str, about: str | None) -> AsyncIterator[replies.Lease]:
     after: str | None = first
     for _ in range(MAX_STEPS):
         limit = MAX_PAGE if about else ROWS_PER_STEP
-        page = await queries.command("leases", everywhere=True, after=after, limit=limit, about=about)
+        page = await queries.command(commands.LEASES, everywhere=True, after=after, limit=limit, about=about)
         for row in page["leases"]:
-            yield row
+            yield cast("replies.Lease", row)  # the request does not ask for IPv6
         if (after := page["next"]) is None:
             return
     raise Incomplete("the list of leases is incomplete: it is too long; use lease4-get-page")
@@ -84,7 +87,7 @@ async def _find(
     return list((await queries.scan(scan()))["leases"]) if first <= last else []
 
 
-def _lease(row: Object, subnets: Subnets, now: int) -> Object:
+def _lease(row: replies.Lease, subnets: Subnets, now: int) -> Object:
     number, left_s, age_s = subnets.id_at(row["address"]), row["expires_in_s"], row["heard_ago_s"]
     if age_s is None:  # after a restart, or in a replica
         age_s = max(0, subnets.rows[number]["lease_time_s"] - left_s) if number in subnets.rows else 0
@@ -185,7 +188,9 @@ async def delete(queries: Queries, arguments: Arguments) -> Object:
         raise RequestError("deleting a declined lease is unsupported by ddhcp; it ends after conflicts.probation")
     mac = lease["hw-address"] if read_mac(lease["hw-address"]) else None
     try:
-        answer = await queries.change("release", address=lease["ip-address"], mac=mac, client_id=lease.get("client-id"))
+        answer = await queries.change(
+            commands.RELEASE, address=lease["ip-address"], mac=mac, client_id=lease.get("client-id")
+        )
     except RequestError as error:
         if error.kind != "not-found":
             raise

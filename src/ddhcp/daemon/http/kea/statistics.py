@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from datetime import UTC, datetime
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
+from ....control_protocol import commands
 from ....control_protocol.client_search import FIRST_CURSORS
 from ...api.arguments import Arguments
 from ...api.declarations import MAX_PAGE
@@ -13,6 +14,9 @@ from ..queries import MAX_STEPS, Object, Queries
 from .leases import collect
 from .subnets import Subnets
 from .wire import Result, reply, text_argument, u32_argument, unsupported
+
+if TYPE_CHECKING:
+    from ....control_protocol import replies
 
 _COLUMNS: Final = ("total-addresses", "assigned-addresses", "declined-addresses")
 _PACKETS: Final = {
@@ -28,19 +32,20 @@ async def _usage(queries: Queries) -> dict[int, list[int]]:
     subnets = await Subnets.of(queries)
     states: dict[int, Counter[str]] = defaultdict(Counter)
 
-    async def count() -> Object:
+    async def count() -> replies.Leases:
         await collect(queries)
         after = FIRST_CURSORS[4]
         for _ in range(MAX_STEPS):
-            page = await queries.command("leases", everywhere=True, count=True, after=after, limit=MAX_PAGE)
+            page = await queries.command(commands.LEASES, everywhere=True, count=True, after=after, limit=MAX_PAGE)
             if page["next"] and (number := subnets.holding(after, page["next"])):
                 states[number].update(page["states"])
             else:  # only rows tell the subnets of a page apart, and they cost ten times as much
-                page = await queries.command("leases", everywhere=True, after=after, limit=MAX_PAGE)
+                page = await queries.command(commands.LEASES, everywhere=True, after=after, limit=MAX_PAGE)
                 for row in page["leases"]:
                     states[subnets.id_at(row["address"])][row["state"]] += 1
-            if (after := page["next"]) is None:
+            if page["next"] is None:
                 break
+            after = page["next"]
         return page
 
     await queries.scan(count())

@@ -3,12 +3,16 @@
 from __future__ import annotations
 
 from ipaddress import IPv4Address, IPv4Network
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
+from ....control_protocol import commands
 from ...api.arguments import Arguments, RequestError
 from ..queries import Object, Queries
 from .options import option_data
 from .wire import listing, not_found, reply, text_argument, u32_argument
+
+if TYPE_CHECKING:
+    from ....control_protocol import replies
 
 GLOBAL: Final = 0  # the id of a reservation that is for all subnets
 _ID_SHIFT: Final = 2  # no subnet is smaller than a /30
@@ -21,8 +25,8 @@ class Subnets:
     An id follows from the network address alone, so it is the same on all nodes, survives edits, and is below 2**31.
     """
 
-    def __init__(self, rows: list[Object]) -> None:
-        found: dict[int, Object] = {}
+    def __init__(self, rows: list[replies.Subnet]) -> None:
+        found: dict[int, replies.Subnet] = {}
         for network, row in sorted(((IPv4Network(x["network"]), x) for x in rows), key=lambda x: -x[0].prefixlen):
             number = int(network.network_address) >> _ID_SHIFT
             found[number + _ENCLOSING * (number in found)] = row
@@ -35,7 +39,7 @@ class Subnets:
     @staticmethod
     async def of(queries: Queries) -> Subnets:
         """Ask the node for its subnets."""
-        return Subnets((await queries.command("subnets"))["subnets"])
+        return Subnets((await queries.command(commands.SUBNETS))["subnets"])
 
     def id_at(self, address: str) -> int:
         """Return the id of the subnet with this address. As in Kea, a lease in a removed one has an unlisted id."""

@@ -4,11 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from enum import IntEnum
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from ....dhcp import encode_option
 from ...api.arguments import Arguments, RequestError, int_argument, string_argument
 from ..queries import Object
+
+if TYPE_CHECKING:
+    from ....control_protocol import replies
 
 MAX_U32: Final = 0xFFFFFFFF
 MAX_TEXT: Final = 4096  # characters of an argument
@@ -29,7 +32,7 @@ def reply(text: str, arguments: Object | None = None, result: Result = Result.SU
     return {"result": result, "text": text} | ({} if arguments is None else {"arguments": arguments})
 
 
-def changed(text: str, answer: Object) -> Object:
+def changed(text: str, answer: replies.Change | replies.Released) -> Object:
     """Build the reply to a change. Kea's own text is followed by what of the change must wait."""
     return reply(f"{text} {answer['warning']}" if "warning" in answer else text)
 
