@@ -238,7 +238,8 @@ fuzz: venv-dev ## fuzz every parser, guided by coverage (FUZZ_ARGS="--minutes 30
 	@$(BIN)/python tests/fuzz/guided.py $(FUZZ_ARGS)
 
 build/mutmut.stamp: requirements/mutation.lock $(VENV)/dev.stamp
-	@$(BIN)/pip install --quiet --disable-pip-version-check --require-hashes --upgrade --target build/mutmut -r $<
+	@$(BIN)/pip install --quiet --disable-pip-version-check --require-hashes --no-deps --upgrade \
+		--target build/mutmut -r $<
 	@touch $@
 
 MUTATION_ARGS ?=

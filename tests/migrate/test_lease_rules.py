@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-import contextlib
+import os
+import sys
 import time
 from dataclasses import replace
 from ipaddress import IPv4Address, IPv6Network
@@ -15,13 +16,15 @@ from ddhcp.core import NodeConfig, Pool
 from ddhcp.core.policy import Policy
 from ddhcp.dhcp import keys
 from ddhcp.migrate.dnsmasq import leases as dnsmasq
+from ddhcp.migrate.ipv6.leases import report
 from ddhcp.migrate.isc import leases as isc
 from ddhcp.migrate.kea import leases as kea
-from ddhcp.migrate.lease_import import LeaseCounts, import_leases
-from ddhcp.migrate.model import ImportModel, Lease, Lease6
-from ddhcp.migrate.report import Location
-from ddhcp.store.database import SqliteStore
+from ddhcp.migrate.lease_import import LeaseCounts, import_leases, start_with
+from ddhcp.migrate.model import NO_TEMPORARY, ImportModel, Lease, Lease6
+from ddhcp.migrate.report import Location, Severity
 from ddhcp.system.clock import boot_time
+from support.dhcp6 import SUBNET, addresses
+from support.stores import load_store
 
 KEA_HEADER = "address,hwaddr,client_id,valid_lifetime,expire,subnet_id,fqdn_fwd,fqdn_rev,hostname,state\n"
 END = int(NOW) + 600  # 2027-01-15 08:10:00 UTC
@@ -179,8 +182,7 @@ def ending_in(seconds: float | None, host: int = 10, **changes: object) -> Lease
 
 def stored_after(path: Path, *leases: Lease, config: NodeConfig = CONFIG):
     counts, _ = import_leases(leases, (), config, path)
-    with contextlib.closing(SqliteStore(path)) as store:
-        return counts, store.load()
+    return counts, load_store(path)
 
 
 def test_imported_leases_keep_their_state_and_end_and_a_claim_outlasts_them(tmp_path: Path) -> None:
@@ -212,3 +214,92 @@ def test_an_imported_lease_has_the_key_that_its_client_will_have(tmp_path: Path,
     _, stored = stored_after(tmp_path / "store", ending_in(6000, client_id=b"tv", hardware_type=6), config=config)
     key = keys.hardware_identity(6, LEASE.hardware) if ignore_client_id else keys.for_client_id(b"tv")
     assert [(row.identity, row.chaddr) for row in stored.leases] == [(key, LEASE.hardware + bytes(10))]
+
+
+@pytest.mark.parametrize(
+    ("line", "is_lease"),
+    [
+        (f"0 {MAC} 10.1.0.10 *", True),
+        ("0 1 ::9 * 00:03", True),
+        (f"0 {MAC} 10.1.0.10 * * *", False),
+        (f"host {MAC} 10.1.0.10 *", False),
+        ("0 1 12:30 *", False),
+    ],
+)
+def test_a_lease_file_of_dnsmasq_is_recognised(line: str, is_lease: bool) -> None:
+    assert dnsmasq.is_lease(line) == is_lease
+
+
+@pytest.mark.parametrize(
+    ("reader", "text", "line"),
+    [
+        (dnsmasq, "\n0 T1 2001:db8::9 * 0003", 2),
+        (isc, "\nia-ta 01:00:00:00:07 { iaaddr 2001:db8::9 { binding state active; ends never; } }", 2),
+        (kea, "\n" + kea_file(address="2001:db8::9", duid="07", lease_type=1, iaid=1, prefix_len=128), 4),
+    ],
+)
+def test_a_temporary_address_is_reported_with_its_line(reader, text: str, line: int) -> None:
+    model = ImportModel()
+    expected = ImportModel()
+    expected.note(Location("leases", line), "2001:db8::9", NO_TEMPORARY, Severity.SERVICE)
+    reader.read(text, "leases", model, NOW)
+    assert (model.notes, model.dhcp6.leases) == (expected.notes, {})
+
+
+def test_a_file_of_isc_dhcpd_is_read_beyond_a_malformed_lease() -> None:
+    iaid = (1).to_bytes(4, sys.byteorder).hex(":")
+    text = f"""
+        lease 10.1.0 {{ }}
+        host gone {{ dynamic; }} host kept {{ dynamic; }} host gone {{ dynamic; deleted; }} group other {{ }}
+        ia-na {iaid}:00:03:07 {{ iaaddr 2001:db8::9 {{ binding state active; ends epoch {END}; }} }}
+    """
+    model = ImportModel()
+    assert [host.words[1] for host in isc.read(text, "leases", model, NOW)] == ["kept"]
+    assert list(model.dhcp6.leases.values()) == [LEASE6]
+
+
+CONFIG6 = replace(
+    CONFIG,
+    policy=Policy(subnets6=(replace(SUBNET, ranges=(addresses("2001:db8:1::100", "2001:db8:1::1ff"),)),)),
+    server_duid=b"\0\3\1",
+)
+
+
+@pytest.mark.parametrize(
+    ("leased", "kinds", "cause"),
+    [
+        ("2001:db8:1::100", [keys.IA_NA], ""),
+        ("2001:db8:1000::/56", [keys.IA_PD], ""),
+        ("2001:db8:1000::/60", [keys.IA_PD], "another length"),
+        ("2001:db8:2000::/60", [], "outside"),
+        ("2001:db8:1000::1", [], "outside"),
+        ("2001:db8:1::100 2001:db8:1::101", [keys.IA_NA] * 2, "one address or prefix"),
+    ],
+)
+def test_a_dhcpv6_lease_is_stored_under_its_ia_or_reported(
+    tmp_path: Path, leased: str, kinds: list, cause: str
+) -> None:
+    model = ImportModel()
+    for network in map(IPv6Network, leased.split()):
+        model.dhcp6.leases[network] = replace(LEASE6, leased=network, ends_at=None)
+    model.dhcp6.leases[PREFIX] = replace(LEASE6, leased=PREFIX, ends_at=NOW)
+    import_leases((), model.dhcp6.leases.values(), CONFIG6, tmp_path / "store")
+    identities = [row.identity for row in load_store(tmp_path / "store").leases]
+    assert identities == [keys.ia_identity(kind, 1, LEASE6.duid) for kind in kinds]
+    report(model, CONFIG6, NOW)
+    assert [cause in repr(note) for note in model.notes] == [True] * bool(cause)
+    assert not model.next_steps
+
+
+def test_root_gives_the_store_to_the_owner_of_its_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """That user could have put a link there."""
+    calls = {}
+    monkeypatch.setattr(os, "geteuid", lambda: 0)
+    monkeypatch.setattr(os, "chown", lambda path, uid, gid, **options: calls.update({path.name: (uid, options)}))
+    import_leases((), (), CONFIG, tmp_path / "store")
+    assert calls == dict.fromkeys(("store", "store.lock"), (tmp_path.stat().st_uid, {"follow_symlinks": False}))
+
+
+def test_a_comparison_starts_from_the_leases_that_an_import_would_store() -> None:
+    start = start_with([LEASE, ending_in(600, 256)], CONFIG, 50.0)
+    assert [(row.address, row.expires_at) for row in start.leases] == [(int(LEASE.address), 50.0)]

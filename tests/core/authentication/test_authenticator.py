@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from ddhcp.core.state.peer_authentication import NO_NONCE, Authenticator
-from ddhcp.swarm import Challenge, DecodeError, Key, KeyRing, Sealer, SwarmCodec, key_id_of
+from ddhcp.swarm import SEAL_OVERHEAD, Challenge, DecodeError, Key, KeyRing, Sealer, SwarmCodec, key_id_of
 
 OLD = Key.derive(b"the key before the rotation")
 NEW = Key.derive(b"the key after the rotation")
@@ -312,3 +312,9 @@ def test_without_a_key_messages_pass_unchanged() -> None:
     plain = Side(b"a", None)
     assert plain.receive(plain, plain.seal(plain)) == [CLAIM]
     assert plain.authenticator.open_without_session(CLAIM, plain.address) == CLAIM
+
+
+@pytest.mark.parametrize(("size", "count"), [(1500, 1), (1501, 0)])
+def test_a_datagram_has_at_most_1500_bytes(size: int, count: int) -> None:
+    sender, receiver = acquainted()
+    assert len(receiver.receive(sender, sender.seal(receiver, data=CLAIM.ljust(size - SEAL_OVERHEAD)))) == count
