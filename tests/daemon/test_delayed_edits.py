@@ -14,6 +14,8 @@ from ddhcp.core import Pool, dotted
 from ddhcp.core.config import NEVER
 from ddhcp.core.policy import Policy
 from support.dhcp6 import PD
+from support.lived_in.network import HOME, newcomer
+from support.lived_in.virtual import lived_in  # noqa: F401
 from support.managed_lan6 import ManagedLan6
 from support.virtual_lan import mac
 
@@ -232,6 +234,30 @@ def test_a_raised_lease_time_applies_after_the_advised_command(site, outage):
     assert site.renew(clients) == {7200 if warning else 86400}
     site.follow(warning)
     assert site.renew(clients) == {86400}
+
+
+def test_a_raised_lead_time_waits_for_a_missing_partner(site):
+    assert "warning" not in site.attic.ask("config-set", values={"lead-time": "30m"}, dry_run=True)
+    site.suffer("dead")
+    assert not site.edit("config-set", values={"lead-time": "5m"})
+    assert commands(site.edit("config-set", values={"lead-time": "30m"})) == ["retire cellar"]
+
+
+@pytest.mark.parametrize("number", [0, 2], ids=["survivor", "replacement"])
+def test_the_advice_works_after_a_join_beside_a_dead_server(lived_in, number):  # noqa: F811
+    lived_in.kill(1)
+    lived_in.join()
+    server, residents = lived_in.servers[number], lived_in.residents
+    for device in residents.devices.values():
+        assert not commands(" ".join(server.ask("explain", subject=residents.addresses[device.name])["because"]))
+    free = [x for n in range(100, 140) if (x := f"{HOME}{n}") not in residents.addresses.values()]
+    hosts = {newcomer(n): address for n, address in enumerate(free)}
+    rows = [{"mac": host.mac.hex(":"), "address": address} for host, address in hosts.items()]
+    warning = server.ask("import-hosts", hosts=rows)["warning"]
+    assert commands(warning) == ["peer-down cellar"]
+    server.ctl("peer-down", "cellar")
+    lived_in.run_for(seconds(warning))
+    assert {host: residents.boot(host) for host in hosts} == hosts
 
 
 def test_without_a_command_the_timer_ends_the_delay(site):

@@ -236,3 +236,11 @@ def test_any_arguments_get_a_result(kea, command, arguments, host):
     assert kea.reply(command, arguments | {"reservation": NODE | host})["result"] in (0, 1, 3)
     assert kea.reply("reservation-add", {"reservation": NODE | host})["result"] in (0, 1)
     kea.reply("reservation-del", by_mac())
+
+
+def test_the_text_of_a_reply_says_what_must_wait(kea):
+    address = lease(kea.swarm, 0, 7)
+    number = kea.ask("lease4-get", {"ip-address": address})["subnet-id"]
+    host = {"subnet-id": number, "hw-address": "02:00:00:00:09:09", "ip-address": address}
+    assert kea.reply("reservation-add", {"reservation": host})["text"].startswith(f"Host added. {address} cannot go to")
+    assert kea.reply("lease4-del", {"ip-address": address})["text"] == "IPv4 lease deleted."

@@ -9,6 +9,7 @@ from dataclasses import replace
 import pytest
 
 from ddhcp.core import events as e
+from ddhcp.daemon.alerts.episodes import Episodes
 from support.lived_in.network import newcomer
 from support.lived_in.virtual import lived_in  # noqa: F401
 
@@ -49,7 +50,20 @@ def test_every_view_blames_only_the_disk(lived_in, partner_runs):  # noqa: F811
         assert [each["state"] for each in check["servers"]] == ["checked", "not-asked"]
         assert "unreachable" not in attic.ctl("status")
     if partner_runs:
-        assert "disk is repaired" in attic.ctl("peer-down", "cellar", status=1)
+        assert "disk is repaired" in attic.ctl("peer-down", "cellar", status=2)
     set_disk(lived_in, None)
     lived_in.pass_time(70)
     assert ("peer-missing" in names(attic.ask("status")["problems"])) != partner_runs
+
+
+def test_a_failing_disk_does_not_end_the_alert_about_a_missing_partner(lived_in):  # noqa: F811
+    episodes = Episodes()
+
+    def messages():
+        changes = episodes.observe(lived_in.servers[0].api.findings(), 0, lived_in.now, lived_in.now)
+        return [(each.name, each.has_ended) for each in changes.to_send]
+
+    lived_in.kill(1)
+    assert messages() == [("peer-missing", False)]
+    set_disk(lived_in, "disk I/O error")
+    assert messages() == [("store-failing", False)]

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 from playwright.sync_api import expect
 
-from support.browser import chromium, visit
+from ddhcp.core import events as e
+from support.browser import chromium, go, press, visit
 from support.lived_in.virtual import LivedInLan, lived_in
 from support.managed_lan6 import TOKEN
 
@@ -24,3 +27,26 @@ def test_the_pages_of_a_survivor_and_its_replacement_show_the_waits_of_their_sta
             with visit(browser, f"http://127.0.0.1:{server.serve_http()}/#token={TOKEN}") as page:
                 expect(page.locator("#problems")).to_contain_text(said.replace("`", ""))
                 expect(page.get_by_role("button", name="End the wait")).to_be_visible()
+
+
+def test_a_release_beside_a_dead_partner_has_its_advice_and_a_failing_disk_has_none(lived_in: LivedInLan) -> None:
+    survivor = lived_in.servers[0]
+    address = lived_in.residents.addresses["tv"]
+    lived_in.kill(1)
+    with chromium() as browser, visit(browser, f"http://127.0.0.1:{survivor.serve_http()}/#token={TOKEN}") as page:
+        go(page, f"devices/{address}")
+        press(page, f"Release {address}")
+        expect(page.locator("#change")).to_contain_text("ddhcpctl peer-down cellar")
+        press(page, "Release")
+        expect(page.locator("#notice")).to_contain_text(f"The release does not free {address} yet")
+        go(page, "servers")
+        expect(page.locator("#servers button")).to_have_count(2)
+    state = replace(survivor.daemon_state(), store_error="attempt to write a readonly database")
+    survivor.daemon_state = lambda: state
+    lived_in.feed(0, e.StoreHealth(False))
+    with chromium() as browser, visit(browser, f"http://127.0.0.1:{survivor.serve_http()}/#token={TOKEN}") as page:
+        expect(page.locator("#problems")).to_contain_text("readonly database")
+        expect(page.locator("#problems")).not_to_contain_text("cellar")
+        go(page, "servers")
+        expect(page.locator("#servers")).to_contain_text("cannot write to its disk")
+        expect(page.locator("#servers button")).to_have_count(0)

@@ -8,6 +8,7 @@ from typing import Final
 
 from ..api.findings import FAILING, FINDINGS
 from ..api.health import Problem
+from ..api.muted import UNKNOWN_WHILE_MUTED
 
 RELEARN_S: Final = 90.0  # after a restart, in which the evidence for a standing finding returns
 NEW_DEVICE: Final = "new-device"  # the name of the one alert that is no finding, and so never ends
@@ -75,7 +76,9 @@ class Episodes:
             for subject in each.subjects or ("",):
                 present.setdefault((each.name, subject), Alert(each.name, subject, each.level, text, unix_time))
         changes = Changes()
-        for episode in [each for key, each in self._episodes.items() if key not in present]:
+        # A partner that was missing before the disk failed has not returned just because nothing reports it.
+        unknown = UNKNOWN_WHILE_MUTED if ("store-failing", "") in present else ()
+        for episode in [each for key, each in self._episodes.items() if key not in present and key[0] not in unknown]:
             if episode.gone_at is None:
                 episode.gone_at = now
                 episode.alert = replace(episode.alert, lasted_s=max(0.0, unix_time - episode.alert.since))

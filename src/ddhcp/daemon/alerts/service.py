@@ -168,7 +168,7 @@ class Alerts:
 
     def _impact(self, found: list[Problem], now: float) -> str:
         peers = self._node.inspect.known_peers(now)
-        return impact_of(found, [label(peer) for peer in peers if peer.is_partner and peer.state == "up"])
+        return impact_of(found, [label(peer) for peer in peers if peer.is_partner and peer.is_running])
 
     def _send(self, found: list[Problem], now: float) -> None:
         if self._is_sending:
