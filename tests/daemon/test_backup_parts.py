@@ -78,3 +78,20 @@ def test_devices_keep_their_addresses_although_the_backups_leases_have_expired(s
     assert len(lan.arrive(20)) == 20
     assert 0 not in lan.renew(sleeping)
     assert len(set(lan.held.values())) == len(lan.held)
+
+
+def test_a_restore_beside_the_running_partner_learns_the_later_leases() -> None:
+    lan = VirtualLan()
+    earlier = lan.arrive(10)
+    backup = lan.disks[0].copy()
+    later = lan.arrive(40)
+    lan.kill(0)
+    for row in list(rollback_rows(backup.start_event(), lan.now)):
+        backup.apply(row)
+    lan.restart(0, backup)
+    lan.run_for(700)
+    assert lan.phases(0) == lan.phases(1) == ["normal"]
+    lan.kill(1)
+    assert len(lan.arrive(20)) == 20
+    assert lan.renew(earlier + later) == {LEASE_S}
+    assert len(set(lan.held.values())) == len(lan.held)

@@ -1,9 +1,12 @@
-"""The image and the compose file, run by Podman on a pair of private hosts."""
+"""The image and the compose files, run by Podman on a pair of private hosts."""
 
 from __future__ import annotations
 
 import json
+import re
+import urllib.request
 from collections.abc import Iterator
+from contextlib import closing
 from ipaddress import IPv4Address
 from pathlib import Path
 from typing import Any
@@ -13,7 +16,8 @@ import pytest
 from ddhcp.testbed.lan import new_clients
 from ddhcp.testbed.pair import has_lost_lease
 from ddhcp.testbed.waiting import wait_until
-from support.hosts import TIMEOUT_S, Host, Switch
+from support.hosts import ROUTER, TIMEOUT_S, Host, Switch
+from support.receivers import WebServer
 
 pytestmark = [pytest.mark.netns, pytest.mark.slow]
 
@@ -44,8 +48,6 @@ def pair(switch: Switch) -> Iterator[list[Host]]:
     hosts = [switch.host(name, address) for name, address in zip(("attic", "cellar"), ADDRESSES, strict=True)]
     for host in hosts:
         host.environment |= {"PODMAN_DIRECTORY": "/run/engine", "PODMAN_IMAGES": str(IMAGE)}
-        host.write("/etc/ddhcp/ddhcp.toml", CONFIGURATION)
-        host.run("ddhcpctl key import", given="the key of this test's pair")
     yield hosts
     for host in hosts:
         host.run(f"{PODMAN} rm --all --force --time 0")  # also removes the cgroups, which outlive the host
@@ -56,9 +58,9 @@ def state(host: Host) -> dict[str, Any]:
     return {**container["State"], "Id": container["Id"]}
 
 
-def wait_until_redundant(host: Host) -> None:
+def wait_until_redundant(host: Host, container: str = CONTAINER) -> None:
     def is_redundant() -> bool:
-        status = json.loads(host.run(f"{PODMAN} exec {CONTAINER} ddhcpctl status --json || echo {{}}").stdout)
+        status = json.loads(host.run(f"{PODMAN} exec {container} ddhcpctl status --json || echo {{}}").stdout)
         redundancy = status.get("redundancy", {"peers": []})
         return [peer["state"] for peer in redundancy["peers"]] == ["up"] and not redundancy["unreplicated"]
 
@@ -69,6 +71,8 @@ def test_a_pair_is_recreated_with_new_macs_drained_and_restarted(switch: Switch,
     first, second = pair
     clients = new_clients(30)
     for host in pair:
+        host.write("/etc/ddhcp/ddhcp.toml", CONFIGURATION)
+        host.run("ddhcpctl key import", given="the key of this test's pair")
         host.run(f"{COMPOSE} up --detach")
     assert switch.lease(clients[:10])
     for host in pair:
@@ -102,3 +106,61 @@ def test_a_pair_is_recreated_with_new_macs_drained_and_restarted(switch: Switch,
     wait_until_redundant(first)
     assert not any(map(has_lost_lease, clients))
     assert len({client.address for client in clients}) == len(clients)
+
+
+def from_the_manual(host: Host, words: str) -> str:
+    """Run the manual's command that has these words, with Podman and the finished image. Returns its output."""
+    page = (ROOT / "docs" / "how-to" / "containers.md").read_text()
+    (command,) = re.findall(rf"^(?=.*docker ).*{words}.*$", page, re.MULTILINE)
+    command = command.replace("docker", str(PODMAN)).replace(" --build", "").replace("/root/", "/run/")
+    return host.run(f"cd /run/compose; {command} 2>&1").stdout
+
+
+def bring_up(host: Host, variables: str) -> None:
+    host.write("/run/compose/.env", f"DDHCP_INTERFACE=eth0\n{variables}\n")
+    host.run(f"cp {ROOT}/packaging/container/compose.lan.yaml /run/compose")
+    from_the_manual(host, "lan.yaml up")
+
+
+def wait_for_log(host: Host, pattern: str = r"ddhcp: set up.*\bstarted") -> None:
+    wait_until(lambda: re.search(pattern, from_the_manual(host, "logs"), re.DOTALL), TIMEOUT_S, pattern, 1.0)
+
+
+def test_variables_set_up_a_pair_that_is_rotated_recreated_and_restored(switch: Switch, pair: list[Host]) -> None:
+    first, second = pair
+    inside = f"{PODMAN} exec ddhcp"
+    bring_up(first, "DDHCP_RANGE=192.168.1.30-192.168.1.99")
+    wait_for_log(first)
+    (join,) = re.findall(r"^  ddhcp join (.*)$", from_the_manual(first, "exec ddhcp ddhcp init"), re.MULTILINE)
+    assert "ddhcp1." not in from_the_manual(first, "logs")
+    assert "DDHCP_FLAGS" in first.run(f"{inside} ddhcp init --tls", status=2).stderr
+    bring_up(second, "")
+    wait_for_log(second, "another DHCP server answers")
+    bring_up(second, f"DDHCP_JOIN={join}")
+    wait_for_log(second)
+    clients = new_clients(12)
+    assert switch.lease(clients[:8])
+
+    new = first.json(f"{inside} ddhcp rotate-key")
+    second.run(f"{inside} ddhcp rotate-key {new['join_token']}; {inside} ddhcp rotate-key --finish")
+    with closing(WebServer(ROUTER)) as web:
+        bring_up(second, f"DDHCP_JOIN={join}\nDDHCP_NOTIFY=http://{web.address}/alerts")
+        wait_for_log(second)
+        second.run(f"{inside} ddhcpctl test-alert")
+        assert web.received[-1]["title"] == "[ddhcp] cellar: Test"
+    token = {"Authorization": f"Bearer {new['dashboard_token']}"}
+    request = urllib.request.Request(f"http://{ADDRESSES[1]}:8067/api/v1/status", headers=token)
+    urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=TIMEOUT_S).close()
+    wait_until_redundant(first, "ddhcp")
+    second.run(f"{PODMAN} healthcheck run ddhcp")
+    from_the_manual(first, "ddhcp backup")
+
+    destroy = f"{PODMAN} rm --force --time 0 ddhcp; {PODMAN} volume rm ddhcp_state"
+    first.run(destroy)
+    assert switch.lease(clients)
+    second.run(destroy)
+    from_the_manual(first, "init --from")
+    bring_up(first, "")
+    assert switch.lease(clients)
+    assert not any(map(has_lost_lease, clients))
+    assert len({client.address & 255 for client in clients} & set(range(30, 100))) == len(clients)

@@ -26,7 +26,7 @@ from ...console.errors import StartError
 from ...settings import names, schema
 
 FORMAT = 1
-MAX_BYTES = 8 << 30  # unpacked; a million leases take 0.2 GiB
+MAX_BYTES = 8 << 30  # unpacked; bounds what a restore writes to the temporary directory
 MAX_MEMBERS = 64
 SETTINGS = "settings.toml"
 STORE = "leases.sqlite"

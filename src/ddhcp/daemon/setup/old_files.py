@@ -21,7 +21,7 @@ from .instance import Instance, run_program, write_file
 _OF_CONFIGURATION = ("capture", "subnets", "subnets6", "reservations", "classes", "interfaces", "further_interfaces")
 
 
-def _is_converted(path: Path) -> bool:
+def is_own_configuration(path: Path) -> bool:
     """Return whether a file is ddhcp's configuration. Only Pi-hole's is TOML too, and ddhcp has no table [dns]."""
     return path.suffix == ".toml" and b"[dns]" not in path.read_bytes() and path.name != "pihole.toml"
 
@@ -39,7 +39,7 @@ class OldFiles:
             if not path.is_file() and not path.is_dir():  # a pipe could not be read twice
                 raise StartError(f"{path} is not a file; name the old server's configuration and leases")
         self._options, self._instance = options, instance
-        self.converted = next(filter(_is_converted, paths), None)
+        self.converted = next(filter(is_own_configuration, paths), None)
         self.paths = [each for each in paths if each != self.converted]
         self.is_elsewhere = bool(options.address)
         if not self.paths:

@@ -34,7 +34,7 @@ from . import backup_file, first_policy
 from .dialogue import Dialogue
 from .host import Link, read_link
 from .instance import Instance, provide_unit, write_file
-from .old_files import _is_converted
+from .old_files import is_own_configuration
 from .restored_settings import adapted
 
 _POLICY_FLAGS = ("range", "router", "dns", "lease_time", "ipv6", "domain", "address")
@@ -55,7 +55,7 @@ def find_backup(options: argparse.Namespace) -> Path | None:
 def find_export(options: argparse.Namespace) -> Export | None:
     """Return the exported configuration that ``--from`` names, if it does. Raises :class:`StartError` or OSError."""
     paths = [Path(each) for each in options.old_files or ()]
-    if len(paths) != 1 or not paths[0].is_file() or not _is_converted(paths[0]):
+    if len(paths) != 1 or not paths[0].is_file() or not is_own_configuration(paths[0]):
         return None
     _require_no_policy_flags(options)
     return Export(paths[0])
@@ -149,7 +149,10 @@ def restore_backup(path: Path, options: argparse.Namespace, instance: Instance, 
             move_store(store, instance.store)
             rename(pending, instance.config)
             instance.start(has_unit=has_unit)
-    dialogue.warn("the backup lacks later leases, so new devices must wait; `ddhcpctl status` says for how long.")
+    dialogue.warn(
+        "the backup lacks later leases, so new devices must wait. Run `ddhcpctl end-wait` only if "
+        "`ddhcpctl leases` lists every device that has a lease."
+    )
     if partners := [safe(x.name) for x in stored.peers if x.partner_address and x.retired_at is None]:
         dialogue.warn(
             f"this server expects {listed(partners)}. For each that is lost too, run `ddhcpctl retire NAME` here, and "

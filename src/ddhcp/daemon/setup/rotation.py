@@ -27,7 +27,7 @@ from .instance import Instance
 
 IN_FLIGHT_S = 1.0  # for messages that were signed with the former key to arrive
 _OBSTACLES = {
-    "other-key": "{} must get this server's key; run there what `ddhcp rotate-key` printed",
+    "other-key": "this server and {} have different keys; give all the token that the first `rotate-key` printed",
     "silent": "{} did not answer; start, upgrade or retire each, or cut them off with --force",
     "failed": "{} cannot write beside the lease store; check the disk there",
 }
