@@ -139,6 +139,7 @@ def pair(isolated, tmp_path_factory):
         attic.run(
             f"cd /etc/ddhcp; echo bob {NAMED_TOKEN} >>lan.token; cp -p lan.token read.token;"
             f"echo guest {READ_TOKEN} >read.token; ddhcpctl config show >/run/first.toml;"
+            """echo 'swarm.may-differ = ["http.token-file", "http.read-token-file"]' >>lan.toml;"""
             """echo 'http.read-token-file = "/etc/ddhcp/read.token"' >>lan.toml; ddhcpctl drain;"""
             "while ddhcpctl status || [ -e /run/ddhcp/lan/ddhcp.pid ]; do sleep 0.1; done; ddhcp init"
         )
