@@ -274,3 +274,9 @@ def test_no_test_module_is_imported() -> None:
     statement = re.compile(r"^\s*(?:from|import) (?:[\w.]*\.)?test_\w+|^\s*from \S+ import test_\w+", re.MULTILINE)
     paths = Path(__file__).parent.rglob("*.py")
     assert [f"{path.name}: {found.strip()}" for path in paths for found in statement.findall(path.read_text())] == []
+
+
+def test_test_modules_have_distinct_names() -> None:
+    """pytest imports them by their base names, so that two of one name pass alone but stop a run of all tests."""
+    names = [path.name for path in Path(__file__).parent.rglob("test_*.py")]
+    assert {name for name in names if names.count(name) > 1} == set()

@@ -49,6 +49,7 @@ NOT_RUN = {
     "make flood": f"{TOO_SLOW}tests/netns/test_flood.py",
     "make soak": f"{TOO_SLOW}tests/testbed/test_soak.py",
     "make kill-test": f"{TOO_SLOW}tests/bench/test_kills.py",
+    "make mutation": "takes too long: it runs tests once for each mutant",
     "./network-test lifecycle": "it takes two minutes; the mesh tutorial's test runs a shorter measurement",
     "python -m bench.failover": f"{TOO_SLOW}tests/bench/test_failover_bench.py",
     "python -m bench.outages": f"{TOO_SLOW}tests/netns/test_outages.py",
