@@ -195,7 +195,7 @@ def read_block_section(value: bytes) -> BlockSection:
     for _ in range(count):
         record = _read_record(value, position)
         section.records.append(record)
-        position += record.size()
+        position += _RECORD_SIZE + len(record.identity) + len(record.hostname) + len(record.relay_info)
     if len(value) >= position + count * _STAMP_SIZE:
         for record in section.records:
             record.stamp = int.from_bytes(value[position : position + _STAMP_SIZE], "big")
