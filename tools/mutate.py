@@ -60,6 +60,7 @@ only_mutate = {sources}
 pytest_add_cli_args_test_selection = {tests}
 pytest_add_cli_args = [
     "-m", "not slow and not netns", "--tb=no", "--hypothesis-profile=mutation",
+    "-k", "not another_process",  # which cannot import mutmut
     "--disable-plugin-autoload", "-p", "hypothesispytest", "-p", "no:cacheprovider",
 ]
 disable_mutation_types = ["argument", "assignment", "string"]

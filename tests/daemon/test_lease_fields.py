@@ -124,7 +124,7 @@ def test_every_field_of_a_record_is_encoded_and_renumbered() -> None:
 
 def test_every_field_survives_a_restart_and_reaches_the_partners_store() -> None:
     lan, row = pair_with(SAMPLE)
-    assert differing(row, lan.nodes[0].inspect.record(row.address)) <= {"held_until", "generation"}
+    assert differing(row, lan.nodes[0]._leases.row(row.address)) <= {"held_until"}
     assert differing(*(disk.leases[row.address] for disk in lan.disks)) <= OF_ONE_NODE
 
 
@@ -171,7 +171,8 @@ def test_the_largest_lease_fits_into_a_page() -> None:
     assert lease_of(client, lan.now).identity == identity
 
 
-@pytest.mark.parametrize("details", [b"\xff\0\2ab\3\0\1\5", b"\3\0\1\5\3\0\2\6", b"\3\0\1\5\3"])
+@pytest.mark.parametrize("details", [b"\xff\0\2ab\3\0\1\5", b"\3\0\1\5\3\0\2\6", b"\2\0\0\3\0\1\5\3"])
 def test_unknown_and_incomplete_details_are_skipped(details: bytes) -> None:
     client = messages.Client(1, bytes(6), "leased", 60, 0, 0, b"", b"", b"", details)
-    assert lease_of(client, 0.0).fqdn_flags == 5
+    lease = lease_of(client, 0.0)
+    assert (lease.fqdn_flags, lease.chaddr) == (5, bytes(16))

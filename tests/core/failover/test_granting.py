@@ -7,8 +7,9 @@ from dataclasses import replace
 import pytest
 
 from ddhcp.core import effects as f
-from ddhcp.core.policy import Policy, Reservation
-from ddhcp.dhcp import Message
+from ddhcp.core.bindings.client_request import Applicant, ClientRequest
+from ddhcp.core.policy import AddressRange, Limits, Policy, Reservation
+from ddhcp.dhcp import Message, keys
 from ddhcp.dhcp import constants as c
 from ddhcp.swarm import command_of
 from ddhcp.swarm import constants as wire
@@ -202,3 +203,102 @@ def test_a_client_that_moves_to_its_reservation_frees_its_old_address_at_both_se
     lan.run_for(5)
     assert lan.held[1] == address ^ 1
     assert [disk.leases[address].state for disk in lan.disks] == ["released"] * 2
+
+
+def granting(lan: VirtualLan):
+    return lan.nodes[0]._components._granting
+
+
+def request_of(row, *, is_discover: bool = False) -> ClientRequest:
+    request = ClientRequest(row.identity, row.chaddr, 0, None, LEASE_S, None)
+    request.is_discover = is_discover
+    request.in_use = 0
+    return request
+
+
+@pytest.mark.interpreted
+@pytest.mark.parametrize(
+    ("change", "servers", "is_discover", "is_released"),
+    [
+        ("none", None, False, False),
+        ("reservation", None, False, True),
+        ("range", None, False, True),
+        ("reservation", [0], False, False),
+        ("reservation", None, True, False),
+    ],
+)
+def test_an_address_just_granted_is_freed_by_a_move_only_if_no_server_would_renew_it(
+    change: str, servers: list[int] | None, is_discover: bool, is_released: bool
+) -> None:
+    lan, address = with_client()
+    chosen = address ^ 1
+    policies = {
+        "none": Policy(),
+        "reservation": Policy(reservations=(Reservation((mac(1),), address=chosen),)),
+        "range": Policy(ranges=(AddressRange(chosen, chosen),)),
+    }
+    renew(lan, {})
+    lan.reconfigure(servers, policy=policies[change])
+    lan.run_for(10)
+    granting(lan).bind(request_of(lan.disks[0].leases[address], is_discover=is_discover), chosen, lan.now)
+    assert (lan.nodes[0].inspect.record(address).released_at is not None) == is_released
+
+
+def with_ia() -> tuple[Lan6, object]:
+    """Return a server with one IPv6 lease, and its row."""
+    lan = Lan6(1)
+    assert lan.client(kinds=(NA,)).boot()
+    (row,) = lan.disks[0].leases.values()
+    return lan, row
+
+
+def test_an_ia_keeps_its_former_address_until_the_reply_grants_another() -> None:
+    lan, row = with_ia()
+    chosen = row.address ^ 1
+    inspect = lan.nodes[0].inspect
+    granting(lan).bind(Applicant(row.identity, row.chaddr, 0, None, LEASE_S, None), chosen, lan.now)
+    assert inspect.record(chosen).ipv6.address == inspect.slots.prefix_at(chosen).first
+    granting(lan).leave_former(row.address, chosen, keys.ia_identity(NA, 1, b"other"), lan.now)
+    assert inspect.record(row.address).state == "leased"
+    granting(lan).leave_former(row.address, chosen, row.identity, lan.now)
+    assert inspect.record(row.address).state == "released"
+
+
+def test_the_description_of_a_forwarded_grant_is_stored_once_and_prolongs_nothing() -> None:
+    lan, row = with_ia()
+    key = keys.ia_identity(NA, 1, b"whole duid")
+    ipv6 = replace(row.ipv6, next_hop=9)
+    for _ in range(2):
+        granting(lan).describe(lan.nodes[0]._leases.at(row.address), key, ipv6, lan.now + 5)
+    found = lan.nodes[0]._leases.row(row.address)
+    assert (found.identity, found.ipv6.next_hop, found.generation) == (key, 9, row.generation + 1)
+    assert (found.expires_at, found.granted_s, found.fqdn_flags) == (row.expires_at, row.granted_s, -1)
+
+
+@pytest.mark.parametrize(("most", "is_reached"), [(0, False), (1, True), (2, False)])
+def test_the_limit_of_identities_counts_the_leases_of_a_mac_address(most: int, is_reached: bool) -> None:
+    lan, address = with_client(1, policy=Policy(limits=Limits(identities_per_mac=most)))
+    scope = lan.nodes[0]._leases.plan.scope_at(address)
+    assert granting(lan).has_max_identities(mac(1).ljust(16, b"\0"), scope) == is_reached
+
+
+def test_a_lent_address_is_set_aside_as_long_as_an_offer() -> None:
+    lan, address = with_client(1)
+    granting(lan).lend(address ^ 1, keys.for_chaddr(mac(2)), mac(2).ljust(16, b"\0"), lan.now)
+    assert lan.nodes[0].inspect.lease(address ^ 1).expires_at == lan.now + 12
+
+
+def test_a_grant_without_an_offer_stores_the_name_and_cached_renewals_change_nothing() -> None:
+    lan, address = with_client(1)
+    lan.held[1] = address ^ 1
+    for _ in range(4):
+        renew(lan, {12: b"tv"}, client=2)
+        row = lan.disks[0].leases[address ^ 1]
+        assert (row.hostname, row.fqdn_flags) == (b"tv", -1)
+        lan.run_for(30)
+
+
+def test_the_offer_decides_that_a_first_lease_is_short() -> None:
+    lan = VirtualLan(1, policy=Policy(ranges=(AddressRange(0x0A000090, 0x0A000097),)))
+    clients = lan.arrive(8)
+    assert (lan.granted[clients[0]], lan.granted[clients[-1]]) == (LEASE_S, 120)

@@ -50,6 +50,7 @@ def lease_of(client: Client, reported_at: float) -> StoredLease:
         if name is not None and len(data) == size:
             is_bytes = isinstance(getattr(lease, name), bytes)
             setattr(lease, name, data if is_bytes else int.from_bytes(data, signed=True))
+    lease.chaddr = lease.chaddr[:CHADDR_SIZE].ljust(CHADDR_SIZE, b"\0")
     return lease
 
 
@@ -60,4 +61,4 @@ def _assumed_holder(client: Client) -> tuple[bytes, bytes]:
         key = keys.ia_identity(keys.IA_PD if binding.is_prefix else keys.IA_NA, binding.iaid, binding.duid)
         return key, keys.ia_chaddr(key)
     key = keys.for_client_id(client.client_id) if client.client_id else keys.for_chaddr(client.mac)
-    return key, client.mac.ljust(CHADDR_SIZE, b"\0")
+    return key, client.mac
