@@ -71,7 +71,7 @@ class HostTable:
     ``addresses``: the keys of ``by_address``, ascending. ``edges``: those for which :func:`is_edge` holds.
     ``special``: those that are not :attr:`~Reservation.is_plain`; :meth:`replacing` adds to the end.
     ``rivals``: those that share an identifier or address with another, in order.
-    ``origin``: the ``addresses`` of the table that this one is derived from, and those that only one of them has.
+    ``origin``: the ``addresses`` of the table that this one is derived from, and those whose host was edited since.
     """
 
     reservations: tuple[Reservation, ...] = ()
@@ -104,8 +104,16 @@ class HostTable:
     def changed_addresses(self, before: HostTable) -> set[Address]:
         """Return the addresses that only one of the two tables reserves."""
         if self.origin is not None and self.origin[0] is before.addresses:
-            return set(self.origin[1])
+            return {x for x in self.origin[1] if (x in self.by_address) != (x in before.by_address)}
         return self.by_address.keys() ^ before.by_address.keys()
+
+    def edited_addresses(self, before: HostTable) -> set[Address]:
+        """Return the addresses whose reservation may differ between the two tables; all, unless they are related."""
+        if self is before:
+            return set()
+        if self.origin is not None and self.origin[0] is before.addresses:
+            return set(self.origin[1])
+        return self.by_address.keys() | before.by_address.keys()
 
     def replacing(
         self, removed: Sequence[Reservation], added: Sequence[Reservation], result: tuple[Reservation, ...]
@@ -140,7 +148,7 @@ class HostTable:
         old, new = ({host.address for host in hosts if host.address is not None} for hosts in (removed, added))
         return HostTable(
             result, by_identifier, by_address, addresses, edges, tuple(special), self.rivals, self.local,
-            (self.addresses, frozenset(old ^ new)),
+            (self.addresses, frozenset(old | new)),
         )  # fmt: skip
 
 

@@ -45,7 +45,9 @@ class Effects:
 
 def effects_of(before: AppliedConfig, after: AppliedConfig) -> Effects:
     """Compare two configurations. Safe in a thread."""
-    old, new = _hosts(before.policy), _hosts(after.policy)
+    addresses = sorted(after.policy.hosts.edited_addresses(before.policy.hosts))
+    old = _hosts(before.policy, addresses)
+    new = _hosts(after.policy, addresses)
     edited = {address: host for address, host in new.items() if old.get(address) is not host}
     reserved = {x: host for x, host in edited.items() if x not in old or old[x].fingerprint() != host.fingerprint()}
     raises_times = after.config.lead_time_s > before.config.lead_time_s
@@ -66,8 +68,11 @@ def effects_of(before: AppliedConfig, after: AppliedConfig) -> Effects:
     )
 
 
-def _hosts(policy: Policy) -> Mapping[Address, Reservation]:
-    return policy.hosts.by_address if policy.slots is None else policy.hosts.by_address | policy.slots.reserved
+def _hosts(policy: Policy, addresses: list[Address]) -> Mapping[Address, Reservation]:
+    """Return the hosts of these IPv4 addresses, and of all slots."""
+    by_address = policy.hosts.by_address
+    found = {address: by_address[address] for address in addresses if address in by_address}
+    return found if policy.slots is None else found | policy.slots.reserved
 
 
 def _bounds(applied: AppliedConfig) -> tuple[Pool, int]:
