@@ -87,7 +87,7 @@ def test_an_export_is_restored_with_or_without_the_old_settings(switch: Switch, 
     host.run(f"ddhcpctl deny {blocked.mac.hex(':')}; cp -a /etc/ddhcp {tmp_path}/etc")
     assert switch.lease(residents)
     text = host.run("ddhcpctl config show").stdout
-    export = tmp_path / "ddhcp.toml"
+    export = tmp_path / "export.txt"
     export.write_text(text, encoding="utf-8-sig", newline="\r\n")
     assert "config apply" in refusal(host, export)
 

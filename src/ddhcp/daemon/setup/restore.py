@@ -55,7 +55,9 @@ def find_backup(options: argparse.Namespace) -> Path | None:
 def find_export(options: argparse.Namespace) -> Export | None:
     """Return the exported configuration that ``--from`` names, if it does. Raises :class:`StartError` or OSError."""
     paths = [Path(each) for each in options.old_files or ()]
-    if len(paths) != 1 or not paths[0].is_file() or not is_own_configuration(paths[0]):
+    if len(paths) != 1 or not paths[0].is_file():
+        return None
+    if not is_own_configuration(paths[0]) and b"[[subnet]]" not in paths[0].read_bytes():
         return None
     _require_no_policy_flags(options)
     return Export(paths[0])
