@@ -61,8 +61,8 @@ INTERFACES_TIMEOUT_S = 10.0  # the daemon looks for foreign DHCP servers for fiv
 _POLL_S = 0.2
 _EXIT_INTERRUPTED = 130
 _HEADER = """\
-# The settings of this server alone; `ddhcp --print-config` lists all. Ranges,
-# options and reservations are shared: ddhcpctl config show
+# The settings of this server alone. To list all: ddhcp -F FILE --print-config
+# Ranges, options and reservations are shared: ddhcpctl config show
 """
 _LOCAL_KEYS = {
     "client_interface": schema.CLIENT_INTERFACES.key,
