@@ -1,0 +1,162 @@
+/* The ledger of terms and losses (docs/protocol.md, "Terms and holds").
+ *
+ * Property: the address is never leased to two clients at once (the assertion in the heirs' last step).
+ *
+ * A server leases the address to client 1 without its partner's knowledge, and is lost. Two heirs may lease the address
+ * to client 2 when their hold is over: that partner, the witness, and a newcomer. The newcomer is a server that joins,
+ * or the lost machine with a new disk. The operator changes the lease time and the lead time at any moment. The heirs'
+ * own settings do not appear, because no hold reads them. README.md lists the assumptions.
+ */
+
+#ifndef BOUND
+#define BOUND 0 /* 1: the heirs store a binding of client 1; 0: the address looks free to them */
+#endif
+
+/* Each rule can be left out with -DWITHOUT=NAME. */
+#define ACKNOWLEDGED_TERMS 1       /* a server uses higher terms only once the witness has stored them */
+#define LOWERS_BEFORE_TELLING 2    /* and gives up the higher terms before it tells lower ones */
+#define FORMER_TERMS_COUNT 3       /* a lowered term counts until its leases have ended */
+#define ABSENCE_UNCOVERS 4         /* a witness that is back from an absence does not cover the loss */
+#define ONLY_WITNESS_COVERS 5      /* nor does a newcomer */
+#define NEWCOMER_CONFIRMS_NOBODY 6 /* contact with a newcomer ends the witness's doubt only after the verdict */
+#define VERDICT_STAYS 7            /* a new disk or a restart does not replace the stored verdict */
+#define LENGTHENING_IS_STORED 8    /* a binding's term grows only with a replica, unless the witness has handed over */
+/* An assumption, which can be left out in the same way. */
+#define JOIN_IS_NOT_MISSED 9       /* a server that reaches the witness after the join reaches the newcomer too */
+#if defined(WITHOUT) && !WITHOUT
+#error WITHOUT names no rule or assumption
+#endif
+#ifndef WITHOUT
+#define WITHOUT 0
+#endif
+#define RULE(name) (WITHOUT != name)
+#define NEEDS(name, condition) (WITHOUT == name || (condition))
+
+#define SHORT 2 /* ticks of a lease; a lead time is 1 or 2 */
+#define LONG 3
+
+#define WITNESS 0
+#define NEWCOMER 1
+
+/* The server that is lost. */
+bit runs = 1;
+bit serves_alone;
+byte lease = SHORT, lead = 1;               /* configured */
+byte agreed_lease = SHORT, agreed_lead = 1; /* acknowledged */
+bit is_told;                                /* the witness has stored the configured terms */
+
+/* Its row at each heir. */
+byte row_lease[2] = SHORT, row_lead[2] = 1;
+byte former_lease_for[2], former_lead_for[2];
+bit is_lost[2], is_covered[2];
+byte lost_for[2];
+
+byte binding_term = SHORT;
+bit is_confirmed = 1; /* the witness's standing */
+bit has_joined;
+
+/* The ground truth: the rest of the lease that no heir knows. */
+byte holder_remaining;
+
+#define less(a) (a - (a > 0))
+#define larger(a, b) (a > b -> a : b)
+#define smaller(a, b) (a < b -> a : b)
+#define usable_lease (RULE(ACKNOWLEDGED_TERMS) -> smaller(lease, agreed_lease) : lease)
+#define usable_lead (RULE(ACKNOWLEDGED_TERMS) -> smaller(lead, agreed_lead) : lead)
+#define unheard_renewal (RULE(LENGTHENING_IS_STORED) -> smaller(usable_lease, binding_term) : usable_lease)
+#define unheard_lease (serves_alone -> usable_lease : (BOUND -> unheard_renewal : usable_lead))
+#define are_full_leases_over(h) (lost_for[h] >= row_lease[h] && !former_lease_for[h])
+#define are_short_leases_over(h) (BOUND -> lost_for[h] >= binding_term : lost_for[h] >= row_lead[h] && !former_lead_for[h])
+#define is_hold_over(h) (is_lost[h] && are_short_leases_over(h) && (is_covered[h] || are_full_leases_over(h)))
+#define reaches_witness (runs && NEEDS(JOIN_IS_NOT_MISSED, !has_joined))
+
+inline judge(h, covers) {
+    is_lost[h] = 1;
+    lost_for[h] = 0;
+    is_covered[h] = covers
+}
+
+active proctype server() {
+end:
+    do
+    :: d_step { runs ->
+        printf("the operator changes the lease time\n");
+        lease = SHORT + LONG - lease;
+        is_told = 0 }
+    :: d_step { runs ->
+        printf("the operator changes the lead time\n");
+        lead = 3 - lead;
+        is_told = 0 }
+    :: d_step { reaches_witness ->
+        printf("the witness stores the terms\n");
+        agreed_lease = (RULE(LOWERS_BEFORE_TELLING) -> smaller(lease, agreed_lease) : agreed_lease);
+        agreed_lead = (RULE(LOWERS_BEFORE_TELLING) -> smaller(lead, agreed_lead) : agreed_lead);
+        former_lease_for[WITNESS] =
+            (RULE(FORMER_TERMS_COUNT) && lease < row_lease[WITNESS] -> row_lease[WITNESS] : former_lease_for[WITNESS]);
+        former_lead_for[WITNESS] =
+            (RULE(FORMER_TERMS_COUNT) && lead < row_lead[WITNESS] -> row_lead[WITNESS] : former_lead_for[WITNESS]);
+        row_lease[WITNESS] = lease;
+        row_lead[WITNESS] = lead;
+        is_told = 1 }
+    :: d_step { runs && is_told ->
+        printf("the acknowledgement arrives\n");
+        agreed_lease = lease;
+        agreed_lead = lead }
+    :: d_step { runs ->
+        printf("the server leases the address to client 1\n");
+        holder_remaining = larger(holder_remaining, unheard_lease) }
+    :: d_step { (runs || is_lost[WITNESS]) && !has_joined ->
+        printf("the server, back with its disk if it was down, synchronises with the witness\n");
+        runs = 1;
+        serves_alone = 0;
+        is_confirmed = 1;
+        is_lost[WITNESS] = 0;
+        lost_for[WITNESS] = 0;
+        binding_term = (BOUND && holder_remaining -> larger(binding_term, usable_lease) : binding_term);
+        holder_remaining = 0 }
+    :: d_step { reaches_witness ->
+        printf("the witness hands over, and starts again later\n");
+        serves_alone = 1;
+        is_confirmed = 0 }
+    :: d_step { runs ->
+        printf("the server fails\n");
+        runs = 0 }
+    od
+}
+
+active proctype heirs() {
+end:
+    do
+    :: d_step { !runs && NEEDS(VERDICT_STAYS, !is_lost[WITNESS]) ->
+        printf("the witness declares the server down, or finds its store lost\n");
+        judge(WITNESS, NEEDS(ABSENCE_UNCOVERS, is_confirmed)) }
+    :: d_step { !runs && has_joined && !is_lost[NEWCOMER] ->
+        printf("the newcomer does so\n");
+        judge(NEWCOMER, !RULE(ONLY_WITNESS_COVERS)) }
+    :: d_step {
+        printf("the newcomer gets the ledger of the witness\n");
+        has_joined = 1;
+        row_lease[NEWCOMER] = row_lease[WITNESS];
+        row_lead[NEWCOMER] = row_lead[WITNESS];
+        former_lease_for[NEWCOMER] = former_lease_for[WITNESS];
+        former_lead_for[NEWCOMER] = former_lead_for[WITNESS];
+        is_lost[NEWCOMER] = is_lost[WITNESS];
+        is_covered[NEWCOMER] = is_covered[WITNESS];
+        lost_for[NEWCOMER] = lost_for[WITNESS] }
+    :: d_step { has_joined && NEEDS(NEWCOMER_CONFIRMS_NOBODY, is_lost[WITNESS]) ->
+        printf("the witness synchronises with the newcomer\n");
+        is_confirmed = 1 }
+    :: d_step {
+        printf("tick\n");
+        lost_for[WITNESS] = lost_for[WITNESS] + (is_lost[WITNESS] && lost_for[WITNESS] < LONG);
+        lost_for[NEWCOMER] = lost_for[NEWCOMER] + (is_lost[NEWCOMER] && lost_for[NEWCOMER] < LONG);
+        former_lease_for[WITNESS] = less(former_lease_for[WITNESS]);
+        former_lease_for[NEWCOMER] = less(former_lease_for[NEWCOMER]);
+        former_lead_for[WITNESS] = less(former_lead_for[WITNESS]);
+        former_lead_for[NEWCOMER] = less(former_lead_for[NEWCOMER]);
+        holder_remaining = less(holder_remaining) }
+    :: d_step { is_hold_over(WITNESS) || is_hold_over(NEWCOMER) ->
+        printf("the address is leased to client 2\n");
+        assert(holder_remaining == 0) }
+    od
+}
