@@ -197,6 +197,7 @@ class Node:
             components.data_loss.restore(event.node, event.replica_sets)
             context.has_partner = event.node.has_partner
             components.standing.restore(event.node)
+            components.losses.restore(event.node, now)
             if not context.link_up:
                 components.identity.restore(event.node)
         self._peers.older.is_upgraded = is_upgrade(event)
@@ -209,7 +210,10 @@ class Node:
         for peer in event.peers:
             components.persisted_peers.restore(peer, now)
         if self._peers.partners:
-            components.partners.restore_known_terms(event.leases, now)
+            components.times.assume_from(event.leases, now)
+        if context.served:
+            components.times.note_serving(now)
+        components.authority.note_hosts()
         context.internal_events += [PeerChanged(partner) for partner in self._peers.partners.values()]
         components.detector.review_routes()
         components.absences.on_start(event, now)

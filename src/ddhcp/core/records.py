@@ -41,8 +41,8 @@ class StoredPeer:
     it is a failover partner, else 0. ``is_down``: it was declared down. ``has_resigned``: it has handed over.
     ``locator``: where it is reached, b"" if at ``address``. ``capabilities``: from its HELLO, 0 if unknown.
     ``silent_s``: for how long this node has listened for it in vain. ``sequence``: its latest commit sequence.
-    ``protected_until``: until then it may have leases although it is down. ``retired_at``: when it was retired.
-    ``served_until``: when it can last have granted a lease that is unknown here; None if that is unknown.
+    ``protected_until``: the end of its unknown leases, before version 0.7. ``retired_at``: when it was retired.
+    ``served_until``: when it can last have granted a lease that is unknown here, in version 0.6.
     ``takeover_rank``: how far it has served alone while it did not hear this node; 0 after a synchronisation.
     """
 
@@ -72,6 +72,7 @@ class StoredNode:
     if that is ``address``. ``alive_at``: when it last ran in step with its partners, None if that is unknown.
     ``has_resigned``: it handed over at a clean stop, and has not synchronised since.
     ``forgotten_until``: until then a partner that it does not know may have leases; None without a sign of that.
+    ``ledger``: the encoded terms and losses of the partners, with instants relative to ``ledger_at``.
     """
 
     address: NodeIdentity
@@ -82,6 +83,8 @@ class StoredNode:
     alive_at: float | None = None
     has_resigned: bool = False
     forgotten_until: float | None = None
+    ledger: bytes = b""
+    ledger_at: float = 0.0
 
 
 @dataclass(slots=True, frozen=True)

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from ..primitives.identifiers import Address, BlockIndex
 from .authority.authority import Authority
+from .authority.losses import Losses
 from .authority.partners import Partners
 from .authority.standing import CURRENT, Standing
 from .authority.waits import Waits
@@ -87,6 +88,7 @@ from .ownership.peer_claims import PeerClaims
 from .ownership.relayed_claims import RelayedClaims
 from .replication.data_loss import DataLoss
 from .replication.lease_sync import Channels
+from .replication.ledger_exchange import LedgerExchange
 from .replication.replica_selection import ReplicaSelector
 from .replication.sync_encoding import Encoder
 from .replication.sync_receiver import SyncReceiver
@@ -128,8 +130,9 @@ class Components(State):
 
         # authority: this node's standing, its partners' states, and what it may do in each block
         standing = self.standing = Standing(self)
-        partners = self.partners = Partners(self, standing)
-        waits = self.waits = Waits(self, standing, partners)
+        losses = self.losses = Losses(self, standing)
+        partners = self.partners = Partners(self, standing, losses)
+        waits = self.waits = Waits(self, standing, losses, partners)
         authority = self.authority = Authority(self, standing, partners, waits)
 
         # membership: peer discovery and failure detection
@@ -157,9 +160,7 @@ class Components(State):
         claimer = self.claimer = BlockClaimer(self, standing, waits, learning, placement, arbitration, claims)
         orphans = self.orphans = Orphans(self, placement, claimer)
         relayed = self.relayed = RelayedClaims(self, learning, sync, claims, arbitration, announcer, orphans)
-        own_blocks = self.own_blocks = OwnBlocks(
-            self, self.waits, persisted_claims, arbitration, announcer, claimer, orphans
-        )
+        own_blocks = self.own_blocks = OwnBlocks(self, persisted_claims, arbitration, announcer, claimer, orphans)
         peer_claims = self.peer_claims = PeerClaims(
             self, activity, sync, persisted_claims, arbitration, announcer, claimer, orphans, own_blocks, relayed
         )
@@ -170,8 +171,9 @@ class Components(State):
 
         # replication: replica selection and the exchange of lease records
         encoder = Encoder(self, standing, partners, waits)
-        data_loss = self.data_loss = DataLoss(self, standing)
-        channels = self.channels = Channels(self, partners, detector, encoder, data_loss)
+        data_loss = self.data_loss = DataLoss(self, standing, losses)
+        ledger_exchange = LedgerExchange(self, losses, partners, data_loss)
+        channels = self.channels = Channels(self, partners, detector, encoder, data_loss, ledger_exchange)
         selector = ReplicaSelector(self, placement, detector, channels)
 
         # bindings: all changes of lease records
@@ -185,7 +187,7 @@ class Components(State):
         termination = self.termination = Termination(self, authority, publisher, agreement)
         self.address_space = AddressSpace(self, ownership)
         unclaimed = UnclaimedBlocks(self, standing, partners, authority, learning, lease_times)
-        self.ended_reservations = EndedReservations(self, publisher, unclaimed)
+        self.ended_reservations = EndedReservations(self, losses, publisher, unclaimed)
         granting = self._granting = Granting(
             self, partners, authority, lease_times, order, publisher, ack_gate, selector, termination
         )
@@ -214,10 +216,10 @@ class Components(State):
             self, standing, partners, discovery, detector, ownership, channels, data_loss, self.supervisor
         )
         self.first_contact = FirstContact(self, standing, discovery, detector, ownership)
-        self.handover = Handover(self, standing, partners, channels, publisher, balancer)
+        self.handover = Handover(self, standing, losses, partners, channels, publisher, balancer)
         roster = self.roster = RosterExchange(self, partners, discovery, detector, self.persisted_peers, channels)
         self.identity = OwnIdentity(
-            self, detector, self.persisted_peers, peer_claims, channels, data_loss, self.restorer, roster
+            self, detector, self.persisted_peers, peer_claims, channels, data_loss, self.restorer, roster, losses
         )
 
         # who may have an address; its conflict probes run on the client links
@@ -334,10 +336,9 @@ class Components(State):
             self.policies.stand_ins = self.dhcp6.links.stand_ins()
             self.load_balancer.own_slots = self.dhcp6.links.own_slots
         self.times.follow_configuration()
-        self.channels.confirm_lease_time(now)
         self._advertise_links(now, only)
         if self.context.served:
-            self.times.note_serving(self.partners.agreed_at(now), now)
+            self.times.note_serving(now)
 
     def _advertise_links(self, now: float, only: set[Address] | None = None) -> None:
         served = self.policies.subnets.served()
@@ -374,11 +375,24 @@ class Components(State):
         if self.standing.state is not CURRENT or not self.context.can_commit or self.standing.has_forgotten(now):
             self.absences.review(now)
             self._dispatch(now)
+        if self.ledger.needs_review:
+            self._review_ledger(now)
         if sets.to_review or self.table.changed:
             self.supervisor.review_queued(now)
             self._dispatch(now)
+        if self.ledger.needs_review or (sets.to_compare and self.context.has_partner):  # the members may have changed
+            self._review_ledger(now)
+        if self.ledger.is_unsaved:
+            self.data_loss.save_ledger(now)
         if sets.to_send or sets.to_compare:
             self.channels.send_sets(now)
+
+    def _review_ledger(self, now: float) -> None:
+        self.losses.review(now)
+        if self.ledger.have_holds_changed:
+            self.ledger.have_holds_changed = False
+            self.supervisor.review_all()
+        self.channels.send_ledger(now)
 
     def _dispatch(self, now: float) -> None:
         """Deliver internal events to the higher layers, including those that this causes."""
@@ -439,7 +453,8 @@ class Components(State):
     def _on_peer_changed(self, peer: Peer, now: float) -> None:
         if peer.partner_address and not self.context.has_partner:
             self.context.has_partner = True
-            self.context.effects.append(self.data_loss.row())
+            self.ledger.note_changed()  # it is stored with that fact
+        self.ledger.needs_review = True
         self.persisted_peers.changed(peer, now)
         self.detector.watch(now)
         self.absences.review(now)

@@ -200,6 +200,7 @@ def _write_row(db: sqlite3.Connection, effect: StoreEffect, keys: BlockKeys, to_
         _insert(
             db, "node", 1, node.address, node.node_id, node.sequence, node.has_partner, node.link_address,
             shifted(node.alive_at, to_wall), node.has_resigned, shifted(node.forgotten_until, to_wall),
+            node.ledger, node.ledger_at + to_wall if node.ledger else 0.0,
         )  # fmt: skip
     elif isinstance(effect, SaveReplicaSet):
         _write_replica_set(db, keys.key(effect.replica_set.index), effect.replica_set, to_wall)

@@ -64,12 +64,14 @@ where typeof(mac) = 'blob' and length(mac) = 6 and (address is null or address b
     and typeof(author) = 'blob' and length(author) = 8 and is_removed in (0, 1)
 """
 _VALID_NODE = """
-select address, node_id, sequence, has_partner, link_address, alive_at, has_resigned, forgotten_until from node
+select address, node_id, sequence, has_partner, link_address, alive_at, has_resigned, forgotten_until, ledger, ledger_at
+from node
 where typeof(address) = 'blob' and length(address) = 16 and typeof(node_id) = 'blob' and length(node_id) = 8
     and typeof(sequence) = 'integer' and sequence >= 0 and has_partner in (0, 1)
     and typeof(link_address) = 'blob' and length(link_address) in (0, 16) and has_resigned in (0, 1)
     and (alive_at is null or typeof(alive_at) = 'real' and abs(alive_at) < 1e11)
     and (forgotten_until is null or typeof(forgotten_until) = 'real' and abs(forgotten_until) < 1e11)
+    and typeof(ledger) = 'blob' and typeof(ledger_at) = 'real' and abs(ledger_at) < 1e11
 """
 _IS_VALID_MEMBER = """
 typeof(node) = 'blob' and length(node) in (0, 16) and typeof(rank) = 'integer' and rank between 0 and 4294967295
@@ -143,7 +145,8 @@ def read_contents(db: sqlite3.Connection, keys: BlockKeys, to_boot: float) -> St
         for mac, address, name, version, author, is_removed in db.execute(_VALID_HOSTS)
     ]
     found.replica_sets = _read_replica_sets(db, keys, to_boot)
-    for address, node_id, sequence, has_partner, link_address, alive_at, has_resigned, until in db.execute(_VALID_NODE):
+    for row in db.execute(_VALID_NODE):
+        address, node_id, sequence, has_partner, link_address, alive_at, has_resigned, until, ledger, ledger_at = row
         alive_at = shifted(alive_at, to_boot)
         found.node = StoredNode(
             address,
@@ -154,6 +157,8 @@ def read_contents(db: sqlite3.Connection, keys: BlockKeys, to_boot: float) -> St
             alive_at,
             bool(has_resigned),
             shifted(until, to_boot),
+            ledger,
+            ledger_at + to_boot if ledger else 0.0,
         )
     found.has_history = bool(db.execute("select exists (select 1 from past)").fetchone()[0])
     rows = sum(db.execute(f"select count(*) from {table}").fetchone()[0] for table in _COUNTED_TABLES)

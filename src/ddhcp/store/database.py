@@ -381,6 +381,7 @@ class SqliteStore:
             db.execute("update peer set known_until = known_until + ?1, served_until = served_until + ?1", (step,))
             db.execute("update peer set protected_until = protected_until + ?1, retired_at = retired_at + ?1", (step,))
             db.execute("update node set alive_at = alive_at + ?1, forgotten_until = forgotten_until + ?1", (step,))
+            db.execute("update node set ledger_at = ledger_at + ?", (step,))
             db.execute("update replica_member set lost_at = lost_at + ?", (step,))
             db.execute("update lease set expires_at = expires_at + ?", (step,))
             db.execute("update lease set held_until = held_until + ? where held_until != 0", (step,))

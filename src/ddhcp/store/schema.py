@@ -97,5 +97,9 @@ MIGRATIONS = (
     alter table peer add column takeover_rank integer not null default 0;
     alter table node add column forgotten_until real;
     """,
+    """
+    alter table node add column ledger blob not null default x'';
+    alter table node add column ledger_at real not null default 0.0;
+    """,
 )
 WIDE_SLOTS_SINCE = 9

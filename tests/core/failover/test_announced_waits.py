@@ -77,7 +77,7 @@ def test_a_host_that_the_lost_survivor_knew_gets_its_address_at_the_announced_ti
     perform(lan, survivor, "wait kill survivor-down")
     ends_at = announced_ends(lan)
     (at,) = {round(ends_at[address]) for address in hosts.values()}
-    assert at < max(ends_at.values()) - 600
+    assert at < lan.now + LEASE_S - 600, "the loss of the survivor has not prolonged the hold"
     lan.run_until(at - 10)
     assert announced_ends(lan)[hosts[900]] == pytest.approx(at, abs=1)
     lan.run_until(at + 1)
@@ -301,8 +301,8 @@ def test_a_lowered_lease_time_does_not_count_for_servers_that_have_missed_it():
 
 @pytest.mark.slow
 @pytest.mark.parametrize("survivor", [0, 1])
-@pytest.mark.parametrize(("later_s", "wait_s"), [(LEASE_S / 2, LEASE_S), (1.3 * LEASE_S, 900)])
-def test_after_a_power_cut_a_lowered_lease_time_counts_if_the_longer_leases_had_run_out(survivor, later_s, wait_s):
+@pytest.mark.parametrize(("later_s", "wait_s"), [(LEASE_S / 2, LEASE_S / 2 - LEAD_S), (1.3 * LEASE_S, 900)])
+def test_after_a_power_cut_a_lowered_lease_time_counts_as_the_longer_leases_run_out(survivor, later_s, wait_s):
     lan = lan_with_leases()
     staying = lan.arrive(2)
     lan.set_lease_time(900)

@@ -1,9 +1,10 @@
 """Random edits, restarts and replacements around the loss of a server that has leased unheard give no duplicate.
 
-A history leaves out the combinations of steps that can lead to a situation under "Limits" in
-docs/how-to/two-servers.md, also where their timing would be harmless.
+A history leaves out one situation under "Limits" in docs/failover.md: a server that starts alone with a stale or empty
+store. DDHCP_HISTORY_SEEDS=FIRST-LAST selects other seeds.
 """
 
+import os
 import random
 
 import pytest
@@ -16,14 +17,16 @@ pytestmark = pytest.mark.slow
 
 TIMES_S = (300, 900, 2400, 5000)
 IN_CLASS = (1, 2, 3, 4, 5, 900, 901)
+LEAD_TIMES_S = (120, 600, 1500)
 NEW = 2
+FIRST_SEED, LAST_SEED = map(int, os.environ.get("DDHCP_HISTORY_SEEDS", "0-39").split("-"))
 
 
 class History:
     def __init__(self, seed):
         self.rng = rng = random.Random(seed)
         self.survivor, self.lost = rng.sample((0, 1), 2)
-        self.times_s = {"default": rng.choice(TIMES_S), "class": rng.choice(TIMES_S)}
+        self.times_s = {kind: rng.choice(TIMES_S) for kind in ("default", "class", "host")}
         self.lan = lan = VirtualLan(seed=seed, pool=Pool(0x0A000080, 25, 8), lease_time_s=self.times_s["default"])
         self.clients = lan.arrive(12)
         free = sorted(set(range(0x0A000081, 0x0A0000FF)).difference(lan.held.values()))
@@ -33,8 +36,11 @@ class History:
 
     def configure(self):
         profile = Profile(lease_time_s=self.times_s["class"])
+        own = {902: Profile(lease_time_s=self.times_s["host"]), 903: Profile(lease_time_s=self.times_s["host"])}
         policy = Policy(
-            reservations=tuple(Reservation((mac(host),), address=x) for host, x in self.hosts.items()),
+            reservations=tuple(
+                Reservation((mac(host),), address=x, profile=own.get(host, Profile())) for host, x in self.hosts.items()
+            ),
             classes=(ClientClass("some", mac_prefixes=tuple(map(mac, IN_CLASS)), profile=profile),),
         )
         self.lan.reconfigure(lease_time_s=self.times_s["default"], policy=policy)
@@ -43,6 +49,16 @@ class History:
     def edit(self):
         self.times_s[self.rng.choice(list(self.times_s))] = self.rng.choice(TIMES_S)
         self.configure()
+
+    def edit_one_file(self):
+        name, values = self.rng.choice([("lease_time_s", TIMES_S), ("lead_time_s", LEAD_TIMES_S)])
+        self.lan.reconfigure([self.rng.choice(self.lan.running())], **{name: self.rng.choice(values)})
+        self.lan.run_for(10)
+
+    def restart_cleanly(self):
+        server = self.rng.choice(self.lan.running())
+        self.lan.stop(server)
+        self.lan.start(server)
 
     def serve_together(self):
         self.lan.renew(self.clients)
@@ -54,6 +70,8 @@ class History:
         lan = self.lan
         {"stop": lan.stop, "crash": lan.kill}.get(how, lambda _: lan.partition())(self.survivor)
         lan.run_for(80 if how == "noticed-cut" else 0)
+        if self.rng.random() < 0.3:
+            self.edit_one_file()
         lan.renew(self.clients, at=self.lost)
         for host in self.hosts:
             lan.boot(host, at=self.lost)
@@ -79,19 +97,26 @@ class History:
         self.lan.kill(self.survivor)
         self.lan.declare_down(self.survivor, at=NEW)
 
-    def go_on(self, *, has_served_alone, is_raised_lately):
+    def go_on(self):
         """Take one of the steps that are possible now."""
         lan, done = self.lan, set(self.steps)
-        actions = {"edit": self.edit, "wait": lambda: lan.run_for(650), "arrive": lambda: lan.arrive(30)}
-        is_open = not done & {"retire", "reinstall", "come-back", "lose-survivor"}
-        may_start = not (is_raised_lately and "edit" in done)
+        actions = {
+            "edit": self.edit,
+            "edit-one-file": self.edit_one_file,
+            "wait": lambda: lan.run_for(650),
+            "arrive": lambda: lan.arrive(30),
+            "restart": lambda: lan.start(self.rng.choice(lan.running())),
+            "clean-restart": self.restart_cleanly,
+        }
+        is_missing = self.lost in lan.stopped
+        may_declare = is_missing and "retire" not in done
         offered = {
-            "retire": (is_open, lambda: lan.retire(self.lost, at=self.survivor)),
-            "come-back": (is_open, self.come_back),
-            "reinstall": (is_open and may_start and not has_served_alone and "unreserve" not in done, self.reinstall),
-            "unreserve": (self.hosts and "reinstall" not in done, self.unreserve),
-            "restart": (may_start, lambda: lan.start(self.rng.choice(lan.running()))),
-            "join": (may_start and not done & {"join", "reinstall"}, lan.join),
+            "peer-down": (may_declare, lambda: lan.declare_down(self.lost, at=lan.running()[0])),
+            "retire": (may_declare, lambda: lan.retire(self.lost, at=lan.running()[0])),
+            "come-back": (is_missing, self.come_back),
+            "reinstall": (is_missing or "reinstall" in done, self.reinstall),
+            "unreserve": (self.hosts, self.unreserve),
+            "join": ("join" not in done, lan.join),
             "lose-survivor": ("join" in done and self.survivor in lan.running(), self.lose_survivor),
         }
         actions |= {name: action for name, (is_possible, action) in offered.items() if is_possible}
@@ -100,20 +125,19 @@ class History:
         lan.run_for(30)
 
 
-@pytest.mark.parametrize("seed", range(40))
+@pytest.mark.parametrize("seed", range(FIRST_SEED, LAST_SEED + 1))
 def test_no_address_is_leased_twice(seed):
     history = History(seed)
     lan, rng = history.lan, history.rng
     how = rng.choice(("cut", "cut", "noticed-cut", "noticed-cut", "stop", "crash"))
     history.serve_together()
-    is_raised_lately = how != "cut" and rng.random() < 0.5
-    for _ in range(rng.randrange(3)):
-        history.edit()
-    if not is_raised_lately:
+    for _ in range(rng.randrange(4)):
+        rng.choice((history.edit, history.edit_one_file))()
+    if rng.random() < 0.5:
         history.serve_together()
     history.fail(how)
-    for _ in range(7):
-        history.go_on(has_served_alone=how in ("stop", "crash"), is_raised_lately=is_raised_lately)
+    for _ in range(9):
+        history.go_on()
     for _ in range(2):
         lan.run_for(500)
         lan.arrive(RANGE_SIZE)

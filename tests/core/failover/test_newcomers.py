@@ -379,10 +379,10 @@ def test_the_end_of_the_short_leases_frees_nothing_in_a_subnet_that_only_the_old
 
 
 @pytest.mark.parametrize("survivor", [0, 1])
-def test_a_replacement_gives_its_own_reason_for_a_wait_that_follows_from_the_survivors_absence(survivor):
+def test_a_replacement_gives_the_survivors_reason_for_a_wait(survivor):
     lan = after_service_alone(survivor)
     perform(lan, survivor, "retire join")
-    assert {x.reason for x in shown_as_withheld(lan, NEW).values()} == {"never-met"}
+    assert {x.reason for x in shown_as_withheld(lan, NEW).values()} == {"served-alone"}
     for server in lan.running():
         lan.feed(server, e.EndWaits())
     lan.run_for(20)

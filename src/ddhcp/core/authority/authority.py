@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import math
+import struct
+import zlib
 from typing import Final
 
 from ...dhcp import keys
@@ -17,12 +19,17 @@ from ..state.internal_events import AddressesFree
 from ..state.lease import KEPT, LEASED, SELF, Lease, is_taken
 from ..state.replica_sets import NOBODY, SYNC_WAIT_S, ReplicaSet
 from . import states
-from .partners import Partners
+from .partners import PROPAGATION_S, Partners
 from .standing import DEMOTED, Standing
 from .states import AuthorityState
 from .waits import Waits
 
-PROPAGATION_S: Final = 5.0  # within which a reachable peer learns of a new reservation
+_JUST_BEFORE_S: Final = 1e-6
+
+
+def _hosts_digest(policy: Policy) -> int:
+    addresses = [*policy.hosts.addresses, *sorted(policy.slots.reserved if policy.slots is not None else ())]
+    return zlib.crc32(policy.hosts.local.fingerprints, zlib.crc32(struct.pack(f"!{len(addresses)}Q", *addresses)))
 
 
 def _reassigned(before: dict[Address, Reservation], after: dict[Address, Reservation]) -> list[Address]:
@@ -48,7 +55,6 @@ class Authority(Component):
         self._waits = waits
         self._standing = standing
         self._partners = partners
-        self._reserved_at: dict[Address, float] = {}  # addresses that were reserved since the start
         self._alike_at: dict[NodeIdentity, float] = {}  # by peer: its last message before an edit, if it agreed then
 
     # --- blocks -----------------------------------------------------------------------------------
@@ -94,7 +100,7 @@ class Authority(Component):
             return states.SYNCING
         # Rule 7. This node grants a lease during a partition and loses its disk; no member knows of the lease.
         # Rule 13. A partner that does not hear this node takes over, leases this node's free addresses, and dies.
-        if self._waits.is_recovering(replicas, SELF, now) or self._waits.has_missed_leases(index, now):
+        if now < self._waits.for_own_addresses(replicas).ends_at:
             return states.RECOVERING
         is_held = replicas.unknown_leases_until is not None or replicas.adopted_at is not None
         return states.HELD if is_held else states.NORMAL
@@ -114,7 +120,8 @@ class Authority(Component):
 
     def is_in_doubt(self, address: Address, now: float) -> bool:
         """Return whether a partner may have ended the binding of an address, or leased it although it looks unowned."""
-        return self._standing.is_in_doubt or self._waits.has_missed_leases(self._context.pool.index_of(address), now)
+        index = self._context.pool.index_of(address)
+        return self._standing.is_in_doubt or now < self._waits.for_missed_leases(index).ends_at
 
     def is_held(self, index: BlockIndex) -> bool:
         """Return whether outsiders may have leased addresses in a block, even if an earlier state applies too."""
@@ -175,7 +182,7 @@ class Authority(Component):
         if any(sets.seniority(replicas, node) < sets.seniority(replicas, SELF) for node in others):
             return False
         # The allocator rejoins with an empty disk and is cut off; after the lead time it leases the address again.
-        if replicas.has_live(allocator) and self._waits.is_recovering(replicas, allocator, now):
+        if replicas.has_live(allocator) and now < self._waits.for_recovery(replicas, allocator).ends_at:
             return False
         if not replicas.has_live(allocator) and allocator in sets.unmet_members():
             return True  # this node's predecessor, which its partner has declared down
@@ -229,7 +236,7 @@ class Authority(Component):
             return self.owner_address(index) or _current_peer(replicas)
         if self._may_bind(address, state, now):
             return SELF
-        if self._leases.plan.reservation(address) is not None and self._waits.may_unmet_have_leases(index, now):
+        if self._leases.plan.reservation(address) is not None and self._waits.unmet_with_leases(index, now):
             return _current_peer(replicas)  # it has met the predecessor
         allocator = self._leases.allocator(address)
         return allocator if allocator and replicas.has_live(allocator) else None
@@ -273,15 +280,31 @@ class Authority(Component):
             reassigned += _reassigned(old.hosts.by_address, new.hosts.by_address)
         if old.slots is not None and new.slots is not None:
             reassigned += _reassigned(old.slots.reserved, new.slots.reserved)
-        ended = {address: self._reserved_at.get(address, -math.inf) for address in reassigned}
-        self._reserved_at.update(dict.fromkeys(ended, now))
-        for address in sorted(new.changed_reservations(old)):
+        ended = {address: self._ledger.reserved_at.get(address, -math.inf) for address in reassigned}
+        self._ledger.reserved_at.update(dict.fromkeys(ended, now))
+        changed = sorted(new.changed_reservations(old))
+        for address in changed:
             if new.reserves(address):
-                self._reserved_at[address] = now
+                self._ledger.reserved_at[address] = now
             else:
-                ended[address] = self._reserved_at.pop(address, -math.inf)
+                ended[address] = self._ledger.reserved_at.pop(address, -math.inf)
         self._alike_at = {peer.address: peer.heard_at for peer in self._peers if self._was_alike(peer)}
+        if changed or reassigned:
+            self._note_hosts_edited(now)
         return ended
+
+    def note_hosts(self) -> None:
+        """Have the partners told which addresses this node has reserved."""
+        self._ledger.own.hosts_digest = _hosts_digest(self._context.config.policy)
+        self._ledger.note_changed()
+
+    def _note_hosts_edited(self, now: float) -> None:
+        self.note_hosts()
+        self._ledger.hosts_edited_at = now
+        for row in self._ledger.rows.values():
+            row.hosts_known_at = min(row.hosts_known_at, now - _JUST_BEFORE_S)
+        for peer in self._peers.partners.values():
+            self._partners.compare_hosts(peer, now)
 
     def _was_alike(self, peer: Peer) -> bool:
         """Return whether a peer had this node's configuration when it was last heard."""
@@ -292,12 +315,11 @@ class Authority(Component):
         """Return whether all nodes that could lease ``address`` know its reservation."""
         if not self.is_reserved_at_partners(address, replicas):
             return False
-        # This node cannot tell which reservations its predecessor knew.
-        is_safe = not self._leases.plan.is_in_ranges(address)
-        return is_safe or not self._waits.may_unmet_have_leases(self._context.pool.index_of(address), now)
+        is_safe = now >= self._ledger.leases_end_at or not self._leases.plan.is_in_ranges(address)
+        return is_safe or now >= self._waits.for_reservation(address).ends_at
 
     def is_reserved_at_partners(self, address: Address, replicas: ReplicaSet | None) -> bool:
-        """Like :meth:`is_reserved_everywhere`, but only for the nodes that this node has met."""
+        """Like :meth:`is_reserved_everywhere`, but only for the present stores of the nodes that it has met."""
         plan = self._leases.plan
         if plan.reservation(address) is None or (
             replicas is not None and replicas.syncing_since is not None and not replicas.has_active(SELF)
@@ -305,8 +327,12 @@ class Authority(Component):
             return False
         if not plan.is_in_ranges(address):
             return True
-        known_at = self._reserved_at.get(address, -math.inf) + PROPAGATION_S
+        reserved_at = self._ledger.reserved_at.get(address, -math.inf)
         peers = [*self._peers.partners.values(), *(replicas.peers if replicas is not None else [])]
         # A stopped partner learns of it when it returns. Until then it allocates only the few addresses that it kept.
         peers = [peer for peer in peers if not self._partners.is_stopped(peer)]
-        return all(self._was_alike(x) and x.heard_at >= known_at for x in peers)
+        return all(self._was_alike(x) and self._hosts_known_at(x) >= reserved_at for x in peers)
+
+    def _hosts_known_at(self, peer: Peer) -> float:
+        row = self._ledger.present(peer.address)
+        return max(peer.heard_at - PROPAGATION_S, -math.inf if row is None else row.hosts_known_at)

@@ -4,22 +4,24 @@ from __future__ import annotations
 
 import enum
 import math
-from collections.abc import Iterable
 from typing import Final
 
 from ...primitives.identifiers import Address, NodeIdentity
+from ..compat.capabilities import plan_differs, tells_terms
 from ..config import NEVER
 from ..identity.peer import MISSED_BEACONS, Peer
-from ..records import StoredLease, StoredPeer
+from ..records import StoredPeer
 from ..state.blocks import TRANSIT_S
 from ..state.component import Component, State
-from ..state.failover_times import with_margin_s
 from ..state.internal_events import PeerChanged
 from ..state.lease import Lease
 from ..state.replica_sets import ACTIVE, ReplicaSet
+from ..state.terms import DEFAULT, LONGEST, Seconds, with_margin_s
+from .losses import Losses
 from .standing import Standing
 
 LATE_S: Final = 2.5  # the last messages of a stopping peer may arrive this long after its farewell
+PROPAGATION_S: Final = 5.0  # within which a reachable peer learns of a new reservation
 PROTECTION_STEPS: Final = 8  # writes per lease time while a partner that is down is heard
 
 # How far a node serves without its partner. Beacons carry this rank.
@@ -76,8 +78,9 @@ PARTNER_STATES: Final = [NORMAL, INTERRUPTED, STOPPED, DOWN]
 class Partners(Component):
     """Derives each partner's row, makes the transitions between rows, and answers what the row decides."""
 
-    def __init__(self, state: State, standing: Standing) -> None:
+    def __init__(self, state: State, standing: Standing, losses: Losses) -> None:
         super().__init__(state)
+        self._losses = losses
         self._standing = standing
         self._bound_at = -math.inf  # when this node last began a binding
         self.was_replaced = False  # a partner has a ``takeover_rank``
@@ -142,45 +145,50 @@ class Partners(Component):
         return any(peer.is_down and now < peer.gone_at for peer in self._peers.partners.values())
 
     def known_term_s(self, address: Address) -> int:
-        """Return the longest lease that all partners would wait for. They have not seen edits since they answered."""
-        known_s = NEVER
+        """Return the longest lease that all partners would wait for, or can be told of before its ACK."""
+        is_capped = self._ledger.agreed is not self._ledger.own.terms.seconds
+        renewal_s = NEVER
         for peer in self._peers.partners.values():
-            if peer.address in self._peers.retired:
-                continue
-            # A partner counts as normal for some seconds after its crash. A missing one may lack a reservation.
-            if peer.known_terms and (peer.known_terms is not self._times.terms or self.state(peer) is not NORMAL):
-                term_s = peer.known_terms.get(self._times.subnet_of(address)) or max(peer.known_terms.values())
-                known_s = min(known_s, term_s)
-            # It waits for a stored lease by that lease's term, and by its own lease time for the subnet.
-            may_not_learn = peer.shorter_lease_s < NEVER or self.state(peer) is INTERRUPTED
-            if may_not_learn and (lease := self._leases.binding(address)) is not None:
-                default_s = min(peer.shorter_lease_s, self._times.lease_s(self._context.pool.index_of(address)))
-                known_s = min(known_s, max(lease.term_s, default_s))
-        # A subnet's term leaves out the lease times of its reservations, which a partner knows by their leases.
-        is_reserved = known_s < NEVER and self._leases.plan.reservation(address) is not None
-        stored = self._leases.binding(address) if is_reserved else None
-        return known_s if stored is None else max(known_s, stored.term_s)
+            state = self.state(peer)
+            if (state is not NORMAL or peer.shorter_lease_s < NEVER) and peer.address not in self._peers.retired:
+                is_capped = is_capped or state is not NORMAL
+                if state is INTERRUPTED or peer.shorter_lease_s < NEVER:
+                    renewal_s = min(renewal_s, peer.shorter_lease_s, self._times.agreed_s(DEFAULT, address))
+        if not is_capped and renewal_s == NEVER:
+            return NEVER
+        known_s = self._times.agreed_s(LONGEST, address) if is_capped else NEVER
+        lease = self._leases.binding(address)
+        if lease is None:
+            return known_s
+        # The terms leave out the lease times of reservations, which a partner knows by their leases.
+        if self._leases.plan.reservation(address) is not None:
+            known_s = max(known_s, lease.term_s)
+        return min(known_s, max(lease.term_s, renewal_s))
 
-    def agreed_at(self, now: float) -> float:
-        """Return until when no other server had a longer lease time than this node. Only partners tell that."""
-        at = now if self._context.has_partner else -math.inf
-        for peer in self._peers:
-            if at == -math.inf:  # as in a mesh
-                return at
-            if (peer.is_ddhcp or peer.partner_address) and (peer.has_disagreed or not peer.is_down):
-                at = min(at, peer.agreed_at)
-        return -math.inf if math.inf in self._replica_sets.unmet_members().values() else at
+    def held_until(self, peer: Peer) -> float:
+        """Return when the last unknown lease of a peer ends; infinity unless that peer is down."""
+        return max(peer.gone_at, self._losses.ends_at(peer.address))
 
     def cannot_have(self, peer: Peer, lease: Lease, replicas: ReplicaSet) -> bool:
         """Return whether a member was out of reach for the whole of a binding, so that its end needs no agreement."""
         reuse, allocator = self.state(peer).reuse, self._leases.allocator(lease.address)
-        if not peer.partner_address or not peer.is_unreachable or lease.since is None:
+        if not peer.is_unreachable or lease.since is None:
             return False
+        if not peer.partner_address:  # a newcomer has sent its predecessor nothing, and the witness must agree too
+            return self._is_vouched_for(peer, replicas)
         if allocator == peer.address or not replicas.has_live(allocator):
             return False  # a client was believed
         if reuse is Reuse.WITH_TIMER:  # the partner may have believed the client until it heard this node
             return self.has_timer and lease.since > max(peer.failed_at, peer.beacons_since + TRANSIT_S)
         return reuse is Reuse.YES and lease.since > peer.failed_at
+
+    def _is_vouched_for(self, unmet: Peer, replicas: ReplicaSet) -> bool:
+        """Return whether this node has never met a member, and can reach another that has."""
+        row = self._ledger.present(unmet.address)
+        if row is None or not self._replica_sets.is_unmet(unmet.address):
+            return False
+        voters = [self._ledger.present(x.address) for x in replicas.current_peers() if x.partner_address]
+        return any(x is not None and (row.is_stand_in or x.identifier in row.witnesses) for x in voters)
 
     def counts_as_off_since(self, peer: Peer, at: float) -> bool:
         """Return whether a partner that is down has been silent on all links since before an instant.
@@ -241,7 +249,7 @@ class Partners(Component):
     def _last_sign_at(self, peer: Peer) -> float:
         """Return when a partner last showed that it serves alone, or could have while this node was off."""
         shown_at = peer.last_sign_at if peer.takeover_rank == AFTER_RETIREMENT else peer.alone_at
-        off_since = min(peer.silent_since, peer.served_until if peer.is_down else math.inf)
+        off_since = min(peer.silent_since, self._losses.served_until(peer) if peer.is_down else math.inf)
         return max(shown_at, min(self._context.started_at, off_since))
 
     def has_told_rank(self, peer: Peer, now: float) -> bool:
@@ -270,17 +278,32 @@ class Partners(Component):
         """Forget the handover of a peer that is down and is heard again: it finds a node that has taken over."""
         peer.has_handed_over = False
 
-    def on_sync(self, peer: Peer, now: float, *, is_stopping: bool) -> None:
+    def on_sync(self, peer: Peer, *, is_stopping: bool) -> None:
         """End a partner's stop, because it runs, hears this node, and is about to synchronise."""
-        peer.is_stopping, peer.known_terms = is_stopping, self._times.terms
-        peer.has_disagreed = peer.may_lease_longer
-        if peer.partner_address and not peer.has_disagreed:
-            peer.agreed_at = now
-            if self._times.awaits_agreement:
-                self._times.note_agreed(self.agreed_at(now))
+        peer.is_stopping = is_stopping
         if peer.has_handed_over and not is_stopping:
             peer.has_handed_over = False
             self._context.internal_events.append(PeerChanged(peer))
+
+    def on_terms_stored(self, peer: Peer, terms: Seconds) -> None:
+        """Record which terms of this node a peer has stored; none while new ones are on their way."""
+        peer.known_terms = terms
+        self._ledger.needs_review = True
+
+    def compare_hosts(self, peer: Peer, now: float) -> None:
+        """Record that a peer has this node's reservations: it says so, or has had the time to fetch them."""
+        ledger = self._ledger
+        row = ledger.present(peer.address)
+        if row is None or row.hosts_known_at >= ledger.hosts_edited_at:
+            return
+        is_equal = tells_terms(peer) and row.hosts_digest == ledger.own.hosts_digest
+        if is_equal or (not plan_differs(peer) and peer.heard_at >= ledger.hosts_edited_at + PROPAGATION_S):
+            row.hosts_known_at = now
+            ledger.is_unsaved = True
+
+    def on_store_replaced(self, peer: Peer) -> None:
+        """Handle a partner that returns from its handover with a new store."""
+        self._losses.on_replaced_after_handover(peer)
 
     def on_acknowledged(self, peer: Peer) -> None:
         """Forget a peer's beacons, because the server link works in both directions."""
@@ -288,15 +311,14 @@ class Partners(Component):
         peer.deaf_since = peer.idle_since = math.inf
         peer.takeover_told_at = -math.inf
 
-    def on_synchronised(self, peer: Peer, *, is_unconfirmed: bool, has_own_grants: bool) -> None:
+    def on_synchronised(self, peer: Peer, now: float, *, is_unconfirmed: bool, has_own_grants: bool) -> None:
         """Record that this node knows a peer's leases again, and whether that peer was itself back from an absence."""
-        peer.protected_until, peer.served_until, peer.is_unconfirmed = -math.inf, math.inf, is_unconfirmed
+        peer.is_unconfirmed = is_unconfirmed
         self._set_takeover_rank(peer, TOGETHER if has_own_grants else min(peer.takeover_rank, WITH_NEW_LEASES))
+        self._losses.on_synchronised(peer, is_confirmed=not is_unconfirmed)
         for lost in self._peers.partners.values():  # this peer may be the second copy that was missing
-            short_until = lost.served_until + with_margin_s(self._context.config.lead_time_s)
-            is_too_long = lost.is_down and max(short_until, lost.protected_until) < lost.gone_at
-            if is_too_long and self._are_unknown_leases_short(lost):
-                lost.gone_at = max(short_until, lost.protected_until)
+            if lost.is_down and (ends_at := max(now, self._losses.ends_at(lost.address))) < lost.gone_at - LATE_S:
+                lost.gone_at = ends_at
                 self._context.internal_events.append(PeerChanged(lost))
 
     def on_beacon(self, peer: Peer, rank: int | None, flags: int, now: float) -> bool:
@@ -357,56 +379,39 @@ class Partners(Component):
         """Allow for the renewals of a running partner that was declared down, whose leases this node would end."""
         config, lease_s = self._context.config, with_margin_s(self._context.longest_term_s)
         unnoticed_until = now + MISSED_BEACONS * config.heartbeat_s
-        is_due = min(peer.served_until, peer.protected_until - lease_s) < unnoticed_until
-        if is_due and self.rank(peer) >= AFTER_DECLARATION:
-            peer.served_until = unnoticed_until + min(lease_s / PROTECTION_STEPS, config.lead_time_s)
-            peer.protected_until = max(peer.protected_until, peer.served_until + lease_s)
+        if not self._losses.allows_for_service(peer, unnoticed_until) and self.rank(peer) >= AFTER_DECLARATION:
+            until = unnoticed_until + min(lease_s / PROTECTION_STEPS, config.lead_time_s)
+            self._losses.allow_for_service(peer, until, is_alone=bool(peer.beacon_rank))
             if peer.is_down and now < peer.gone_at:
-                peer.gone_at = peer.protected_until
+                peer.gone_at = self._losses.ends_at(peer.address)
             self._context.internal_events.append(PeerChanged(peer))
 
     def declare_down(self, peer: Peer, off_since: float, now: float) -> None:
         """Count a peer as down until its next message, and work out when its last unknown lease ends."""
-        config, longest_s = self._context.config, self._context.longest_term_s
-        is_short = self._are_unknown_leases_short(peer)
-        peer.gone_at = now + with_margin_s(min(longest_s, config.lead_time_s) if is_short else longest_s)
         if peer.partner_address:
-            peer.served_until = now
-        if not self._standing.state.is_confirmed:  # the partner may have served without this node until then
-            off_since = max(off_since, self.served_in_place_until(peer))
-            peer.gone_at = peer.protected_until = max(peer.gone_at, off_since + with_margin_s(longest_s))
+            self._losses.on_down(peer, max(off_since, self.served_in_place_until(peer)), now)
+            peer.gone_at = max(now, self._losses.ends_at(peer.address))
+        else:
+            peer.gone_at = now + with_margin_s(self._context.longest_term_s)
+        if not self._standing.state.is_confirmed:  # the partner may have served without this node
             peer.has_handed_over = False
         self._context.internal_events.append(PeerChanged(peer))
 
-    def _are_unknown_leases_short(self, peer: Peer) -> bool:
-        """Return whether the running servers know all that a lost partner has replicated. Its replicas are partners."""
-        others = [other for other in self._peers.partners.values() if other is not peer]
-        missing = [other for other in others if other.is_unreachable]
-        if not peer.partner_address or len(missing) >= self._context.config.replicas:
-            return False
-        # Rule 6. This node is cut off; two partners claim a block and grant full leases there; both are lost.
-        heard_at = max(peer.heard_at, min(self._context.started_at, peer.silent_since))
-        return len(missing) < len(others) or all(x.is_down and x.served_until < heard_at for x in missing)
-
-    def restore_known_terms(self, leases: Iterable[StoredLease], now: float) -> None:
-        """Infer which lease time the partners know: no stored lease is longer than that."""
-        terms = self._times.restore(leases, now)
-        for peer in self._peers.partners.values():
-            peer.known_terms = terms
-
     def end_waits(self, now: float) -> None:
         """Stop allowing for unknown leases of the peers that are down or have taken over."""
+        self._losses.end_holds()
         for peer in self._peers:
             self._set_takeover_rank(peer, TOGETHER)
-            if peer.is_down and max(peer.gone_at, peer.protected_until) > now:
-                peer.gone_at, peer.protected_until = min(peer.gone_at, now), -math.inf
+            if peer.is_down and peer.gone_at > now:
+                peer.gone_at = now
                 self._context.internal_events.append(PeerChanged(peer))
 
-    def restore(self, peer: Peer, row: StoredPeer) -> None:
-        """Load a peer's state. Version 0.4 stored a stopped partner as down, and has no ``served_until``."""
-        peer.protected_until = -math.inf if row.protected_until is None else row.protected_until
-        peer.served_until = math.inf if row.served_until is None else row.served_until
-        peer.has_handed_over, peer.takeover_rank = row.has_resigned, row.takeover_rank
+    def restore(self, peer: Peer, row: StoredPeer, now: float) -> None:
+        """Load a peer's state. Version 0.4 stored a stopped partner as down, without the instant of a loss."""
+        peer.has_handed_over = row.has_resigned
+        peer.takeover_rank = row.takeover_rank
         self.was_replaced = self.was_replaced or row.takeover_rank > TOGETHER
-        if row.is_down and not (row.has_resigned and row.served_until is None):
+        has_loss = row.served_until is not None or self._losses.served_until(peer) < math.inf
+        if row.is_down and (has_loss or not row.has_resigned):
             peer.gone_at = row.known_until
+        self._losses.restore_older_loss(peer, row, now)

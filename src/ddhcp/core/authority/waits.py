@@ -1,6 +1,7 @@
 """How long this node withholds addresses on which leases may run that it does not know, and why.
 
-Each wait is computed here and nowhere else. The rules that act on a wait and the views that show it read one value.
+A *hold* follows from a server's terms and its loss (``FailoverTimes.hold_ends_at``). This module says which losses
+apply to which addresses. The rules that act on a wait and the views that show it read one value.
 """
 
 from __future__ import annotations
@@ -8,20 +9,19 @@ from __future__ import annotations
 import math
 from typing import Final
 
-from ...primitives.identifiers import BlockIndex, NodeIdentity
-from ..identity.peer import Peer
+from ...primitives.identifiers import Address, BlockIndex, NodeIdentity
 from ..records import StoredMember
 from ..state.blocks import TRANSIT_S
 from ..state.component import Component, State
-from ..state.failover_times import with_margin_s
 from ..state.lease import SELF, Lease
-from ..state.replica_sets import DOWN, ReplicaSet
+from ..state.ledger import Loss, Row
+from ..state.replica_sets import ReplicaSet
+from .losses import Losses
 from .partners import Partners
 from .standing import ALONE, WAITING, Standing
 
 SYNCHRONISES_WITHIN_S: Final = 15.0  # after an absence; by then a member has answered, or is unreachable
 RECOGNISES_WITHIN_S: Final = 3.0  # from the first contact until a peer is known as a partner
-ROUNDING_S: Final = 0.001  # of instants that were stored as wall-clock time
 
 # The addresses that a wait withholds.
 ALL_FREE: Final = "free"
@@ -59,36 +59,10 @@ UNREPLICATED: Final = Reason(
 SERVED_ALONE: Final = Reason(
     "served-alone",
     PARTNERS_FREE,
-    "that server may have served alone while this one was off or cut off",
+    "that server may have served alone, or only with servers that are missing too",
     "a lease time",
-    "that server has answered no client since the two were last in contact, as when both lost power together",
-)
-TWO_LOSSES: Final = Reason(
-    "two-losses",
-    PARTNERS_FREE,
-    "two servers were lost, and a lease may have been on those two only",
-    "a lease time",
-    "this server lists every device that has a lease",
-)
-NEVER_MET: Final = Reason(
-    "never-met",
-    PARTNERS_FREE,
-    "this server has never met that one, and no partner is sure to know its leases",
-    "a lease time",
-    "this server lists every device that has a lease",
-)
-LOST_STORE: Final = Reason(
-    "lost-store",
-    OWN_FREE,
-    "this server's store was lost or rolled back, with leases that it had not replicated",
-    "the lead time",
-)
-NO_FULL_COPY: Final = Reason(
-    "no-full-copy",
-    OWN_FREE,
-    "this server has lost or missed leases, and no running server is sure to have them all",
-    "a lease time",
-    "this server lists every device that has a lease",
+    "that server has answered no client since it was last in contact with a server that still has its leases, as when "
+    "both lost power together",
 )
 TAKEN_OVER: Final = Reason(
     "taken-over",
@@ -104,21 +78,22 @@ RENEWALS: Final = Reason(
     "a lease time",
     "that server, before it failed, answered no client while out of contact with its partners",
 )
-REASONS: Final = {
-    each.name: each
-    for each in [
-        PARTNER_BOOT,
-        FORGOTTEN,
-        UNREPLICATED,
-        SERVED_ALONE,
-        TWO_LOSSES,
-        NEVER_MET,
-        LOST_STORE,
-        NO_FULL_COPY,
-        TAKEN_OVER,
-        RENEWALS,
+WAITS: Final = [PARTNER_BOOT, FORGOTTEN, UNREPLICATED, SERVED_ALONE, TAKEN_OVER, RENEWALS]
+
+# The server that has lost its store reports the same two holds under the names that programs know for its addresses.
+ON_LOST_STORE: Final = {
+    hold: Reason(name, OWN_FREE, f"this server's store was lost or rolled back, {detail}", hold.lasts, needless_if)
+    for hold, name, detail, needless_if in [
+        (UNREPLICATED, "lost-store", "with leases that it had not replicated", ""),
+        (
+            SERVED_ALONE,
+            "no-full-copy",
+            "and no running server is sure to have all its leases",
+            "this server lists every device that has a lease",
+        ),
     ]
 }
+REASONS: Final = {each.name: each for each in [*WAITS, *ON_LOST_STORE.values()]}
 
 
 class Wait:
@@ -135,13 +110,54 @@ class Wait:
         return other if other.ends_at > self.ends_at else self
 
 
+NO_WAIT: Final = Wait(UNREPLICATED, -math.inf)
+
+
+def _longest(waits: list[Wait]) -> Wait:
+    return max(waits, key=lambda wait: wait.ends_at, default=NO_WAIT)
+
+
 class Waits(Component):
     """Computes the waits. Each follows the lease times of its own block. Changes nothing."""
 
-    def __init__(self, state: State, standing: Standing, partners: Partners) -> None:
+    def __init__(self, state: State, standing: Standing, losses: Losses, partners: Partners) -> None:
         super().__init__(state)
+        self._losses = losses
         self._standing = standing
         self._partners = partners
+
+    def _hold(self, row: Row | None, loss: Loss | None, index: BlockIndex, lease: Lease | None = None) -> Wait:
+        """Return the hold for one store, with its reason; endless while its server may run."""
+        if loss is None:
+            return Wait(UNREPLICATED, math.inf)
+        ends_at = self._times.hold_ends_at(row, loss, index, lease)
+        if lease is not None:
+            return Wait(RENEWALS, ends_at)
+        is_covered = self._times.leases_end_at(row, index, loss.uncovered_until) < ends_at
+        reason = UNREPLICATED if is_covered else SERVED_ALONE
+        return Wait(ON_LOST_STORE[reason] if row is not None and row.node == SELF else reason, ends_at)
+
+    def _for_rows(self, rows: list[Row], index: BlockIndex) -> Wait:
+        return _longest([self._hold(row, row.loss, index) for row in rows])
+
+    def _for_members(self, replicas: ReplicaSet, *, lacks_copy: bool, lease: Lease | None = None) -> Wait:
+        """Return the hold for the losses that a replica set records, and for the partners that served without it."""
+        ledger, index = self._ledger, replicas.index
+        waits = []
+        for member in replicas.members.values():
+            if member.lost_at is not None and not member.is_cleared:
+                loss = Loss(member.lost_at, lacks_copy=lacks_copy)
+                waits.append(self._hold(ledger.present(member.node), loss, index, lease))
+                for row in ledger.lost_stores(member.node):
+                    waits.append(self._hold(row, Loss(row.lost_at(), lacks_copy=lacks_copy), index, lease))
+        for row in ledger.rows.values():
+            if row.loss is not None and not replicas.has_live(row.node):
+                waits.append(
+                    self._hold(
+                        row, Loss(-math.inf, row.loss.alone_until, heard_until=row.loss.heard_until), index, lease
+                    )
+                )
+        return _longest(waits)
 
     # --- all free addresses -------------------------------------------------------------------------
 
@@ -160,53 +176,34 @@ class Waits(Component):
 
     # --- all unclaimed blocks -----------------------------------------------------------------------
 
-    def for_own_share(self, index: BlockIndex) -> Wait:
+    def for_own_share(self, index: BlockIndex, now: float) -> Wait:
         """Return the wait for a block that this node may have claimed and forgotten, or a partner in its place."""
-        forgotten_until = self._context.absence.forgotten_leases_until if self._context.has_partner else -math.inf
-        return Wait(LOST_STORE, forgotten_until).or_longer(self.for_missed_leases(index))
+        context, ledger = self._context, self._ledger
+        has_partner = context.has_partner or any(row.node != SELF for row in ledger.rows.values())
+        is_in_mesh = not has_partner and now >= context.absence.loss_noticed_at + RECOGNISES_WITHIN_S
+        rows = [row for row in ledger.rows.values() if row.has_our_share and not is_in_mesh]
+        return self._for_rows(rows, index).or_longer(self.for_missed_leases(index))
 
     def knows_own_share(self, index: BlockIndex, now: float) -> bool:
-        """Return whether the wait of :meth:`for_own_share` is over; cheap enough for every request."""
-        return not self.may_doubt_own_share(now) or now >= self.for_own_share(index).ends_at
-
-    def may_doubt_own_share(self, now: float) -> bool:
-        """Return False if that wait runs in no subnet."""
-        return self._partners.was_replaced or now < self._context.absence.forgotten_leases_until
-
-    def may_have_forgotten_claims(self, now: float) -> bool:
-        """Return whether this node cannot tell a peer that a block is not its own (``model/consents.pml``)."""
-        absence = self._context.absence
-        may_have_partner = self._context.has_partner or now < absence.loss_noticed_at + RECOGNISES_WITHIN_S
-        return may_have_partner and now < absence.forgotten_leases_until
-
-    def for_left_share(self, index: BlockIndex) -> Wait:
-        """Return the wait after a clean stop: partners that serve without this node claim its share unasked."""
-        return self._for_absence(index) if self._standing.is_back_from_stop else Wait(SERVED_ALONE, -math.inf)
+        """Return whether that wait is over, so that this node may speak for a block (``model/consents.pml``)."""
+        may_doubt = self._partners.was_replaced or now < self._ledger.leases_end_at
+        return not may_doubt or now >= self.for_own_share(index, now).ends_at
 
     def may_claim(self, index: BlockIndex, now: float) -> bool:
         """Return whether none of the waits runs that withhold all unclaimed blocks of a subnet."""
-        if self._standing.is_back_from_stop and (self.awaits_partner() or now < self.for_left_share(index).ends_at):
-            return False
-        return self.knows_own_share(index, now)
+        has_left_share = self._standing.is_back_from_stop and self.awaits_partner()
+        return not has_left_share and self.knows_own_share(index, now)
 
     # --- the free addresses of a node that is down --------------------------------------------------
 
-    def for_share(self, peer: Peer, index: BlockIndex) -> Wait:
-        """Return the wait for a block that a peer may have claimed unheard; endless unless that peer is down."""
-        if not peer.is_down:
-            return Wait(UNREPLICATED, math.inf)
-        ends_at = min(peer.gone_at, self._times.leases_end_at(index, peer.served_until))
-        if peer.protected_until >= peer.gone_at:
-            return Wait(SERVED_ALONE, ends_at)
-        is_short = ends_at <= self._times.short_leases_end_at(index, peer.served_until) + ROUNDING_S
-        return Wait(UNREPLICATED if is_short else TWO_LOSSES, ends_at)
-
-    def for_claimant(self, node: NodeIdentity, index: BlockIndex) -> Wait:
-        """Return the wait for a block that a missing server may have claimed, whether or not this node has met it."""
-        peer = self._peers.get(node)
-        if peer is None or self._replica_sets.is_unmet(node):
-            return self.for_unmet_share(index)
-        return self.for_share(peer, index)
+    def for_share(self, node: NodeIdentity, index: BlockIndex) -> Wait:
+        """Return the wait for a block that a server may have claimed unheard; endless unless that server is lost."""
+        peer, rows = self._peers.get(node), self._ledger.of(node)
+        wait = self._for_rows(rows, index)
+        if peer is None or (rows and self._replica_sets.is_unmet(node)):
+            return wait
+        is_shorter = peer.is_down and bool(rows) and wait.ends_at < peer.gone_at
+        return wait if is_shorter else Wait(wait.reason, peer.gone_at)
 
     def awaits_partner(self) -> bool:
         """Return whether a partner that is not down has yet to tell what it did in this node's absence."""
@@ -215,137 +212,86 @@ class Waits(Component):
             return not standing.state.is_confirmed
         return not all(x.is_down or x.address in standing.informed_by for x in self._peers.partners.values())
 
-    def _for_absence(self, index: BlockIndex) -> Wait:
-        """Return the wait for what the partners that are down have leased in a block while this node was away."""
-        wait = Wait(SERVED_ALONE, -math.inf)
-        for peer in () if self._standing.state.is_confirmed else self._peers.partners.values():
-            if peer.is_down:
-                wait = wait.or_longer(self.for_share(peer, index))
-        return wait
-
     def for_takeover(self, replicas: ReplicaSet) -> Wait:
-        """Return the wait for the free addresses of a block's former members (rule 6)."""
-        unreplicated = Wait(UNREPLICATED, self._times.short_leases_end_at(replicas.index, replicas.lost_at))
-        wait = self._for_lost_copies(replicas).or_longer(unreplicated).or_longer(self._for_service_alone(replicas))
-        return wait.or_longer(self._for_absence(replicas.index))
+        """Return the wait for the free addresses of a block's former members."""
+        return self._for_members(replicas, lacks_copy=self.has_lost_copies(replicas))
 
-    def for_cover(self, replicas: ReplicaSet) -> Wait:
-        """Return the wait until the members that are down no longer count as lost."""
-        wait = self._for_lost_copies(replicas)
-        if wait.ends_at == -math.inf or not self._has_lost_unmet(replicas):
-            return wait
-        # That loss also withholds the member's share of the subnets in which this node stores no block.
-        return wait.or_longer(Wait(NEVER_MET, replicas.lost_at + with_margin_s(self._context.longest_term_s)))
+    def has_lost_copies(self, replicas: ReplicaSet) -> bool:
+        """Return whether a lease may have been on lost members only. Those that have handed over took none along."""
+        stopped = [x for x in replicas.uncovered() if (row := self._ledger.present(x.node)) and row.has_stopped]
+        return replicas.losses() > max(1, len(stopped))
 
-    def _for_lost_copies(self, replicas: ReplicaSet) -> Wait:
-        """Return the wait for the full-length leases of the members that are down, if no running member has them."""
-        if not self._is_vouched_for(replicas):
-            return Wait(NEVER_MET, self.for_full_copy(replicas).ends_at if self._knows_lease_times() else math.inf)
-        return Wait(TWO_LOSSES, self.for_full_copy(replicas).ends_at if replicas.losses() > 1 else -math.inf)
+    def for_full_copy(self, replicas: ReplicaSet) -> Wait:
+        """Return the wait until even a full-length lease from a lost member has ended."""
+        return Wait(ON_LOST_STORE[SERVED_ALONE], self._for_members(replicas, lacks_copy=True).ends_at)
 
-    def _for_service_alone(self, replicas: ReplicaSet) -> Wait:
-        ends_at = -math.inf
-        for peer in self._peers.partners.values():
-            if not replicas.has_live(peer.address):
-                leases_end_at = self._times.leases_end_at(replicas.index, peer.served_until)
-                ends_at = max(ends_at, min(peer.protected_until, leases_end_at))
-        return Wait(SERVED_ALONE, ends_at)
+    # --- what a server may have leased that does not know this node, or a reservation ---------------
 
-    # --- the share of a member that this node has never met -----------------------------------------
-
-    def for_unmet_share(self, index: BlockIndex) -> Wait:
-        """Return the wait for the leases of such a member; endless unless it is down."""
-        until = self._unmet_partner_until()
-        if until > -math.inf and self.lacks_confirmation():
-            return Wait(NEVER_MET, self._times.leases_end_at(index, until))
-        return Wait(UNREPLICATED, until if math.isinf(until) else self._times.short_leases_end_at(index, until))
-
-    def may_unmet_have_leases(self, index: BlockIndex, now: float) -> bool:
-        """Return whether the wait of :meth:`for_unmet_share` runs."""
-        return now < self.for_unmet_share(index).ends_at
+    def unmet_with_leases(self, index: BlockIndex, now: float) -> list[Row]:
+        """Return the stores that may have leases in this node's share, as they have never met this node."""
+        rows = self._losses.unmet() if now < self._ledger.leases_end_at else []
+        return [row for row in rows if now < self._hold(row, row.loss, index).ends_at]
 
     def may_others_wait(self, index: BlockIndex, now: float) -> bool:
-        """Return whether the servers that have met such a member may know of a longer wait."""
-        until = self._unmet_partner_until()
-        return until > -math.inf and now < self._times.leases_end_at(index, until)
+        """Return whether the witnesses of such a store may know of a longer wait."""
+        rows = self._losses.unmet() if now < self._ledger.leases_end_at else []
+        return any(now < self._times.leases_end_at(row, index, row.lost_at()) for row in rows)
 
-    def records_unmet_loss(self, replicas: ReplicaSet, now: float) -> bool:
-        """Return whether this node must keep a replica set, as it knows of such a member only from its sets."""
-        is_recent = now < replicas.lost_at + with_margin_s(self._context.config.lead_time_s)
-        lost = [x for x in replicas.members.values() if x.state == DOWN and (is_recent or not x.is_covered)]
-        return any(self._replica_sets.is_unmet(x.node) for x in lost) and self._may_be_partner()
-
-    def lacks_confirmation(self) -> bool:
-        """Return whether this node has joined beside a missing member, and may lack that member's leases."""
-        return self._may_be_partner() and self._replica_sets.may_lack_leases_of_unmet()
-
-    def _is_vouched_for(self, replicas: ReplicaSet) -> bool:
-        """Return False if this node knows a lost member only through members that may have missed its leases."""
-        are_in_doubt = bool(replicas.peers) and all(peer.is_unconfirmed for peer in replicas.peers)
-        return not (are_in_doubt and self._has_lost_unmet(replicas))
-
-    def _has_lost_unmet(self, replicas: ReplicaSet) -> bool:
-        return any(self._replica_sets.is_unmet(member.node) for member in replicas.uncovered())
-
-    def _unmet_partner_until(self) -> float:
-        unmet = self._replica_sets.unmet_members() if self._may_be_partner() else None
-        if not unmet:
-            return -math.inf
-        return max(unmet.values()) if self._knows_lease_times() else math.inf
-
-    def _may_be_partner(self) -> bool:
-        """Return False in a mesh. A server that joins finds its partners late, and may outlive the last of them."""
-        peers = self._peers
-        if peers.partners or not self._knows_lease_times():
+    def lacks_confirmation(self, index: BlockIndex, now: float) -> bool:
+        """Return whether this node has joined beside a missing server, and may lack its full-length leases."""
+        if not self._context.served and self._replica_sets.unmet_members():
             return True
-        return bool(peers.retired) and not any(peer.is_ddhcp and not peer.is_down for peer in peers)
+        losses = [row.loss for row in self.unmet_with_leases(index, now) if not row.is_replaced]
+        return any(loss is None or loss.uncovered_until > -math.inf for loss in losses)
 
-    def _knows_lease_times(self) -> bool:
-        """Return False while a joining server replicates, and has yet to get its configuration and client link."""
-        return bool(self._context.served)
+    def for_reservation(self, address: Address) -> Wait:
+        """Return the wait for the lost or unmet stores that may have taken a reserved address for a dynamic one."""
+        reserved_at = self._ledger.reserved_at.get(address, -math.inf)
+        rows = [
+            x for x in self._ledger.rows.values() if x.is_replaced and x.is_partner and x.hosts_known_at < reserved_at
+        ]
+        return self._for_rows(rows + self._losses.unmet(), self._context.pool.index_of(address))
 
     # --- the free addresses of a member that has lost records ---------------------------------------
 
     def for_recovery(self, replicas: ReplicaSet, node: NodeIdentity) -> Wait:
-        """Return the wait for the leases that a member granted before its loss, and may have forgotten (rule 7)."""
+        """Return the wait for the leases that a member granted before its loss, and may have forgotten."""
         member = replicas.members[node]
         if member.lost_at is None or member.is_cleared:
-            return Wait(LOST_STORE, -math.inf)
-        return Wait(LOST_STORE, self._times.short_leases_end_at(replicas.index, member.lost_at))
-
-    def is_recovering(self, replicas: ReplicaSet, node: NodeIdentity, now: float) -> bool:
-        """Return whether the wait of :meth:`for_recovery` runs; cheap enough for every request."""
-        lost_at = replicas.members[node].lost_at
-        is_recent = lost_at is not None and now < lost_at + with_margin_s(self._context.config.lead_time_s)
-        return is_recent and now < self.for_recovery(replicas, node).ends_at
+            return NO_WAIT
+        wait = self._hold(self._ledger.present(node), Loss(member.lost_at), replicas.index)
+        return wait.or_longer(self._for_rows(self._ledger.lost_stores(node), replicas.index))
 
     def for_own_addresses(self, replicas: ReplicaSet) -> Wait:
         """Return the wait for the addresses that this node allocates in a block."""
         return self.for_recovery(replicas, SELF).or_longer(self.for_missed_leases(replicas.index))
 
-    def for_full_copy(self, replicas: ReplicaSet) -> Wait:
-        """Return the wait until even a full-length lease from a lost member has ended."""
-        return Wait(NO_FULL_COPY, self._times.leases_end_at(replicas.index, replicas.lost_at))
-
     def for_missed_leases(self, index: BlockIndex) -> Wait:
         """Return the wait for what a partner has leased in this node's place, without hearing it (rule 13)."""
-        served_until = max(map(self._partners.served_in_place_until, self._peers.partners.values()), default=-math.inf)
-        return Wait(TAKEN_OVER, self._times.leases_end_at(index, served_until))
-
-    def has_missed_leases(self, index: BlockIndex, now: float) -> bool:
-        """Return whether the wait of :meth:`for_missed_leases` runs; cheap enough for every request."""
-        return self._partners.was_replaced and now < self.for_missed_leases(index).ends_at
+        if not self._partners.was_replaced:
+            return NO_WAIT
+        ends = [
+            self._times.leases_end_at(row, index, self._partners.served_in_place_until(peer))
+            for peer in self._peers.partners.values()
+            for row in [self._ledger.present(peer.address), *self._ledger.lost_stores(peer.address)]
+        ]
+        return Wait(TAKEN_OVER, max(ends, default=-math.inf))
 
     # --- the address of an ended binding ------------------------------------------------------------
 
     def for_binding(self, lease: Lease, replicas: ReplicaSet) -> Wait:
-        """Return the wait for what a member granted before it went down or lost its disk (rule 5)."""
-        is_later = lease.since is not None and lease.since > replicas.lost_at + 2 * TRANSIT_S
-        is_later = is_later and not self._partners.has_deaf_partner
-        if is_later or not any(self._may_have_granted(each, lease, replicas) for each in replicas.members.values()):
-            return Wait(RENEWALS, -math.inf)
-        ends_at = self._times.renewal_ends_at(lease, replicas.lost_at)
-        return Wait(RENEWALS, max(ends_at, self._for_service_alone(replicas).ends_at))
+        """Return the wait for what a server granted before it went down or lost its store."""
+        wait = NO_WAIT
+        began_at = -math.inf if lease.since is None or self._partners.has_deaf_partner else lease.since - 2 * TRANSIT_S
+        members = replicas.members.values()
+        if began_at <= replicas.lost_at and any(self._may_have_granted(each, lease, replicas) for each in members):
+            wait = self._for_members(replicas, lacks_copy=False, lease=lease)
+        # A replica set may have forgotten a lost store, or have been founded after the loss.
+        settled_at = max(began_at, lease.ending.released_at if lease.ending.is_early else -math.inf)
+        for row in self._ledger.rows.values():
+            if row.is_replaced and settled_at <= row.lost_at() and self._leases.plan.is_dynamic(lease.address):
+                wait = wait.or_longer(self._hold(row, row.loss, replicas.index, lease))
+        return wait
 
     def _may_have_granted(self, member: StoredMember, lease: Lease, replicas: ReplicaSet) -> bool:
         """Return whether a member is lost and can have granted a binding, after its release if there is one."""

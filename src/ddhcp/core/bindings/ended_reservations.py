@@ -6,11 +6,13 @@ from collections.abc import Mapping
 
 from ...dhcp import keys
 from ...primitives.identifiers import FORMER_HOST, Address, BlockIndex, NodeIdentity
+from ..authority.losses import Losses
 from ..identity.peer import Peer
 from ..ipv6.prefix import BITS
 from ..pool import FIRST_SLOT
 from ..state.component import Component, State
 from ..state.lease import KEPT, SELF
+from ..state.ledger import Row
 from ..state.replica_sets import NOBODY
 from .record_publisher import REASSIGN, Publisher
 from .unclaimed_blocks import UnclaimedBlocks
@@ -24,23 +26,25 @@ class EndedReservations(Component):
     other, that lease is freed when the partners agree (rule 4), or a lease time after one is declared down (rule 5).
     """
 
-    def __init__(self, state: State, publisher: Publisher, unclaimed: UnclaimedBlocks) -> None:
+    def __init__(self, state: State, losses: Losses, publisher: Publisher, unclaimed: UnclaimedBlocks) -> None:
         super().__init__(state)
+        self._losses = losses
         self._publisher = publisher
         self._unclaimed = unclaimed
         self._unconfirmed: dict[BlockIndex, dict[Address, float]] = {}  # when each ended; until its block is stored
 
     def on_ended(self, reserved_at: Mapping[Address, float], now: float) -> None:
         """React to an edit that has taken addresses from their hosts. ``reserved_at``: when each was reserved."""
-        plan, missing, lost = self._leases.plan, self._missing_partners(), self._lost_partners()
+        plan, missing = self._leases.plan, self._missing_partners()
         has_partner = not all(peer.is_down for peer in self._peers.partners.values())
-        for address in filter(plan.is_in_ranges, reserved_at) if missing or lost or has_partner else ():
-            index, since = self._context.pool.index_of(address), reserved_at[address]
+        for address in filter(plan.is_in_ranges, reserved_at) if self._context.has_partner else ():
+            index = self._context.pool.index_of(address)
+            lost = self._lost_with(reserved_at[address], index, now)
             if missing:
                 self._leave_to(missing[0], address, now)
-            elif knew := {x: at for x, at in lost.items() if since < at and now < self._times.leases_end_at(index, at)}:
-                self._allow_for(knew, address, now)
-            elif has_partner:
+            if lost:
+                self._allow_for(lost, address, now)
+            elif has_partner and not missing:
                 self._unconfirmed.setdefault(index, {})[address] = now
                 self._replica_sets.to_review[index] = None
 
@@ -49,7 +53,7 @@ class EndedReservations(Component):
         for address, ended_at in self._unconfirmed.pop(index, {}).items():
             is_unheard = any(x.heard_at <= ended_at and not x.is_down for x in self._peers.partners.values())
             if is_unheard and self._is_unbound_and_dynamic(address):
-                self._keep_for_host(address, None, now, now)
+                self._keep_for_host(address, None, now)
 
     def on_peer_changed(self, peer: Peer, now: float) -> None:
         """Protect the addresses in blocks that are not stored, if a partner has failed without learning of the edit."""
@@ -66,12 +70,13 @@ class EndedReservations(Component):
         unmet = [self._peers.get(x) for x in sets.unmet_members() if self._context.has_partner and sets.shared_with(x)]
         return [x for x in [*self._peers.partners.values(), *unmet] if x and x.is_unreachable and not x.is_down]
 
-    def _lost_partners(self) -> dict[NodeIdentity, float]:
-        """Return the members that are down and have not returned, with the instants of their loss."""
-        lost = self._replica_sets.lost_members() if self._context.has_partner else {}
-        return {
-            node: at for node, at in lost.items() if (x := self._peers.get(node)) is None or not x.is_up or x.is_down
-        }
+    def _lost_with(self, reserved_at: float, index: BlockIndex, now: float) -> list[Row]:
+        """Return the lost stores that may have had a reservation. Only a witness knows that one was made later."""
+        rows = self._times.rows_with_leases(index, now) if now < self._ledger.leases_end_at else []
+        lost = [row for row in rows if row.loss is not None]
+        return [
+            x for x in lost if reserved_at < x.lost_at() or not (x.is_partner or self._losses.has_running_witness(x))
+        ]
 
     def _leave_to(self, peer: Peer, address: Address, now: float) -> None:
         self._unclaimed.open_with([peer], address, now)
@@ -84,30 +89,36 @@ class EndedReservations(Component):
         if (lease := self._leases.binding(address)) is not None:
             lease.since = None  # the partner may have the binding too, so its end needs agreement
         elif self._leases.plan.is_dynamic(address):
-            self._keep_for_host(address, peer.address if is_ours else None, now, now)
+            self._keep_for_host(address, peer.address if is_ours else None, now)
         elif is_ours:
             self._publisher.publish(address, REASSIGN, now, peer.address)
 
-    def _allow_for(self, lost: dict[NodeIdentity, float], address: Address, now: float) -> None:
-        if not self._is_unbound_and_dynamic(address):
+    def _allow_for(self, lost: list[Row], address: Address, now: float) -> None:
+        if not self._leases.plan.is_dynamic(address):
             return
         self._unclaimed.open_with([], address, now)
-        if (replicas := self._replica_sets.get(self._context.pool.index_of(address))) is not None:
-            for node, at in lost.items():
-                self._replica_sets.list_loss(replicas, node, at)
-            self._keep_for_host(address, None, max(lost.values()), now)
+        if (replicas := self._replica_sets.get(self._context.pool.index_of(address))) is None:
+            return
+        for row in lost:
+            if not row.is_replaced:
+                self._replica_sets.list_loss(replicas, row.node, row.lost_at())
+        if self._leases.binding(address) is None:
+            self._keep_for_host(address, None, now)
 
     def _is_unbound_and_dynamic(self, address: Address) -> bool:
         return self._leases.plan.is_dynamic(address) and self._leases.binding(address) is None
 
-    def _keep_for_host(self, address: Address, allocator: NodeIdentity | None, lost_at: float, now: float) -> None:
-        """Record an ended binding of the former host, which only a partner lost at ``lost_at`` can know."""
+    def _keep_for_host(self, address: Address, allocator: NodeIdentity | None, now: float) -> None:
+        """Record an ended binding of the former host, which only a missing partner can know."""
         plan, kind = self._leases.plan, 0
         if address >= FIRST_SLOT and (slot := plan.binding6(address, b"")) is not None:
             kind = keys.IA_NA if slot.length == BITS else keys.IA_PD
         key = keys.for_former_host(address, kind)
         chaddr = keys.ia_chaddr(key) if kind else keys.NO_CHADDR
         lease = self._leases.bind(address, key, chaddr, KEPT, now, FORMER_HOST.encode())
-        lease.since, lease.term_s = None, self._times.longest_at_s(self._context.pool.index_of(address), lost_at)
+        index = self._context.pool.index_of(address)
+        rows = self._times.rows_with_leases(index, now) or [self._ledger.own]
+        lease.since = None
+        lease.term_s = max([self._times.longest_of_s(row.node, index, min(now, row.lost_at())) for row in rows])
         lease.ipv6 = plan.binding6(address, key) if kind else None
         self._publisher.publish(address, REASSIGN, now, allocator)

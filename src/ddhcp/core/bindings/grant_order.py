@@ -17,8 +17,8 @@ from ...swarm import sync as wire
 from ...swarm.sync import AddressRecord
 from ..state.blocks import DRIFT
 from ..state.component import Component, State
-from ..state.failover_times import with_margin_s
 from ..state.lease import MAX_UINT32, SELF, Lease
+from ..state.terms import with_margin_s
 
 ROUNDING_S: Final = 2  # expiry times that differ by no more than this stem from the same grant
 PAUSE_AFTER_DECLINE_S: Final = 10.0  # before the client asks again (RFC 2131 3.1)

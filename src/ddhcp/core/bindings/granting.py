@@ -27,10 +27,12 @@ from .termination import Termination
 OFFER_LIFETIME_S: Final = 12.0  # how long an offered address is held; the same as in ddhcpd
 
 
-def _step(holder: Lease | None, key: bytes, chaddr: bytes) -> int:
+def _step(holder: Lease | None, key: bytes, chaddr: bytes, length: Length) -> int:
     """Return by how much a grant raises the generation of an address's record: 0 for a renewal."""
     if holder is None or holder.state not in HELD or holder.identity != key:
         return REASSIGN
+    if length.is_pending and length.term_s > holder.term_s:
+        return REAFFIRM  # or the acknowledgement of an earlier record would count for the longer term
     return 0 if holder.state is LEASED and has_hardware(holder, chaddr) else REAFFIRM
 
 
@@ -100,7 +102,7 @@ class Granting(Component):
         require(self._authority.state(index, now).is_serving, "a lease is granted only in a served block")
 
         key = client.key if holder is None else key_to_keep(holder, client.key, client.chaddr)
-        step, other = _step(holder, key, client.chaddr), self._leases.other_binding(address, key)
+        step, other = _step(holder, key, client.chaddr, length), self._leases.other_binding(address, key)
         lease = self._enter(client, address, key, holder, length, now)
         if is_first:
             lease.since, lease.place = now, SELF

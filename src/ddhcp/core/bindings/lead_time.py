@@ -90,7 +90,7 @@ class AckGate(Component):
             self._context.count("swarm.acks_unreplicated")
             lease.is_pending = not waiting.stored_at
         if lease.is_pending:
-            self._lease_times.limit_to_lead_time(length)
+            self._lease_times.limit_to_lead_time(length, address)
         if now <= waiting.until + WAIT_S:  # after a later ACK, the lease would outlast its record
             for reply in waiting.replies.values():
                 reply(length, now)

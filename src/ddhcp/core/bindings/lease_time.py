@@ -20,6 +20,7 @@ from ..state.claim_lifetime import CLAIM_MARGIN_S, signals_leases
 from ..state.component import Component, State
 from ..state.lease import KEPT, OFFERED, Lease, is_taken
 from ..state.leases import SHORTEST_GRANT_S
+from ..state.terms import DEFAULT, LONGEST
 from .client_request import Applicant
 
 # A claim has 16 bits of seconds. Nodes of this version keep off after it ends, so this much covers any lease.
@@ -134,12 +135,14 @@ class LeaseTimes(Component):
             length.limit(_certain_rest_s(holder, now), TAKEN_OVER)
         length.is_pending = self._is_pending(client, address, holder, length.term_s, now)
         if length.is_pending and not self.can_await_replica(address):
-            self.limit_to_lead_time(length)
+            self.limit_to_lead_time(length, address)
         return length
 
-    def limit_to_lead_time(self, length: Length) -> None:
+    def limit_to_lead_time(self, length: Length, address: Address) -> None:
         """Shorten a lease that no replica has stored (MCLT, RFC 8156 4.4)."""
-        length.limit(self._context.config.lead_time_s, LEAD_TIME)
+        length.limit(self._times.lead_s, LEAD_TIME)
+        if self._exceeds(DEFAULT, address, length.seconds):  # the replicas may have the binding with a shorter term
+            length.limit(self._times.agreed_s(DEFAULT, address), PARTNER_LEASE_TIME)
 
     def granted_elsewhere(self, client: Applicant, address: Address, granted_s: int, now: float) -> Length:
         """Return the length of a lease that another node has granted for ``granted_s`` seconds."""
@@ -175,17 +178,24 @@ class LeaseTimes(Component):
         return plan.reservation(address) is None and self._usage.is_scarce(plan.scope_at(address) or HOME_SCOPE, now)
 
     def _is_pending(self, client: Applicant, address: Address, holder: Lease | None, term_s: int, now: float) -> bool:
-        config = self._context.config
+        """Return whether a lease is longer than the hold that would follow this node's loss."""
         if holder is not None and not begins_binding(client, holder):
-            needs_replica = holder.is_pending
-        elif config.replicas_before_ack > 0:
+            needs_replica = holder.is_pending or (term_s > holder.term_s and self._exceeds(DEFAULT, address, term_s))
+        elif self._context.config.replicas_before_ack > 0:
             needs_replica = True
+        elif term_s <= self._times.lead_s or self._is_known_host(address, now):
+            needs_replica = self._exceeds(LONGEST, address, term_s)
         else:
-            replicas = self._replica_sets.at(address)
-            needs_replica = term_s > config.lead_time_s and not self._authority.is_reserved_everywhere(
-                address, replicas, now
-            )
+            needs_replica = True
         return needs_replica and self._partners.need_lead_time(self._replica_sets.at(address), now)
+
+    def _is_known_host(self, address: Address, now: float) -> bool:
+        return self._authority.is_reserved_everywhere(address, self._replica_sets.at(address), now)
+
+    def _exceeds(self, kind: int, address: Address, seconds: int) -> bool:
+        """Return whether a lease in a range is longer than a term that the partners have stored."""
+        is_bound = bool(self._peers.partners) and self._leases.plan.is_in_ranges(address)
+        return is_bound and seconds > self._times.agreed_s(kind, address)
 
     def can_await_replica(self, address: Address) -> bool:
         """Return whether a replica of ``address`` is likely to store a lease before its client retransmits."""

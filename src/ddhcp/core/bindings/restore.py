@@ -18,9 +18,9 @@ from ..state.blocks import BlockState
 from ..state.claim_lifetime import CLAIM_MARGIN_S
 from ..state.component import Component, State
 from ..state.ending import stored_ending
-from ..state.failover_times import with_margin_s
 from ..state.lease import FREE_ROW, KEPT, LEASED, SELF, Lease, LeaseState
 from ..state.replica_sets import DOWN, NOBODY
+from ..state.terms import with_margin_s
 from .grant_order import GrantOrder
 from .record_publisher import Publisher
 

@@ -18,7 +18,15 @@ from ...swarm import (
     CAN_TELL,
     Hello,
 )
-from ...swarm.constants import CAN_HALVE, CAN_IDENTIFY, CAN_INHERIT_SHARE, CAN_STAND_BY, CAN_WIDEN, WANTS_STANDBY
+from ...swarm.constants import (
+    CAN_HALVE,
+    CAN_IDENTIFY,
+    CAN_INHERIT_SHARE,
+    CAN_LEDGER,
+    CAN_STAND_BY,
+    CAN_WIDEN,
+    WANTS_STANDBY,
+)
 from ..identity.peer import Peer
 from .classic import is_classic
 from .older_versions import STORES_REPLICAS
@@ -39,6 +47,7 @@ CAPABILITIES: Final = (
     | CAN_WIDEN
     | CAN_STAND_BY
     | CAN_HALVE
+    | CAN_LEDGER
 )
 
 
@@ -161,6 +170,11 @@ def reads_beacon_flags(peer: Peer) -> bool:
 def halves_prefix_blocks(peer: Peer) -> bool:
     """Return whether a peer, heard or stored, is a partner that leaves this node half of each new block of prefixes."""
     return bool(peer.partner_address) and bool(peer.capabilities & CAN_HALVE)
+
+
+def tells_terms(peer: Peer) -> bool:
+    """Return whether a peer, heard or stored, keeps a ledger. An older one waits by its own settings."""
+    return bool(peer.capabilities & CAN_LEDGER)
 
 
 def has_wide_slots(peer: Peer) -> bool:

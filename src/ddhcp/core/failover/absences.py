@@ -159,7 +159,7 @@ class Absences(Component):
             self._data_loss.sequence(now)
         # No takeover is quicker. A partner that has handed over waits a lease time.
         are_stopped = all(map(self._partners.is_stopped, partners))
-        takeover_s = context.longest_term_s if are_stopped else context.config.lead_time_s
+        takeover_s = context.longest_term_s if are_stopped else self._times.lead_s
         is_long = absent_s > max(takeover_s, 2 * MIN_NOTE_INTERVAL_S)
         # Version 0.4 counts a partner as down as soon as it has stopped.
         is_replaced = is_back_from_stop and not all(map(takes_handovers, partners))
@@ -250,7 +250,7 @@ class Absences(Component):
         if not self._peers.partners or self._standing.state is not CURRENT:
             return math.inf
         # Twice per lead time, so that a quick restart never looks like a long absence.
-        return max(self._noted_at + max(MIN_NOTE_INTERVAL_S, context.config.lead_time_s / 2), context.started_at)
+        return max(self._noted_at + max(MIN_NOTE_INTERVAL_S, self._times.lead_s / 2), context.started_at)
 
     def run(self, now: float) -> None:
         """Store that this node runs, and review its standing, if either is due."""

@@ -47,7 +47,7 @@ class AddressTakeover(Component):
             return complete_at
         has_forgotten = lost_at is not None and not replicas.members[SELF].is_cleared
         if has_forgotten or any(node != SELF and self._replica_sets.is_unmet(node) for node in replicas.members):
-            self._times.note_joined(replicas.index, now)
+            self._times.assume_from([lease.stored() for lease in self._leases.in_block(replicas.index)], now)
         self._replica_sets.set_state(replicas, SELF, ACTIVE)
         return math.inf
 
@@ -68,8 +68,8 @@ class AddressTakeover(Component):
         """Stop counting a lost replica once this node has the survivors' leases. Returns when to recheck."""
         if not replicas.uncovered() or replicas.uncompared or not replicas.has_active(SELF):
             return math.inf
-        complete_at = self._waits.for_cover(replicas).ends_at
-        if complete_at > now:
+        complete_at = self._waits.for_full_copy(replicas).ends_at
+        if self._waits.has_lost_copies(replicas) and complete_at > now:
             return complete_at
         self._replica_sets.cover(replicas)
         return math.inf

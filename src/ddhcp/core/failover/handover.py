@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from ..authority.losses import Losses
 from ..authority.partners import Partners
 from ..authority.standing import Standing
 from ..bindings.record_publisher import Publisher
@@ -9,6 +10,7 @@ from ..compat.capabilities import takes_handovers
 from ..identity.peer import Peer
 from ..replication.lease_sync import Channels
 from ..state.component import Component, State
+from ..state.lease import SELF
 from .address_balancing import AddressBalancer
 
 
@@ -16,11 +18,18 @@ class Handover(Component):
     """The stopping side of a handover. Its leases stay as they are, so it can renew them when it returns."""
 
     def __init__(
-        self, state: State, standing: Standing, partners: Partners, channels: Channels, publisher: Publisher,
+        self,
+        state: State,
+        standing: Standing,
+        losses: Losses,
+        partners: Partners,
+        channels: Channels,
+        publisher: Publisher,
         balancer: AddressBalancer,
-    ) -> None:  # fmt: skip
+    ) -> None:
         super().__init__(state)
         self._standing = standing
+        self._losses = losses
         self._partners = partners
         self._channels = channels
         self._publisher = publisher
@@ -32,6 +41,8 @@ class Handover(Component):
 
         Of two nodes that stop together, at least one sees the other stop: neither would claim a block otherwise.
         """
+        if self._context.stopping_since < self._losses.ends_at(SELF):
+            return []  # its share may have leases that it has forgotten
         watched = [x.peer for x in self._channels.all() if self._channels.is_watched(x.peer)]
         peers = [x for x in watched if not x.is_down and not self._partners.is_stopped(x)]
         are_able = all(x.partner_address and not x.is_unreachable and not x.is_stopping for x in peers)

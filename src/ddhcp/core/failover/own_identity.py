@@ -13,6 +13,7 @@ from typing import Final
 from ...primitives.identifiers import NodeIdentity
 from ...swarm import DecodeError, Extension, decode, read_extension
 from ...swarm.identity import FOR_ALL, IS_CLONE_CHECK, NO_INCARNATION, NO_LOCATOR, CloneCheck, put_in_envelope
+from ..authority.losses import Losses
 from ..bindings.restore import Restorer
 from ..compat.capabilities import knows_nodes_by_address
 from ..effects import SendMulticast, SendUnicast
@@ -40,9 +41,10 @@ class OwnIdentity(Component):
 
     def __init__(
         self, state: State, detector: FailureDetector, persisted_peers: PersistedPeers, peer_claims: PeerClaims,
-        channels: Channels, data_loss: DataLoss, restorer: Restorer, roster: RosterExchange,
+        channels: Channels, data_loss: DataLoss, restorer: Restorer, roster: RosterExchange, losses: Losses,
     ) -> None:  # fmt: skip
         super().__init__(state)
+        self._losses = losses
         self._detector = detector
         self._persisted_peers = persisted_peers
         self._peer_claims = peer_claims
@@ -105,6 +107,7 @@ class OwnIdentity(Component):
         context, former = self._context, self._context.address
         context.identify(self._mac, NodeIdentity(context.transport.local))
         self._restorer.change_identity(former, now, is_running=False)
+        self._losses.begin_row(now)
         self._channels.restart_all(now)
         context.effects.append(self._data_loss.row())
         if self._peers.partners:
@@ -213,6 +216,7 @@ class OwnIdentity(Component):
         context.log(logging.WARNING, "clone-detected", address=address_text(original))
         transport.learn(former, former_id, original, now)
         self._restorer.change_identity(former, now, is_running=True)
+        self._losses.on_cloned(former, now)
         self._peer_claims.cede_all(former, former_id, now)
         self._channels.restart_all(now)
         context.effects.append(self._data_loss.row())

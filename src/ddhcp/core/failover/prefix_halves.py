@@ -75,7 +75,7 @@ class PrefixHalves(Component):
         for index in self._table.free.sample(self._context.rng, MAX_CANDIDATES, plan.blocks_of(scope)):
             if not self._arbitration.is_blocked_by(partner, index, now):
                 continue
-            if self._waits.may_unmet_have_leases(index, now):  # its predecessor has halved the block differently
+            if self._waits.unmet_with_leases(index, now):  # its predecessor has halved the block differently
                 continue
             self._unclaimed.open_with([partner], self._context.pool.first_address(index), now)
             unassigned = self._unrecorded(index, NOBODY) if self._leases.has_block(index) else []
@@ -99,7 +99,7 @@ class PrefixHalves(Component):
 
     def _may_have_taken(self, peer: Peer, replicas: ReplicaSet, now: float) -> bool:
         """Return whether a partner may use its half, also one of an older release, which may be upgraded unheard."""
-        if self._partners.has_left_share(peer) or now >= self._waits.for_share(peer, replicas.index).ends_at:
+        if self._partners.has_left_share(peer) or now >= self._waits.for_share(peer.address, replicas.index).ends_at:
             return False
         return peer.address in replicas.members or peer.is_unreachable or peer.is_down
 

@@ -95,6 +95,7 @@ class RosterExchange(Component):
         """Declare a node down, and remove it once none of its leases can be unknown."""
         retired, peer = self._peers.retired, self._peers.get(node)
         retired[node] = at
+        self._ledger.needs_review = True
         if len(retired) > MAX_RETIRED:
             oldest = min(retired, key=retired.__getitem__)
             del retired[oldest]
@@ -114,9 +115,7 @@ class RosterExchange(Component):
             peer = self._peers.get(node)
             if peer is None:
                 continue
-            # A partner that was removed would count as a member that this node has never met.
-            is_listed = sets.shared_with(node) or (peer.partner_address and sets.is_uncovered(node))
-            if is_listed or max(peer.gone_at if peer.is_down else now, peer.protected_until) > now:
+            if sets.shared_with(node) or (peer.is_down and self._partners.held_until(peer) > now):
                 remain = True
                 continue
             self._detector.remove_retired(peer)

@@ -85,7 +85,7 @@ class Supervisor(Component):
 
     def end_waits(self, now: float) -> None:
         """Stop waiting for leases that lost members or other claimants may have granted, at the operator's word."""
-        sets, self._context.absence.forgotten_leases_until = self._replica_sets, -math.inf
+        sets = self._replica_sets
         for replicas in sets.all():
             # A running member waits for itself, and would not use the addresses that this node passed to it.
             for node in [x for x in replicas.members if x == SELF or not replicas.has_live(x)]:

@@ -64,11 +64,7 @@ class Peer:
     ``has_handed_over``: it stopped cleanly, and has not replicated since. It claims no block, also once it is down.
     ``is_stopping``: its last SYNC said that it stops.
     ``back_at``: its first beacon after that stop.
-    ``protected_until``: until then it may have leases although it is down.
-    ``served_until``: when it can last have granted one of those; infinity if that is unknown.
-    ``known_terms``: the longest lease time of each subnet when it last replicated.
-    ``may_lease_longer``: a lease time of its subnets is longer than here, or unknown. ``has_disagreed``: that was so
-    when it last replicated. ``agreed_at``: when it last replicated otherwise.
+    ``known_terms``: the terms of this node that it has acknowledged.
     ``deaf_since``, ``idle_since``: since when its beacons say that it hears neither this node, nor any client.
     ``takeover_rank``: the highest rank that it has told while it did not hear this node, last at ``takeover_told_at``.
     ``alone_at``: its last beacon which said that it serves clients, and has declared this node down.
@@ -120,12 +116,7 @@ class Peer:
     has_handed_over: bool = False
     back_at: float = math.inf
     is_stopping: bool = False
-    protected_until: float = -math.inf
-    served_until: float = math.inf
     known_terms: dict[int, int] = field(default_factory=dict)
-    may_lease_longer: bool = True
-    agreed_at: float = -math.inf
-    has_disagreed: bool = False
     deaf_since: float = math.inf
     takeover_rank: int = 0
     takeover_told_at: float = -math.inf

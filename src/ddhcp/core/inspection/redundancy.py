@@ -114,7 +114,7 @@ class RedundancyInspection(Component):
             if peer.partner_address and not self._standing.state.is_confirmed and not is_compared:
                 return UNCONFIRMED
         for replicas in self._replica_sets.shared_with(peer.address) if state is NORMAL else ():
-            if self._waits.is_recovering(replicas, SELF, now) or self._waits.is_recovering(replicas, peer.address, now):
+            if any(now < self._waits.for_recovery(replicas, node).ends_at for node in (SELF, peer.address)):
                 return RECOVERING
         return state.name
 

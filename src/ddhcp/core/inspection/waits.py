@@ -9,7 +9,7 @@ from typing import Final
 
 from ...primitives.identifiers import HOME_SCOPE, Address, BlockIndex, NodeIdentity, ScopeNumber
 from ..authority.standing import DEMOTED
-from ..authority.waits import ENDED, NEVER_MET, PARTNERS_FREE, REASONS, TAKEN_OVER, Wait
+from ..authority.waits import ENDED, PARTNERS_FREE, REASONS, SERVED_ALONE, TAKEN_OVER, Wait
 from ..state.component import Component
 from ..state.lease import KEPT, SELF, Lease
 from ..state.relation import is_listed
@@ -27,6 +27,7 @@ class WaitInspection(Component):
     def __init__(self, components: Components) -> None:
         super().__init__(components)
         self._waits = components.waits
+        self._partners = components.partners
         self._standing = components.standing
         self._authority = components.authority
         self._arbitration = components.arbitration
@@ -38,9 +39,9 @@ class WaitInspection(Component):
         for index, wait in self._by_block(now):
             for scope in self._leases.plan.scopes_in(index) if now < wait.ends_at < math.inf else ():
                 is_shown = self._leases.plan.dynamic_spans(scope) or scope < self._leases.plan.ipv4_scopes
-                if is_shown and (ends_at := self._as_decided(wait, scope).ends_at) > now:
+                if is_shown:
                     key = wait.reason.name, scope
-                    longest[key] = max(longest.get(key, now), ends_at)
+                    longest[key] = max(longest.get(key, now), wait.ends_at)
         groups: list[tuple[Wait, set[str]]] = []
         for (reason, scope), ends_at in sorted(longest.items(), key=lambda each: (each[0][0], -each[1])):
             if not groups or groups[-1][0].reason.name != reason or groups[-1][0].ends_at > ends_at + SAME_END_S:
@@ -61,16 +62,17 @@ class WaitInspection(Component):
             wait = wait.or_longer(self._waits.for_binding(lease, replicas))
         elif replicas is None or self._leases.allocator(address) == NOBODY:
             claimants = self._arbitration.missing_claimants(index, now)
-            for each in [*self._for_all_blocks(index), *(self._waits.for_claimant(x, index) for x in claimants)]:
+            for each in [self._for_all_blocks(index, now), *(self._waits.for_share(x, index) for x in claimants)]:
                 wait = wait.or_longer(each) if each.ends_at < math.inf else wait
         elif self._leases.allocator(address) == SELF:
             wait = wait.or_longer(self._for_own(replicas))
         elif not replicas.has_live(self._leases.allocator(address)):
             wait = wait.or_longer(self._waits.for_takeover(replicas))
+        elif (theirs := self._waits.for_recovery(replicas, self._leases.allocator(address))).reason is SERVED_ALONE:
+            wait = wait.or_longer(theirs)
         if lease is None and self._authority.is_reserved_at_partners(address, replicas):
-            wait = min(wait, self._waits.for_unmet_share(index), key=lambda each: each.ends_at)
+            wait = min(wait, self._waits.for_reservation(address), key=lambda each: each.ends_at)
         scope = self._leases.plan.scope_at(address) or HOME_SCOPE
-        wait = self._as_decided(wait, scope)
         return self._view(wait, {self.subnet_of(scope)}, now) if wait.ends_at > now else None
 
     def missing_holders(self, address: Address, now: float) -> list[NodeIdentity]:
@@ -114,7 +116,7 @@ class WaitInspection(Component):
         index, leases = self._context.pool.index_of(address), self._leases
         if leases.binding(address) is not None or not self._is_subject(address, None, now):
             return {}
-        if leases.plan.reservation(address) is not None and self._waits.may_unmet_have_leases(index, now):
+        if leases.plan.reservation(address) is not None and self._waits.unmet_with_leases(index, now):
             deciders = self._running_partners()  # they know which reservations the predecessor had
         elif self.at(address, now) is not None:
             return {}
@@ -125,14 +127,6 @@ class WaitInspection(Component):
         subnet = self.subnet_of(leases.plan.scope_at(address) or HOME_SCOPE)
         ends_at = {node: self._told.get(node, {}).get(subnet, now) for node in deciders}
         return {node: at - now for node, at in ends_at.items() if at > now}
-
-    def _as_decided(self, wait: Wait, scope: ScopeNumber) -> Wait:
-        """Shorten a newcomer's wait to that of the running partners, whose consent or confirmation ends it."""
-        told = [self._told.get(node) for node in self._running_partners()] if wait.reason is NEVER_MET else []
-        if not told or not all(told):
-            return wait
-        ends_at = max(each.get(self.subnet_of(scope), -math.inf) for each in told if each)
-        return Wait(NEVER_MET, min(wait.ends_at, ends_at))
 
     def _running_partners(self) -> list[NodeIdentity]:
         return [x.address for x in self._peers.partners.values() if not (x.is_unreachable or x.is_down)]
@@ -161,7 +155,12 @@ class WaitInspection(Component):
                 yield index, own
             if any(not replicas.has_live(x) and x != NOBODY and self._has_free(x, index) for x in replicas.members):
                 yield index, self._waits.for_takeover(replicas)
-            for lease in leases.in_block(index) if replicas.lost_at > -math.inf and leases.has_ended(index) else ():
+            for peer in replicas.peers:  # a long hold is not to vanish from the status when its server is reinstalled
+                wait = self._waits.for_recovery(replicas, peer.address)
+                if wait.reason is SERVED_ALONE and self._has_free(peer.address, index):
+                    yield index, wait
+            has_loss = replicas.lost_at > -math.inf or now < self._ledger.leases_end_at
+            for lease in leases.in_block(index) if has_loss and leases.has_ended(index) else ():
                 if _is_over(lease, now) and self._is_subject(lease.address, lease, now):
                     yield index, self._waits.for_binding(lease, replicas)
         yield from self._by_unclaimed_block(now)
@@ -172,21 +171,20 @@ class WaitInspection(Component):
     def _by_unclaimed_block(self, now: float) -> Iterator[tuple[BlockIndex, Wait]]:
         """Yield the waits for unclaimed blocks. One block stands for the others of its scope that have the same."""
         plan = self._leases.plan
-        missing = [x.address for x in self._peers.partners.values() if x.is_down]
-        missing += self._replica_sets.unmet_members()
-        if not missing and not self._waits.may_doubt_own_share(now):
+        missing = dict.fromkeys([row.node for row in self._ledger.rows.values() if row.loss is not None])
+        if now >= self._ledger.leases_end_at and not self._partners.was_replaced:
             return
         for scope in plan.scope_numbers:
             free = self._table.free.sample(random.Random(0), SAMPLED_BLOCKS, plan.blocks_of(scope))
             for index in free[:1]:
-                yield from ((index, wait) for wait in self._for_all_blocks(index))
+                yield index, self._for_all_blocks(index, now)
                 for node in missing:
-                    wait = self._waits.for_claimant(node, index)
+                    wait = self._waits.for_share(node, index)
                     if now < wait.ends_at and any(node in self._arbitration.missing_claimants(x, now) for x in free):
                         yield index, wait
 
-    def _for_all_blocks(self, index: BlockIndex) -> list[Wait]:
-        return [self._unless_demoted(self._waits.for_own_share(index)), self._waits.for_left_share(index)]
+    def _for_all_blocks(self, index: BlockIndex, now: float) -> Wait:
+        return self._unless_demoted(self._waits.for_own_share(index, now))
 
     def _for_own(self, replicas: ReplicaSet) -> Wait:
         wait = self._unless_demoted(self._waits.for_own_addresses(replicas))

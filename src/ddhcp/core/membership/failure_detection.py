@@ -282,7 +282,7 @@ class FailureDetector(Component):
         for peer in missing:
             self._send_beacon(peer, now)
             # Rule 11. This node is unplugged for weeks; plugged in again, it must still look for its partners.
-            forgotten_at = max(peer.gone_at, peer.protected_until) + FORGOTTEN_AFTER_S
+            forgotten_at = self._partners.held_until(peer) + FORGOTTEN_AFTER_S
             down_at = self.down_at(peer, context.longest_term_s)
             if context.absence.client_heard_at > forgotten_at:
                 self.forget(peer)

@@ -73,7 +73,7 @@ class PersistedPeers(Component):
             peer.silent_since, peer.has_failed = now - row.silent_s, True
         self._peers.set_name(peer, row.name)
         self._peers.set_partner(peer, row.partner_address)
-        self._partners.restore(peer, row)
+        self._partners.restore(peer, row, now)
         is_stopped = self._partners.is_stopped(peer)
         if row.partner_address and (peer.is_down or is_stopped):
             peer.is_unreachable, peer.has_left = True, is_stopped
@@ -96,9 +96,9 @@ class PersistedPeers(Component):
 
     def _state_of(self, peer: Peer) -> tuple[object, ...]:
         return (
-            peer.partner_address, peer.gone_at, self._partners.has_left_share(peer), peer.protected_until,
+            peer.partner_address, peer.gone_at, self._partners.has_left_share(peer),
             peer.capabilities, self._context.transport.locator(peer.address), peer.address in self._peers.retired,
-            bool(peer.partner_address) and peer.has_failed, peer.served_until, peer.takeover_rank,
+            bool(peer.partner_address) and peer.has_failed, peer.takeover_rank,
         )  # fmt: skip
 
     def save_silences(self, now: float) -> None:
@@ -170,12 +170,20 @@ class PersistedPeers(Component):
     def _row(self, peer: Peer, until: float, now: float) -> StoredPeer:
         locator = self._context.transport.locator(peer.address)
         return StoredPeer(
-            peer.address, peer.node_id, until, peer.name, peer.partner_address, peer.is_down,
-            b"" if locator == peer.address else locator, peer.capabilities, self._detector.silent_s(peer, now),
-            peer.sequence, self._partners.has_left_share(peer),
-            peer.protected_until if peer.protected_until > now else None, self._peers.retired.get(peer.address),
-            peer.served_until if peer.served_until < math.inf else None, peer.takeover_rank,
-        )  # fmt: skip
+            address=peer.address,
+            node_id=peer.node_id,
+            known_until=until,
+            name=peer.name,
+            partner_address=peer.partner_address,
+            is_down=peer.is_down,
+            locator=b"" if locator == peer.address else locator,
+            capabilities=peer.capabilities,
+            silent_s=self._detector.silent_s(peer, now),
+            sequence=peer.sequence,
+            has_resigned=self._partners.has_left_share(peer),
+            retired_at=self._peers.retired.get(peer.address),
+            takeover_rank=peer.takeover_rank,
+        )
 
 
 def _tombstone(address: NodeIdentity, retired_at: float) -> StoredPeer:

@@ -16,7 +16,7 @@ from ...primitives.identifiers import NodeIdentity
 from ...swarm import SUBNETS_PER_MESSAGE, Hello, SubnetEntry, Subnets
 from ...swarm.wide import per_message
 from ..address_set import AddressSet
-from ..compat.capabilities import has_subnets
+from ..compat.capabilities import has_subnets, tells_terms
 from ..compat.older_versions import implied_subnets
 from ..config import NEVER, NodeConfig
 from ..identity.peer import Peer
@@ -160,13 +160,12 @@ class SubnetExchange(Component):
         """Update a peer from its subnet list, and request what is still missing."""
         theirs = self._lists.get(peer.subnets_digest)
         peer.pool = theirs.pool if theirs is not None else None
-        peer.may_lease_longer = theirs is None or shorter_lease_s(theirs, self._own) < NEVER
         if not self._requests and not self._warn_at:
             self._due_at = math.inf
         if theirs is not None:
             peer.served = None if self._context.authenticator.is_unauthenticated(peer.address) else theirs.served
             peer.differences = differences(self._own, theirs)
-            peer.shorter_lease_s = shorter_lease_s(self._own, theirs)
+            peer.shorter_lease_s = NEVER if tells_terms(peer) else shorter_lease_s(self._own, theirs)
             before, peer.compared = peer.compared, (self._own.settings, theirs.settings)
             if peer.differences and peer.compared != before:
                 self._context.count("swarm.plans_differ")

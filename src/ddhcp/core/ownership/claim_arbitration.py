@@ -19,7 +19,7 @@ from ...swarm.wide import per_message
 from ..authority.partners import Partners
 from ..authority.standing import Standing
 from ..authority.waits import Waits
-from ..compat.capabilities import gives_consent, uses_arbiters
+from ..compat.capabilities import gives_consent, tells_terms, uses_arbiters
 from ..identity.peer import Peer
 from ..ipv6.prefix import BITS
 from ..membership.discovery import PeerDiscovery
@@ -29,6 +29,7 @@ from ..records import StoredClaim
 from ..safeguards import Safeguard
 from ..state.blocks import ZERO_ID, Block
 from ..state.component import Component, State
+from ..state.lease import SELF
 from ..state.peers import Peers
 
 ARBITERS: Final = 2  # per block, possibly including the claimant
@@ -106,12 +107,12 @@ class ClaimArbitration(Component):
         peer = self._peers.get(address)
         if peer is None or not self._may_be_active(peer, now):
             return address == self._context.address
-        if peer.is_down and now >= self._waits.for_share(peer, index).ends_at:
+        if peer.is_down and now >= self._waits.for_share(peer.address, index).ends_at:
             return False
         if not peer.is_unreachable:
             return True
         alive_at = max(peer.heard_at, peer.beacon_at, self._context.link_up_at)
-        lease_s = max(self._times.longest_s(index), self._times.longest_at_s(index, alive_at))
+        lease_s = max(self._times.longest_s(index), self._times.longest_of_s(address, index, alive_at))
         return now < alive_at + self._context.exclusion_s(lease_s)
 
     def _arbiters_of(self, index: BlockIndex, now: float) -> tuple[NodeIdentity, ...]:
@@ -156,7 +157,7 @@ class ClaimArbitration(Component):
 
     def may_claim_alone(self, index: BlockIndex, now: float) -> bool:
         """Return whether this node may claim an address block without consent, as the first node that arbitrates it."""
-        return self._is_own_share(index, now) and not self._waits.may_unmet_have_leases(index, now)
+        return self._is_own_share(index, now) and not self._waits.unmet_with_leases(index, now)
 
     def _is_own_share(self, index: BlockIndex, now: float) -> bool:
         return self._placement.is_own_share(index, now) and not self._silent_since_pause(now)
@@ -170,12 +171,12 @@ class ClaimArbitration(Component):
     def _lacks_arbiter(self, index: BlockIndex, now: float) -> bool:
         required = self._required_peers(index, now)
         if not required:
-            return self._waits.may_unmet_have_leases(index, now)
+            return bool(self._waits.unmet_with_leases(index, now))
         return any(self._is_silent(peer, now) for peer in required)
 
     def waits_for_unmet(self, index: BlockIndex, now: float) -> bool:
         """Return whether a member that this node has never met may own a block, and no arbiter is left to ask."""
-        return self._waits.may_unmet_have_leases(index, now) and not self._required_peers(index, now)
+        return bool(self._waits.unmet_with_leases(index, now)) and not self._required_peers(index, now)
 
     def missing_arbiters(self, index: BlockIndex, now: float) -> list[Peer]:
         """Return the partners that cannot be reached, and whose consent the claim of a free block needs."""
@@ -187,9 +188,9 @@ class ClaimArbitration(Component):
     def missing_claimants(self, index: BlockIndex, now: float) -> list[NodeIdentity]:
         """Return those partners, and the members that this node has never met if they keep it from the block."""
         missing = [peer.address for peer in self.missing_arbiters(index, now)]
-        if not self._requires_consent or not self._waits.may_unmet_have_leases(index, now):
+        unmet = [row.node for row in self._waits.unmet_with_leases(index, now) if row.node != SELF]
+        if not self._requires_consent or not unmet:
             return missing
-        unmet = list(self._replica_sets.unmet_members())
         # A partner that has met them consents to the blocks that were not their share.
         is_open = self.partners_to_ask(index, now) and not self._placement.was_share_of(unmet, index)
         if is_open:
@@ -293,7 +294,7 @@ class ClaimArbitration(Component):
         if (peer := self._peers.get(node)) is None:
             may_use = node not in self._peers.retired  # such a peer is removed after its wait
         else:
-            may_use = now < self._waits.for_share(peer, index).ends_at
+            may_use = now < self._waits.for_share(peer.address, index).ends_at
         if may_use and now < since + self._context.silence_s:
             return True
         self._revoke(index, now)
@@ -306,7 +307,7 @@ class ClaimArbitration(Component):
         """
         if not self._requires_consent:
             return True
-        is_informed = self._waits.knows_own_share(index, now) and not self._waits.may_have_forgotten_claims(now)
+        is_informed = self._waits.knows_own_share(index, now) and self._has_witness(index, peer, now)
         if self._silent_since_pause(now) or not (was_owner or is_informed):
             return False
         arbiters = self._arbiters_of(index, now)
@@ -326,6 +327,12 @@ class ClaimArbitration(Component):
             until = now + self._context.silence_s
             self._persisted_claims.save_possible_owner(StoredClaim(index, ZERO_ID, peer.address, until))
         return True
+
+    def _has_witness(self, index: BlockIndex, claimant: Peer, now: float) -> bool:
+        """Return False if neither this node nor the claimant can tell whether a lost store had a block."""
+        own = self._ledger.present(claimant.address)
+        rows = [row for row in self._waits.unmet_with_leases(index, now) if not row.is_stand_in]
+        return not tells_terms(claimant) or own is None or all(own.identifier in row.witnesses for row in rows)
 
     def _may_use_unasked(self, node: NodeIdentity, index: BlockIndex, now: float) -> bool:
         """Return whether a partner may have claimed a block as its share or this node's, or taken half of it."""
@@ -350,9 +357,8 @@ class ClaimArbitration(Component):
 
     def disclaimed(self, blocks: Iterable[BlockIndex], now: float) -> tuple[BlockIndex, ...]:
         """Return the blocks among these that this node is sure neither to own nor to claim."""
-        if self._waits.may_have_forgotten_claims(now):
-            return ()
-        return for_one_hello([x for x in blocks if x not in self._table.ours and x not in self._table.claiming])
+        others = [x for x in blocks if x not in self._table.ours and x not in self._table.claiming]
+        return for_one_hello([x for x in others if self._waits.knows_own_share(x, now)])
 
     def note_disclaimed(self, index: BlockIndex, peer: Peer, now: float) -> None:
         """Withdraw the consent to a claim by a peer that reports not owning the address block."""

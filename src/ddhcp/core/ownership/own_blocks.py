@@ -12,7 +12,6 @@ import logging
 import math
 
 from ...primitives.identifiers import BlockIndex, NodeIdentity
-from ..authority.waits import Waits
 from ..effects import ForgetBlock
 from ..identity.peer import Peer
 from ..membership.persisted_claims import PersistedClaims
@@ -37,11 +36,10 @@ class OwnBlocks(Component):
     """Applies the gain or loss of an address block to the block table, the lease table and the store."""
 
     def __init__(
-        self, state: State, waits: Waits, persisted_claims: PersistedClaims, arbitration: ClaimArbitration,
+        self, state: State, persisted_claims: PersistedClaims, arbitration: ClaimArbitration,
         announcer: Announcer, claimer: BlockClaimer, orphans: Orphans,
     ) -> None:  # fmt: skip
         super().__init__(state)
-        self._waits = waits
         self._persisted_claims = persisted_claims
         self._arbitration = arbitration
         self._announcer = announcer
@@ -219,7 +217,7 @@ class OwnBlocks(Component):
         keep = self._claimer.supply.needed(self._demand.at_home, now)
         released: list[BlockIndex] = []
         for block in reversed(list(self._table.ours.values())):
-            if not self._may_release(block.index, now) or self._has_hosts(block.index):
+            if not self._may_release(block.index) or self._has_hosts(block.index):
                 block.empty_since = now
             elif (
                 now - block.empty_since >= config.needless_timeout_s
@@ -229,13 +227,11 @@ class OwnBlocks(Component):
                 self._drop(block, now)
         self._announce_released(released, now)
 
-    def _may_release(self, index: BlockIndex, now: float) -> bool:
+    def _may_release(self, index: BlockIndex) -> bool:
         """Return whether all addresses of an own block are certainly free, and this node's to allocate."""
         leases, replicas = self._leases, self._replica_sets.get(index)
         is_all_ours = leases.is_unused(index) and leases.allocators(index) == [SELF] and leases.is_open(index)
         if not is_all_ours or replicas is None or not replicas.is_connected():
-            return False
-        if self._waits.records_unmet_loss(replicas, now):
             return False
         # A partner is down; this node releases the block and claims it again, so that its generations start over; the
         # partner returns, and its old records outrank the leases granted meanwhile.
@@ -269,7 +265,7 @@ class OwnBlocks(Component):
             self._table.apply(block.index, BlockEvent.WE_RELEASE)
         # A partner would reclaim a released block, and list this node as a member that has lost its records.
         unshared = [block for block in self._table.ours.values() if not self._has_partner(block.index)]
-        unused = [block for block in unshared if self._may_release(block.index, now)]
+        unused = [block for block in unshared if self._may_release(block.index)]
         for block in unused:
             self._drop(block, now)
         self._announce_released([block.index for block in unused], now)

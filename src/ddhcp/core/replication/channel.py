@@ -10,6 +10,7 @@ from ...primitives.identifiers import Address, BlockIndex
 from ...swarm.sync import BlockSection, Sync
 from ..identity.peer import Peer
 from ..state.blocks import TRANSIT_S
+from ..state.terms import Seconds
 
 WINDOW: Final = 32  # unacknowledged segments; a burst that a socket buffer of default size holds
 FIRST_SEQUENCE: Final = 1  # in the first message of a node with an empty store
@@ -63,7 +64,14 @@ class Channel:
         self._remembered = peer.sequence  # from before this channel, of an unknown incarnation of the peer
         self.acknowledged_at = -math.inf
         self._bases: deque[tuple[float, int]] = deque()  # by when the peer's stream had got how far
-        self._early: dict[int, list[BlockSection]] = {}
+        self._early: dict[int, Sync] = {}
+        # The ledger.
+        self.ledger_version = -1  # the latest that was queued; -1 if the peer may lack it
+        self.sent_terms: Seconds = {}  # this node's in that version
+        self.unsent_pages: deque[bytes] = deque()
+        self.sent_pages: dict[int, bytes] = {}  # by segment number, until acknowledged
+        self.received_pages = bytearray()
+        self.has_named_store = False  # this process of the peer has sent its ledger
 
     def update(self, index: BlockIndex) -> Update:
         """Return the pending replication update of an address block, creating it if necessary."""
@@ -77,6 +85,7 @@ class Channel:
         sections: list[BlockSection] = []
         while self.in_flight and self.base <= up_to:
             sections += self.in_flight.popleft()
+            self.sent_pages.pop(self.base, None)
             self.base += 1
         return sections
 
@@ -93,6 +102,7 @@ class Channel:
             self._remembered = self.peer.sequence
         self.former_incarnation, self.incarnation, self.restarted_at = self.incarnation, incarnation, now
         self.seen, self.received = 0 if self._remembered else self.peer.sequence, 0
+        self.has_named_store = False
         self._early.clear()
         self._bases.clear()
 
@@ -120,16 +130,16 @@ class Channel:
             self.seen = self._remembered
         self._remembered = 0
 
-    def accept(self, message: Sync) -> list[BlockSection]:
-        """Accept a replication segment, and return the per-block sections that are now in sequence."""
+    def accept(self, message: Sync) -> list[Sync]:
+        """Accept a replication segment, and return the segments that are now in sequence."""
         if message.base > self.received + 1:  # the sender has abandoned earlier segments
             self.received = message.base - 1
             self._early = {number: early for number, early in self._early.items() if number > self.received}
         self.owes_ack = self.owes_ack or message.number > 0
         if self.received < message.number <= self.received + WINDOW:
-            self._early[message.number] = message.sections
-        sections: list[BlockSection] = []
+            self._early[message.number] = message
+        segments: list[Sync] = []
         while self.received + 1 in self._early:
             self.received += 1
-            sections += self._early.pop(self.received)
-        return sections
+            segments.append(self._early.pop(self.received))
+        return segments

@@ -5,15 +5,18 @@ from __future__ import annotations
 import logging
 import math
 from collections.abc import Iterable
+from dataclasses import replace
 from typing import Final
 
 from ...primitives.identifiers import BlockIndex
+from ..authority.losses import Losses
 from ..authority.standing import Standing
 from ..effects import SaveNode
 from ..records import StoredNode, StoredReplicaSet
 from ..state.component import Component, State
-from ..state.failover_times import with_margin_s
 from ..state.lease import MAX_UINT32, SELF
+from ..state.ledger import Row
+from ..state.ledger_encoding import write_ledger
 from ..state.replica_sets import ReplicaSet
 
 ADVANCE_EVERY_S: Final = 1.0  # at most, since each step costs a row in a commit
@@ -23,8 +26,11 @@ RELEARNING_S: Final = 60.0  # blocks that arrive this soon after a loss may have
 class DataLoss(Component):
     """Detects a lost or rolled-back lease store: a peer has seen a higher commit sequence number than it holds."""
 
-    def __init__(self, state: State, standing: Standing) -> None:
+    def __init__(self, state: State, standing: Standing, losses: Losses) -> None:
         super().__init__(state)
+        self._losses = losses
+        self._encoded_ledger = b""
+        self._encoded_at = 0.0
         self._standing = standing
         self._sequence = self._started_with = 0
         self._advanced_at = -math.inf
@@ -34,6 +40,8 @@ class DataLoss(Component):
     def restore(self, node: StoredNode, replica_sets: Iterable[StoredReplicaSet]) -> None:
         """Resume the stored commit sequence number, by which a rolled-back lease store is detected."""
         self._sequence = self._started_with = node.sequence
+        self._encoded_ledger = node.ledger
+        self._encoded_at = node.ledger_at
         own = (x for stored in replica_sets for x in stored.members if x.node == SELF and not x.is_cleared)
         self._lost_before = max((x.lost_at for x in own if x.lost_at is not None), default=-math.inf)
 
@@ -42,7 +50,17 @@ class DataLoss(Component):
         context = self._context
         link_address = context.transport.local if context.transport.has_moved else b""
         node = StoredNode(context.address, context.node_id, self._sequence, context.has_partner, link_address)
-        return SaveNode(self._standing.stored(node))
+        return SaveNode(replace(self._standing.stored(node), ledger=self._encoded_ledger, ledger_at=self._encoded_at))
+
+    def save_ledger(self, now: float) -> None:
+        """Store the ledger if it has changed, unless this node is on its own or in a mesh."""
+        ledger, context = self._ledger, self._context
+        if ledger.is_unsaved and (context.has_partner or any(row.node != SELF for row in ledger.rows.values())):
+            known = [row.hosts_known_at for row in self._times.rows_with_leases(None, now) if row.is_partner]
+            self._encoded_ledger = write_ledger(ledger, context.address, now, min(known, default=math.inf))
+            self._encoded_at = now
+            context.effects.append(self.row())
+        ledger.is_unsaved = False
 
     def note_written(self) -> None:
         """Record that a lease was written to the lease store."""
@@ -60,9 +78,10 @@ class DataLoss(Component):
         """Detect a rolled-back lease store from the commit sequence number that a peer saw before this start."""
         if seen <= self._started_with:
             return
+        is_rolled_back = self._started_with > 0
         self._started_with, self._sequence = seen, max(seen, self._sequence)
         self._context.effects.append(self.row())
-        self.recover(now)
+        self.recover(now, is_rolled_back=is_rolled_back)
 
     def is_relearning(self, now: float) -> bool:
         """Return whether a loss or rollback of the lease store was detected a moment ago."""
@@ -78,7 +97,10 @@ class DataLoss(Component):
 
     def lost_leases_end_at(self, index: BlockIndex) -> float:
         """Return when the last lease of a block ends that this node can have granted and forgotten."""
-        return self._times.leases_end_at(index, self.lost_by())
+        ledger, lost_by = self._ledger, self.lost_by()
+        rows = sorted(ledger.lost_stores(SELF), key=Row.lost_at)
+        ends = [self._times.leases_end_at(row, index, row.lost_at()) for row in rows]
+        return max([*ends, self._times.leases_end_at(rows[-1] if rows else None, index, lost_by)])
 
     def review(self, replicas: ReplicaSet, now: float) -> float:
         """Tell the members when this node knows all its running grants again. Returns when to recheck.
@@ -94,14 +116,14 @@ class DataLoss(Component):
         self._replica_sets.to_send[replicas.index] = None
         return math.inf
 
-    def recover(self, now: float) -> None:
+    def recover(self, now: float, *, is_rolled_back: bool) -> None:
         """Rejoin all replica sets as a member that has lost its lease records."""
         if self.is_relearning(now):
             return
-        lead_s = min(self._context.config.lead_time_s, self._context.longest_term_s)
         absence = self._context.absence
         absence.loss_noticed_at = now
-        absence.forgotten_leases_until = max(self._context.started_at, absence.clock_resumed_at) + with_margin_s(lead_s)
+        lost_at = max(self._context.started_at, absence.clock_resumed_at)
+        self._losses.on_own_store_lost(lost_at, now, is_rolled_back=is_rolled_back)
         self._context.log(logging.WARNING, "store-outdated")
         for replicas in self._replica_sets.all():
             self._replica_sets.join(replicas, SELF, now)

@@ -8,12 +8,12 @@ from __future__ import annotations
 
 import math
 from collections.abc import Collection
-from itertools import islice
 from typing import Final
 
 from ...primitives.identifiers import Address, BlockIndex, NodeIdentity
 from ...swarm.sync import IS_GONE, BlockSection, Sync
 from ..authority.partners import Partners
+from ..compat.capabilities import tells_terms
 from ..identity.peer import Peer
 from ..membership.failure_detection import FailureDetector
 from ..state.blocks import TRANSIT_S
@@ -23,6 +23,7 @@ from ..state.replica_sets import ReplicaSet
 from ..state.timers import Timers
 from .channel import WINDOW, Channel, Update
 from .data_loss import DataLoss
+from .ledger_exchange import LedgerExchange
 from .sync_encoding import Encoder
 
 # After these the peer is unreachable. The annotation matters: mypyc miscompiles a final fixed-length tuple of floats.
@@ -41,9 +42,16 @@ class Channels(Component):
     """The replication streams to all failover partners and replicas."""
 
     def __init__(
-        self, state: State, partners: Partners, detector: FailureDetector, encoder: Encoder, data_loss: DataLoss
+        self,
+        state: State,
+        partners: Partners,
+        detector: FailureDetector,
+        encoder: Encoder,
+        data_loss: DataLoss,
+        exchange: LedgerExchange,
     ) -> None:
         super().__init__(state)
+        self._exchange = exchange
         self._partners = partners
         self._detector = detector
         self._encoder = encoder
@@ -178,12 +186,11 @@ class Channels(Component):
             channel.sent_at = -math.inf
             self._schedule(channel, now)
 
-    def confirm_lease_time(self, now: float) -> None:
-        """Probe the partners that have not answered since the lease time was changed."""
-        for peer in self._peers.partners.values():
-            if peer.known_terms is not self._times.terms:
-                for replicas in islice(self._replica_sets.shared_with(peer.address), 1):
-                    self.update(peer, replicas.index, now)
+    def send_ledger(self, now: float) -> None:
+        """Have the ledger sent to the peers that lack its present version."""
+        for channel in self._channels.values():
+            if not channel.peer.is_unreachable and self._exchange.is_due(channel):
+                self._schedule(channel, now)
 
     def reconnect(self, now: float) -> None:
         """Restart the replication timeouts of all peers after this node was paused or disconnected."""
@@ -216,6 +223,8 @@ class Channels(Component):
 
     def _requeue(self, channel: Channel, now: float) -> None:
         """Abandon unacknowledged replication segments, whose durations become stale, and queue their content again."""
+        channel.ledger_version = -1
+        channel.unsent_pages.clear()
         sections = channel.take_in_flight(channel.base + WINDOW)
         for section in sections:
             update = channel.update(self._context.pool.index_of(section.first))
@@ -254,27 +263,38 @@ class Channels(Component):
         if message.addressee != self._context.incarnation:
             channel.owes_ack = True  # the acknowledgement carries the current incarnation
             return []
-        self._partners.on_sync(peer, now, is_stopping=message.is_stopping)
+        self._partners.on_sync(peer, is_stopping=message.is_stopping)
         self._peers.note_sequence(peer, message.sequence)
         self._data_loss.check(message.seen, now)
         if message.acknowledged >= channel.base + len(channel.in_flight):
             # It has segments that this process does not remember: the machine was restored together with its memory.
             self._requeue(channel, now)
             channel.base = message.acknowledged + WINDOW + 1
-            self._data_loss.recover(now)
+            self._data_loss.recover(now, is_rolled_back=True)
         elif message.acknowledged >= channel.base:
             self._on_acknowledged(channel, message.acknowledged, now)
-        return channel.accept(message)
+        sections: list[BlockSection] = []
+        for segment in channel.accept(message):
+            if segment.page:
+                self._exchange.on_page(channel, segment.page, now)
+            sections += segment.sections
+        if self._ledger.reserved_at and (channel.has_named_store or not tells_terms(peer)):
+            self._partners.compare_hosts(peer, now)
+        return sections
 
     def _readmit(self, channel: Channel) -> None:
         """Invite a partner like a new member. It has handed over all that its former disk held, so nothing is lost."""
+        self._partners.on_store_replaced(channel.peer)
         channel.forget_sequence()
         self._peers.forget_sequence(channel.peer)
         for replicas in list(self._replica_sets.shared_with(channel.peer.address)):
             self._replica_sets.join(replicas, channel.peer.address)
 
     def _on_acknowledged(self, channel: Channel, number: int, now: float) -> None:
-        peer, sections = channel.peer, channel.take_in_flight(number)
+        peer, had_pages = channel.peer, bool(channel.sent_pages)
+        sections = channel.take_in_flight(number)
+        if had_pages:
+            self._exchange.on_acknowledged(channel)
         channel.attempts, channel.sent_at, channel.acknowledged_at = 0, now, now
         if sections:
             channel.note_acknowledged(now)
@@ -311,13 +331,22 @@ class Channels(Component):
         channel.renewed, channel.renewals_at = {}, math.inf
 
     def _send_updates(self, channel: Channel, now: float) -> None:
-        while channel.updates and len(channel.in_flight) < WINDOW:
-            sections = self._encoder.next_segment(channel, now)
-            if sections:
-                if not channel.in_flight:
-                    channel.sent_at = channel.waiting_since = now
-                channel.in_flight.append(sections)
-                self._send(channel, channel.base + len(channel.in_flight) - 1, sections, now)
+        while len(channel.in_flight) < WINDOW:
+            if not channel.unsent_pages and self._exchange.is_due(channel):
+                self._exchange.queue(channel, now)
+            if channel.unsent_pages:
+                channel.sent_pages[channel.base + len(channel.in_flight)] = channel.unsent_pages.popleft()
+                self._send_segment(channel, [], now)
+            elif not channel.updates:
+                return
+            elif sections := self._encoder.next_segment(channel, now):
+                self._send_segment(channel, sections, now)
+
+    def _send_segment(self, channel: Channel, sections: list[BlockSection], now: float) -> None:
+        if not channel.in_flight:
+            channel.sent_at = channel.waiting_since = now
+        channel.in_flight.append(sections)
+        self._send(channel, channel.base + len(channel.in_flight) - 1, sections, now)
 
     def _timeout_at(self, channel: Channel) -> float:
         """Return when to retransmit replication segments, or to probe an idle peer."""
@@ -355,5 +384,6 @@ class Channels(Component):
             message = Sync(
                 context.incarnation, channel.incarnation, number, channel.base, channel.received,
                 self._data_loss.sequence(now), channel.seen, sections, context.stopping,
+                channel.sent_pages.get(number, b""),
             )  # fmt: skip
             context.send_extension(address, message, durable=True)

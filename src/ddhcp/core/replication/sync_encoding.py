@@ -16,9 +16,9 @@ from ..authority.standing import Standing
 from ..authority.waits import Waits
 from ..state.blocks import MAX_TIMEOUT_S
 from ..state.component import Component, State
-from ..state.failover_times import with_margin_s
 from ..state.lease import DECLINED, HELD, KEPT, LEASED, MAX_UINT32, OFFERED, SELF, Lease, LeaseState
 from ..state.replica_sets import NOBODY, ReplicaSet
+from ..state.terms import with_margin_s
 from .channel import Channel, Update
 
 _MAX_TEXT: Final = 255
@@ -104,6 +104,8 @@ class Encoder(Component):
         if SELF in replicas.intact:
             section.flags |= wire.IS_INTACT
         is_confirmed = self._standing.state.is_confirmed
+        # A newcomer has only its partner's records, so it must not confirm that partner in a missing member's place.
+        is_confirmed = is_confirmed and not (update.answers and self._waits.lacks_confirmation(replicas.index, now))
         if update.answers and is_confirmed and not replicas.uncovered():
             section.flags |= wire.COVERS_LOSSES
         block = self._table.get(replicas.index) if update.answers else None
@@ -111,8 +113,7 @@ class Encoder(Component):
             section.flags |= wire.CONFIRMS_CLAIM
         if replicas.members[SELF].is_cleared:
             section.flags |= wire.HAS_OWN_GRANTS
-        # A newcomer has only its partner's records, so it must not confirm that partner in a missing member's place.
-        if replicas.is_fenced or not is_confirmed or (update.answers and self._waits.lacks_confirmation()):
+        if replicas.is_fenced or not is_confirmed:
             section.flags |= wire.IS_FENCED
         if update.may_leave:
             section.flags |= wire.MAY_LEAVE

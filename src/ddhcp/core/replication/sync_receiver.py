@@ -216,7 +216,7 @@ class SyncReceiver(Component):
                 update.addresses.update(dict.fromkeys(self._renewed_without(replicas, peer)))
         if section.answers:
             if section.answers == replicas.round:
-                self._on_compared(replicas, peer, section.flags)
+                self._on_compared(replicas, peer, section.flags, now)
             self._replica_sets.note_intact(replicas, peer.address, bool(section.flags & wire.IS_INTACT))
             self._replica_sets.note_compared(replicas, peer.address, section.answers)
         member = replicas.members[peer.address]
@@ -234,7 +234,7 @@ class SyncReceiver(Component):
         running = [lease for lease in self._leases.in_block(replicas.index) if lease.state is LEASED]
         return [x.address for x in running if max(x.renewed_at, x.expires_at - x.granted_s) > lost_at - TRANSIT_S]
 
-    def _on_compared(self, replicas: ReplicaSet, peer: Peer, flags: int) -> None:
+    def _on_compared(self, replicas: ReplicaSet, peer: Peer, flags: int, now: float) -> None:
         """Apply what a member reports at the end of the current comparison."""
         if flags & wire.COVERS_LOSSES:
             self._replica_sets.cover(replicas)
@@ -243,6 +243,7 @@ class SyncReceiver(Component):
         member = replicas.members[peer.address]
         self._partners.on_synchronised(
             peer,
+            now,
             is_unconfirmed=bool(flags & wire.IS_FENCED),
             has_own_grants=member.lost_at is None or member.is_cleared,
         )

@@ -29,7 +29,6 @@ class Absence:
         self.client_heard_at = -math.inf  # without clients, this node may be the one that is unplugged
         self.broadcast_heard_at = -math.inf  # the last client message that was meant for the partners too
         self.loss_noticed_at = -math.inf  # when a peer showed that the lease store was lost or rolled back
-        self.forgotten_leases_until = -math.inf  # the end of the unreplicated leases on a lost disk
 
     def missed_since(self, at: float) -> float:
         """Return how many seconds this node's clock may have missed since it showed ``at``."""

@@ -12,6 +12,7 @@ from .decision_log import Decisions
 from .demand import Demand
 from .failover_times import FailoverTimes
 from .leases import LeaseTable
+from .ledger import Ledger
 from .narrow_peers import NarrowPeers
 from .peers import Peers
 from .replica_sets import ReplicaSets
@@ -28,7 +29,8 @@ class State:
         self.peers = Peers(lambda: context.silence_s)
         self.replica_sets = ReplicaSets(context, self.leases, self.peers)
         self.narrow = NarrowPeers(context, self.table, self.peers, self.replica_sets)
-        self.times = FailoverTimes(context, self.leases, self.peers)
+        self.ledger = Ledger(context.incarnation)
+        self.times = FailoverTimes(context, self.leases, self.peers, self.ledger)
         self.decisions = Decisions()
         self.demand = Demand()
 
@@ -45,6 +47,7 @@ class Component(Timed):
         self._narrow = state.narrow
         self._leases = state.leases
         self._replica_sets = state.replica_sets
+        self._ledger = state.ledger
         self._times = state.times
         self._peers = state.peers
         self._decisions = state.decisions

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from collections import OrderedDict
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable
 from dataclasses import replace
 from typing import Final
 
@@ -129,7 +129,6 @@ class ReplicaSets:
         self._sets: dict[BlockIndex, ReplicaSet] = {}
         self._by_peer: dict[NodeIdentity, dict[BlockIndex, ReplicaSet]] = {}
         self._down_at: OrderedDict[NodeIdentity, float] = OrderedDict()  # of former members, in any set
-        self._uncovered: dict[BlockIndex, list[NodeIdentity]] = {}  # only the sets that have such members
         self.to_send: dict[BlockIndex, None] = {}
         self.to_compare: dict[BlockIndex, None] = {}
         self.to_review: dict[BlockIndex, None] = {}
@@ -171,22 +170,10 @@ class ReplicaSets:
         """Return whether no reachable replica set member outranks this node as the address block's owner."""
         return not any(not peer.is_unreachable and self.precedes(replicas, peer.address) for peer in replicas.peers)
 
-    def lost_members(self) -> Mapping[NodeIdentity, float]:
-        """Return the nodes that were declared down in any set, and when."""
-        return self._down_at
-
     def unmet_members(self) -> dict[NodeIdentity, float]:
         """Return the nodes that this node has never met, and until when each was a member; infinity if it still is."""
         former = {node: at for node, at in self._down_at.items() if self.is_unmet(node)}
         return former | {node: math.inf for node in self._by_peer if self.is_unmet(node)}
-
-    def may_lack_leases_of_unmet(self) -> bool:
-        """Return whether a node that this node has never met is a member, or is down and its loss is not covered."""
-        return any(self.is_unmet(node) for nodes in (self._by_peer, *self._uncovered.values()) for node in nodes)
-
-    def is_uncovered(self, node: NodeIdentity) -> bool:
-        """Return whether a node is down in a replica set, and this node may lack its replicated leases."""
-        return any(node in nodes for nodes in self._uncovered.values())
 
     def is_unmet(self, node: NodeIdentity) -> bool:
         """Return whether this node knows another only as a member of its replica sets."""
@@ -453,10 +440,6 @@ class ReplicaSets:
             is_lost = member.state == DOWN and not member.is_cleared
             if is_lost and _lost_at(member) > self._down_at.get(member.node, -math.inf):
                 remember(self._down_at, member.node, _lost_at(member), MAX_MEMBERS)
-        if uncovered := [member.node for member in replicas.uncovered()]:
-            self._uncovered[replicas.index] = uncovered
-        else:
-            self._uncovered.pop(replicas.index, None)
         replicas.newcomers = [node for node in replicas.newcomers if replicas.has_live(node)]
         if replicas.has_live(replicas.outsider):
             replicas.outsider = NO_PEER

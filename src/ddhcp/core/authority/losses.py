@@ -1,0 +1,363 @@
+"""Keep the ledger: judge the loss of a server or of its store, and merge what partners tell (``model/terms.pml``)."""
+
+from __future__ import annotations
+
+import math
+from typing import Final
+
+from ...primitives.identifiers import NodeIdentity
+from ..compat.capabilities import tells_terms
+from ..identity.peer import Peer
+from ..records import StoredNode, StoredPeer
+from ..state.blocks import TRANSIT_S
+from ..state.component import Component, State
+from ..state.lease import SELF
+from ..state.ledger import GUESSED, IN_DOUBT, MAX_ROWS, NOTHING_MISSING, OVERRULED, WITNESSED, Ledger, Loss, Row, row_id
+from ..state.ledger_encoding import read_ledger
+from ..state.terms import LONGEST, with_margin_s
+from .standing import Standing
+
+ROUNDING_S: Final = 0.001  # of instants that were stored as wall-clock time
+
+
+def _is_same(one: Loss | None, other: Loss | None) -> bool:
+    """Return whether two verdicts differ by no more than a transmission explains."""
+    if one is None or other is None:
+        return one is other
+    instants = [(one.at, other.at), (one.uncovered_until, other.uncovered_until)]
+    return one.certainty == other.certainty and all(a == b or abs(a - b) < TRANSIT_S for a, b in instants)
+
+
+class Losses(Component):
+    """A witness judges a loss by itself. Any other server follows a witness, and assumes the worst without one."""
+
+    def __init__(self, state: State, standing: Standing) -> None:
+        super().__init__(state)
+        self._standing = standing
+
+    def unmet(self) -> list[Row]:
+        """Return the rows of the servers that do not know this node, and are lost or may be."""
+        ledger = self._ledger
+        return [
+            row
+            for row in ledger.rows.values()
+            if not ledger.is_witness(row)
+            and (row.loss is not None or row.node in self._peers.partners or self._replica_sets.is_unmet(row.node))
+        ]
+
+    def ends_at(self, node: NodeIdentity) -> float:
+        """Return when the last hold of a server's free addresses ends."""
+        ends = [self._times.hold_ends_at(row, row.loss, None) for row in self._ledger.of(node) if row.loss is not None]
+        return max(ends, default=-math.inf)
+
+    # --- verdicts ---------------------------------------------------------------------------------
+
+    def on_down(self, peer: Peer, off_since: float, now: float) -> None:
+        """Record the loss of a partner. ``off_since``: until then it may have served in this node's absence."""
+        row = self._partner_row(peer)
+        if row.is_partner or row.loss is None:
+            self._judge(row, off_since, now)
+
+    def _judge(self, row: Row, off_since: float, now: float) -> None:
+        """Decide whether a loss is covered: whether the running servers know all full-length leases of that store."""
+        is_confirmed = self._standing.state.is_confirmed
+        if not row.is_partner:
+            self._set_loss(row, Loss(now, -math.inf if row.has_stopped and is_confirmed else now))
+            return
+        alone_until = -math.inf if row.loss is None else max(row.loss.alone_until, row.loss.heard_until)
+        if not is_confirmed:
+            alone_until = max(alone_until, off_since)
+        row.has_our_share = self._standing.is_back_from_stop
+        self._set_loss(row, self._verdict(now, alone_until, lacks_copy=not self._has_copies(row.node)))
+
+    def _verdict(self, at: float, alone_until: float, *, lacks_copy: bool = False) -> Loss:
+        is_sure = self._standing.state.is_confirmed and not lacks_copy
+        return Loss(at, alone_until, WITNESSED if is_sure else IN_DOUBT, lacks_copy=lacks_copy)
+
+    def _has_copies(self, node: NodeIdentity) -> bool:
+        """Return whether the running servers know all that a lost partner has replicated. Its replicas are partners."""
+        peer = self._peers.get(node)
+        others = [other for other in self._peers.partners.values() if other is not peer]
+        missing = [other for other in others if other.is_unreachable]
+        if peer is None or len(missing) >= self._context.config.replicas:
+            return False
+        # This node is cut off; two partners claim a block and grant full leases there; both are lost.
+        heard_at = max(peer.heard_at, min(self._context.started_at, peer.silent_since))
+        return len(missing) < len(others) or all(x.is_down and self.served_until(x) < heard_at for x in missing)
+
+    def served_until(self, peer: Peer) -> float:
+        """Return when a peer can last have granted a lease that is unknown here; infinity unless it is lost."""
+        row = self._ledger.present(peer.address)
+        return math.inf if row is None else row.lost_at()
+
+    def allows_for_service(self, peer: Peer, until: float) -> bool:
+        """Return whether a partner's hold covers what that partner grants until then."""
+        row = self._ledger.present(peer.address)
+        return row is not None and row.loss is not None and row.loss.heard_until >= until
+
+    def allow_for_service(self, peer: Peer, until: float, *, is_alone: bool) -> None:
+        """Prolong the hold for a partner that was declared down, but shows that it runs."""
+        row = self._partner_row(peer)
+        alone_until = until if is_alone else (row.loss or NOTHING_MISSING).alone_until
+        self._set_loss(row, Loss(until, alone_until, IN_DOUBT, heard_until=until))
+
+    def on_synchronised(self, peer: Peer, *, is_confirmed: bool) -> None:
+        """End the hold for a store whose leases are back. That store may also be the copy that another loss lacked."""
+        for row in self._ledger.rows.values():
+            if (loss := row.loss) is None:
+                continue
+            if row.node == peer.address and not row.is_replaced:
+                row.has_our_share = False
+                self._set_loss(row, None)
+            elif loss.lacks_copy and row.is_partner and self._has_copies(row.node):
+                self._set_loss(row, self._verdict(loss.at, loss.alone_until))
+            elif row.is_stand_in and loss.certainty == GUESSED and is_confirmed:  # the only verdict of version 0.6
+                self._set_loss(row, Loss(loss.at, certainty=WITNESSED))
+
+    def end_holds(self) -> None:
+        """Take the operator's word that no lease is missing."""
+        for row in self._ledger.rows.values():
+            if row.loss is not None:
+                self._set_loss(row, NOTHING_MISSING)
+
+    def _set_loss(self, row: Row, loss: Loss | None) -> None:
+        row.loss = loss
+        self._ledger.have_holds_changed = True
+        self._ledger.note_changed()
+
+    # --- lost stores ------------------------------------------------------------------------------
+
+    def _replace(self, row: Row, now: float) -> None:
+        """Record that a store is lost. An earlier verdict stays, since the new store knows no more than this node."""
+        if row.loss is None:
+            self._judge(row, now, now)
+        elif row.loss.heard_until > -math.inf and row.is_partner:  # the beacons may have come from the new store
+            row.loss = Loss(now, row.loss.alone_until)
+            self._judge(row, now if row.loss.alone_until == -math.inf else -math.inf, now)
+        elif row.loss.certainty == WITNESSED and row.is_partner:  # it may have returned in this node's absence
+            row.loss = self._verdict(row.loss.at, row.loss.alone_until)
+        row.is_replaced = True
+        row.has_our_share = row.has_our_share or row.node == SELF
+        self._set_loss(row, row.loss)
+
+    def on_replaced_after_handover(self, peer: Peer) -> None:
+        """Record that a partner has a new store, and had handed over all that the former one held."""
+        if (row := self._ledger.present(peer.address)) is not None:
+            self._set_loss(row, NOTHING_MISSING)
+
+    def on_own_store_lost(self, lost_at: float, now: float, *, is_rolled_back: bool) -> None:
+        """Hold this node's addresses for the lead time, until a witness tells more."""
+        ledger = self._ledger
+        if is_rolled_back:
+            row = self.begin_row(now)
+        else:
+            row = Row(row_id(ledger.own.identifier), SELF)
+            row.is_stand_in = True
+        row.witnesses.add(ledger.own.identifier)
+        row.loss = Loss(lost_at)
+        self._replace(ledger.add(row), now)
+
+    def begin_row(self, now: float) -> Row:
+        """Give this node a new row, as a witness of all that it was, and return the former one."""
+        ledger = self._ledger
+        former = ledger.own
+        own = ledger.own = Row(row_id(former.identifier + self._context.incarnation + repr(now).encode()), SELF)
+        own.terms.include(former.terms, now)
+        own.hosts_digest = former.hosts_digest
+        for row in ledger.rows.values():
+            if former.identifier in row.witnesses:
+                row.witnesses.add(own.identifier)
+        ledger.note_changed()
+        return former
+
+    def on_cloned(self, original: NodeIdentity, now: float) -> None:
+        """Make this node a newcomer, which the servers in its copy of the ledger have never met."""
+        self.begin_row(now)
+        for row in self._ledger.rows.values():
+            row.node = row.node or original
+            row.witnesses.discard(self._ledger.own.identifier)
+            row.is_partner = row.has_our_share = False
+
+    # --- a peer's ledger --------------------------------------------------------------------------
+
+    def merge(self, theirs: Ledger, sender: Peer, now: float) -> None:
+        """Store a peer's own row, and what that peer knows of other stores."""
+        ledger = self._ledger
+        if theirs.own.node != sender.address or theirs.own.identifier == ledger.own.identifier:
+            return  # it has changed its identity since, or is a clone
+        present = self._copy_of(theirs.own)
+        for told in theirs.rows.values():
+            if told.identifier == ledger.own.identifier and told.is_replaced:  # an earlier disk is back
+                self.on_own_store_lost(now, now, is_rolled_back=True)
+            if told.identifier != ledger.own.identifier and ledger.has_room_for(told):
+                self._merge_row(self._copy_of(told), told, now)
+        for row in ledger.of(sender.address):
+            if row is not present and not row.is_replaced:
+                self._replace(row, now)
+        has_changed = bool(theirs.own.terms.seconds) and present.terms.change(theirs.own.terms.seconds, now)
+        if present.terms.include(theirs.own.terms, now) or has_changed or not ledger.is_witness(present):
+            present.witnesses.add(ledger.own.identifier)
+            ledger.note_changed()
+        present.hosts_digest = theirs.own.hosts_digest
+
+    def _copy_of(self, told: Row) -> Row:
+        ledger = self._ledger
+        row = ledger.rows.get(told.identifier)
+        if row is not None and not row.is_stand_in:
+            return row
+        for other in ledger.of(told.node):
+            if other.is_stand_in:
+                del ledger.rows[other.identifier]
+        return ledger.add(Row(told.identifier, told.node))
+
+    def _merge_row(self, row: Row, told: Row, now: float) -> None:
+        ledger = self._ledger
+        witnesses = {x for x in told.witnesses - row.witnesses if x in ledger.rows}
+        may_learn = told.is_replaced or row.node == SELF or not ledger.is_witness(row)
+        if (may_learn and row.terms.include(told.terms, now)) or witnesses:
+            row.witnesses |= witnesses
+            ledger.note_changed()
+        was_replaced = row.is_replaced
+        if not was_replaced and not row.is_partner:
+            self._follow(row, told)
+        if not was_replaced and (told.is_replaced or row.node == SELF):
+            self._replace(row, now)
+        if told.is_replaced and told.loss is not None and row.loss is not None:
+            is_first = not was_replaced and told.loss.certainty == row.loss.certainty
+            if is_first or told.loss.certainty > row.loss.certainty:
+                self._set_loss(row, told.loss)
+
+    def _follow(self, row: Row, told: Row) -> None:
+        """Take the word of a server's partner on its fate, or else that of any node that knows more."""
+        if row.has_stopped != told.has_stopped and (told.is_partner or (told.has_stopped and row.loss is None)):
+            row.has_stopped = told.has_stopped
+            self._ledger.note_changed()
+        if row.loss is None:
+            is_news = told.is_partner or not self._ledger.is_witness(row)
+        elif told.loss is None:
+            is_news = told.is_partner and not self._is_declared_down(row.node)
+        else:
+            is_news = told.loss.certainty > row.loss.certainty or (told.is_partner and row.loss.certainty < OVERRULED)
+        if is_news and not _is_same(row.loss, told.loss):
+            self._set_loss(row, told.loss)
+
+    def _is_declared_down(self, node: NodeIdentity) -> bool:
+        peer = self._peers.get(node)
+        return node in self._peers.retired or (peer is not None and peer.is_down)
+
+    # --- following the other tables ---------------------------------------------------------------
+
+    def review(self, now: float) -> None:
+        """Bring the ledger in line with the peers and the replica sets."""
+        ledger = self._ledger
+        for peer in self._peers.partners.values():
+            self._review_partner(peer)
+        if self._context.has_partner:
+            self._review_stand_ins()
+        for row in self.unmet():
+            if row.loss is None and not row.is_stand_in and self._is_abandoned(row):
+                self._judge(row, now, now)
+        for row in ledger.rows.values():
+            self._assume_terms(row, now)
+        for row in self._times.rows_with_leases(None, now):
+            self._context.cover_lease(row.terms.longest_s(LONGEST, now))
+        lost = [*self.unmet(), *[row for row in ledger.rows.values() if row.loss is not None]]
+        ledger.leases_end_at = max([self._times.leases_end_at(x, None, x.lost_at()) for x in lost], default=-math.inf)
+        self._agree()
+        ledger.needs_review = False
+
+    def _agree(self) -> None:
+        """Begin to use this node's terms once every partner has stored them. One that is down may return."""
+        ledger, terms = self._ledger, self._ledger.own.terms.seconds
+        partners = [peer for peer in self._peers.partners.values() if peer.address not in self._peers.retired]
+        if not ledger.agreed or ledger.agreed == terms or all(peer.known_terms == terms for peer in partners):
+            ledger.is_unsaved = ledger.is_unsaved or ledger.agreed != terms
+            ledger.agreed = terms
+
+    def _review_partner(self, peer: Peer) -> None:
+        row = self._ledger.present(peer.address) if tells_terms(peer) else self._partner_row(peer)
+        if row is None or (tells_terms(peer) and not self._ledger.is_witness(row)):
+            return
+        if not row.is_partner or row.has_stopped != peer.has_handed_over:
+            row.witnesses.add(self._ledger.own.identifier)
+            row.is_partner = True
+            row.is_stand_in = row.is_stand_in and tells_terms(peer)
+            row.has_stopped = peer.has_handed_over
+            self._ledger.note_changed()
+
+    def _partner_row(self, peer: Peer) -> Row:
+        """Return a partner's row, and write it if that partner has not."""
+        row = self._ledger.present(peer.address)
+        if row is None:
+            row = self._ledger.add(Row(row_id(peer.address), peer.address))
+            row.witnesses.add(self._ledger.own.identifier)
+            row.is_partner = True
+            row.is_stand_in = tells_terms(peer)
+        return row
+
+    def _review_stand_ins(self) -> None:
+        """Keep a row for each member that this node knows only from the replica sets, as beside version 0.6."""
+        ledger, sets = self._ledger, self._replica_sets
+        for node, lost_at in sets.unmet_members().items():
+            if not ledger.of(node) and node not in self._peers.retired and len(ledger.rows) < MAX_ROWS:
+                ledger.add(Row(row_id(node), node)).is_stand_in = True
+            row = ledger.present(node)
+            if row is not None and row.is_stand_in and row.loss is None and lost_at < math.inf:
+                self._set_loss(row, Loss(lost_at, lost_at))
+        for row in [x for x in ledger.rows.values() if x.is_stand_in and not ledger.is_witness(x)]:
+            if not sets.is_unmet(row.node) or (row.loss is None and not sets.shared_with(row.node)):
+                del ledger.rows[row.identifier]
+                ledger.note_changed()
+
+    def _is_abandoned(self, row: Row) -> bool:
+        """Return whether no witness can be expected to tell of the loss of a server that this node has never met."""
+        if self._is_declared_down(row.node):
+            return True
+        is_watched = row.node in self._peers.partners or bool(self._replica_sets.shared_with(row.node))
+        return not is_watched and not self.has_running_witness(row)
+
+    def has_running_witness(self, row: Row) -> bool:
+        """Return whether this node can reach a witness of a row."""
+        witnesses = [x for x in self._ledger.rows.values() if x.identifier in row.witnesses and x.loss is None]
+        return any(
+            peer is not None and not peer.is_unreachable for peer in [self._peers.get(x.node) for x in witnesses]
+        )
+
+    def _assume_terms(self, row: Row, now: float) -> None:
+        """Let the row of a server that tells no terms have the highest that this node has seen until its loss."""
+        peer = self._peers.partners.get(row.node)
+        is_untold = row.is_stand_in or (peer is not None and not tells_terms(peer))
+        is_open = bool(self._context.served) and (row.loss is None or row.is_stand_in or not row.terms.seconds)
+        if is_untold and is_open and row.terms.include(self._times.assumed, now):
+            self._ledger.note_changed()
+
+    # --- the store --------------------------------------------------------------------------------
+
+    def restore(self, node: StoredNode, now: float) -> None:
+        """Load the ledger. A partner's store from before version 0.7 gets the row that the others have written."""
+        ledger = self._ledger
+        stored = read_ledger(node.ledger, node.address, min(now, node.ledger_at))
+        if stored is not None:
+            ledger.own = stored.own
+            ledger.rows = stored.rows
+            ledger.agreed = stored.agreed
+            ledger.reserved_at = stored.reserved_at
+            ledger.hosts_edited_at = max(stored.reserved_at.values(), default=-math.inf)
+        elif node.has_partner:
+            ledger.own.identifier = row_id(node.address)
+        ledger.note_changed()
+
+    def restore_older_loss(self, peer: Peer, stored: StoredPeer, now: float) -> None:
+        """Enter a loss of which a store from before version 0.7 has only the end."""
+        is_lost = peer.is_down or stored.protected_until is not None
+        if not is_lost or not peer.partner_address or self._ledger.of(peer.address):
+            return
+        lead_s = with_margin_s(self._context.config.lead_time_s)
+        at = min(now, stored.known_until - lead_s) if stored.served_until is None else stored.served_until
+        alone_until = -math.inf if stored.protected_until is None else at
+        row = self._partner_row(peer)
+        row.has_our_share = self._standing.is_back_from_stop
+        if stored.protected_until is None and stored.known_until <= now:
+            row.loss = Loss(min(at, now - lead_s), certainty=WITNESSED)  # its wait has ended, or was ended
+        else:
+            row.loss = Loss(at, alone_until, IN_DOUBT, lacks_copy=stored.known_until > at + lead_s + ROUNDING_S)

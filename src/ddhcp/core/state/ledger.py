@@ -1,0 +1,135 @@
+"""The ledger: what each partner may have promised. Partners store it and send it to each other.
+
+A row stands for one store of one server, and outlives both. ``authority/losses.py`` decides about the rows.
+"""
+
+from __future__ import annotations
+
+import math
+from typing import Final
+
+from ...primitives.digests import blake2b
+from ...primitives.identifiers import Address, NodeIdentity
+from .blocks import TRANSIT_S
+from .lease import SELF
+from .terms import Seconds, Terms
+
+ID_SIZE: Final = 8
+MAX_ROWS: Final = 32  # beyond that, the oldest loss is forgotten
+
+# How certain a verdict on a loss is. For a lost store, a more certain one replaces another.
+GUESSED: Final = 0  # by a server that is no witness
+IN_DOUBT: Final = 1  # by a witness that may have missed something
+WITNESSED: Final = 2
+OVERRULED: Final = 3  # by the operator, or after a handover: no lease is missing
+
+
+def row_id(seed: bytes) -> bytes:
+    """Derive the ID of a row. For a store from before version 0.7, the seed is its server's identity."""
+    return blake2b(seed, digest_size=ID_SIZE).digest()
+
+
+class Loss:
+    """Until when a server can have granted leases that no running server knows. It is replaced, never changed."""
+
+    __slots__ = ("alone_until", "at", "certainty", "heard_until", "lacks_copy")
+
+    def __init__(
+        self,
+        at: float,
+        alone_until: float = -math.inf,
+        certainty: int = GUESSED,
+        *,
+        lacks_copy: bool = False,
+        heard_until: float = -math.inf,
+    ) -> None:
+        self.at = at  # short leases and renewals
+        self.alone_until = alone_until  # full-length leases, for which it needed no replica
+        self.certainty = certainty
+        self.lacks_copy = lacks_copy  # its replicas are missing too
+        self.heard_until = heard_until  # its beacons have shown that it runs, although it was declared down
+
+    @property
+    def uncovered_until(self) -> float:
+        """Until when it can have granted a full-length lease that is unknown; minus infinity if the loss is covered."""
+        return max(self.alone_until, self.at if self.lacks_copy else self.heard_until)
+
+
+NOTHING_MISSING: Final = Loss(-math.inf, certainty=OVERRULED)
+
+
+class Row:
+    """One store of one server."""
+
+    def __init__(self, identifier: bytes, node: NodeIdentity) -> None:
+        self.identifier = identifier
+        self.node = node
+        self.terms = Terms({})
+        self.witnesses: set[bytes] = set()  # the rows of the servers that it has met, and whose shares it leaves alone
+        self.loss: Loss | None = None  # None while it may run
+        self.is_replaced = False  # the server has another store now; final, and implies a loss
+        self.has_stopped = False  # it has handed over, and has not been heard since
+        # The rest is what the ledger's holder knows at first hand.
+        self.is_partner = False  # the holder is a witness, and was its partner; the terms then bind it
+        self.is_stand_in = False  # for a row that nobody has told; it is never sent
+        self.has_our_share = False  # it may have claimed the holder's blocks unasked
+        self.hosts_digest = 0  # of its reservations
+        self.hosts_known_at = -math.inf  # it has the reservations that the holder had then
+
+    def lost_at(self) -> float:
+        """Return when it can last have granted a lease; infinity unless it is lost."""
+        return math.inf if self.loss is None else self.loss.at
+
+
+class Ledger:
+    """The rows, and what this node's partners have stored of its own configuration."""
+
+    def __init__(self, seed: bytes) -> None:
+        self.own = Row(row_id(seed), SELF)
+        self.rows: dict[bytes, Row] = {}  # all others, by ID; those of this node's lost stores have the node ``SELF``
+        self.agreed: Seconds = {}  # this node's terms that every partner has stored; empty until it has served a link
+        self.reserved_at: dict[Address, float] = {}  # when addresses were reserved that some server may not know
+        self.hosts_edited_at = -math.inf  # the latest of those instants
+        self.version = 0  # counts the changes that the partners need
+        self.is_unsaved = False
+        self.needs_review = False
+        self.have_holds_changed = False  # so the blocks need a review too
+        self.leases_end_at = -math.inf  # after this, no row withholds a free address
+
+    def note_changed(self) -> None:
+        """Have the ledger reviewed, stored and sent."""
+        self.version += 1
+        self.is_unsaved = self.needs_review = True
+        self.leases_end_at = math.inf
+
+    def add(self, row: Row) -> Row:
+        """Enter a row, in place of the oldest loss if the ledger is full."""
+        if len(self.rows) >= MAX_ROWS:
+            del self.rows[min(self.rows.values(), key=Row.lost_at).identifier]
+        self.rows[row.identifier] = row
+        self.note_changed()
+        return row
+
+    def has_room_for(self, row: Row) -> bool:
+        """Return False for a row that is no newer than the one it would displace, or partners would swap the two."""
+        if row.identifier in self.rows or len(self.rows) < MAX_ROWS:
+            return True
+        return any(each.lost_at() + TRANSIT_S < row.lost_at() for each in self.rows.values())
+
+    def of(self, node: NodeIdentity) -> list[Row]:
+        """Return the rows of a server, without this node's present one."""
+        return [row for row in self.rows.values() if row.node == node]
+
+    def lost_stores(self, node: NodeIdentity) -> list[Row]:
+        """Return the rows of the stores that a server no longer has."""
+        return [row for row in self.rows.values() if row.is_replaced and row.node == node]
+
+    def present(self, node: NodeIdentity) -> Row | None:
+        """Return the row of the store that a server had last."""
+        if node == SELF:
+            return self.own
+        return next((row for row in self.rows.values() if row.node == node and not row.is_replaced), None)
+
+    def is_witness(self, row: Row) -> bool:
+        """Return whether this node has met a row's server, and neither has lost its store since."""
+        return self.own.identifier in row.witnesses

@@ -1,0 +1,150 @@
+"""Encode the ledger for a partner or for the store. Instants become offsets from ``now``, so clocks need not agree."""
+
+from __future__ import annotations
+
+import math
+import struct
+import zlib
+from typing import Any, Final
+
+from ...primitives.identifiers import NodeIdentity
+from .lease import SELF
+from .ledger import MAX_ROWS, OVERRULED, Ledger, Loss, Row
+from .terms import Seconds
+
+MAX_SIZE: Final = 16 << 20  # before compression; a row takes 42 bytes for each subnet
+_MAX_OFFSET_S: Final = 1e11
+_KEY_SIZE: Final = 17
+
+_COUNT: Final = struct.Struct("!I")
+_ROW: Final = struct.Struct("!8s16sBBdddId")
+_WITNESS: Final = struct.Struct("!8s")
+_TERM: Final = struct.Struct("!17sI")
+_FORMER_TERM: Final = struct.Struct("!17sId")
+_RESERVED: Final = struct.Struct("!Qd")
+
+_IS_LOST: Final = 1
+_LACKS_COPY: Final = 2
+_IS_REPLACED: Final = 4
+_HAS_STOPPED: Final = 8
+_IS_PARTNER: Final = 16
+_IS_STAND_IN: Final = 32
+_HAS_OUR_SHARE: Final = 64
+
+
+def write_ledger(ledger: Ledger, holder: NodeIdentity, now: float, hosts_known_at: float | None = None) -> bytes:
+    """Encode a ledger. ``hosts_known_at``, only for the store: all servers have the reservations until then."""
+    is_for_store = hosts_known_at is not None
+    rows = [ledger.own, *[row for row in ledger.rows.values() if is_for_store or not row.is_stand_in]]
+    known = {row.identifier for row in rows}
+    reserved: list[bytes] = []
+    if hosts_known_at is not None and hosts_known_at < ledger.hosts_edited_at:
+        reserved = [_RESERVED.pack(x, at - now) for x, at in ledger.reserved_at.items() if at > hosts_known_at]
+    parts = [
+        _counted([_write_row(row, holder, known, now) for row in rows]),
+        _write_seconds(ledger.agreed if is_for_store else {}),
+        _counted(reserved),
+    ]
+    return zlib.compress(b"".join(parts), 1)
+
+
+def _counted(items: list[bytes]) -> bytes:
+    return _COUNT.pack(len(items)) + b"".join(items)
+
+
+def _write_seconds(seconds: Seconds) -> bytes:
+    return _counted([_TERM.pack(key.to_bytes(_KEY_SIZE, "big"), value) for key, value in seconds.items()])
+
+
+def _write_row(row: Row, holder: NodeIdentity, known: set[bytes], now: float) -> bytes:
+    loss = row.loss or Loss(-math.inf)
+    flags = _IS_LOST * (row.loss is not None) | _LACKS_COPY * loss.lacks_copy | _IS_REPLACED * row.is_replaced
+    flags |= _HAS_STOPPED * row.has_stopped | _IS_PARTNER * row.is_partner
+    flags |= _IS_STAND_IN * row.is_stand_in | _HAS_OUR_SHARE * row.has_our_share
+    head = _ROW.pack(
+        row.identifier,
+        row.node or holder,
+        flags,
+        loss.certainty,
+        loss.at - now,
+        loss.alone_until - now,
+        loss.heard_until - now,
+        row.hosts_digest,
+        row.hosts_known_at - now,
+    )
+    former = [
+        _FORMER_TERM.pack(key.to_bytes(_KEY_SIZE, "big"), seconds, ends_at - now)
+        for key, (seconds, ends_at) in row.terms.former.items()
+        if ends_at > now
+    ]
+    return head + _counted(sorted(row.witnesses & known)) + _write_seconds(row.terms.seconds) + _counted(former)
+
+
+def read_ledger(data: bytes, reader: NodeIdentity, now: float) -> Ledger | None:
+    """Decode a ledger, in which ``reader`` becomes ``SELF``. Returns None if it is damaged or too large."""
+    try:
+        stream = zlib.decompressobj()
+        plain = stream.decompress(data, MAX_SIZE)
+        return _Reader(plain, reader, now).ledger() if stream.eof else None
+    except (zlib.error, struct.error, ValueError):
+        return None
+
+
+class _Reader:
+    def __init__(self, data: bytes, reader: NodeIdentity, now: float) -> None:
+        self._data = data
+        self._reader = reader
+        self._now = now
+        self._position = 0
+
+    def ledger(self) -> Ledger:
+        ledger = Ledger(b"")
+        count = self._one(_COUNT)[0]
+        if not 0 < count <= MAX_ROWS + 1:
+            raise ValueError("a ledger has its holder's row, and a limited number of others")
+        ledger.own = self._row()
+        ledger.rows = {row.identifier: row for row in [self._row() for _ in range(count - 1)]}
+        ledger.agreed = self._seconds()
+        ledger.reserved_at = {address: self._instant(offset_s) for address, offset_s in self._many(_RESERVED)}
+        return ledger
+
+    def _row(self) -> Row:
+        identifier, node, flags, certainty, lost_s, alone_s, heard_s, hosts_digest, hosts_s = self._one(_ROW)
+        row = Row(identifier, SELF if node == self._reader else node)
+        if flags & (_IS_LOST | _IS_REPLACED):
+            at = self._instant(lost_s)
+            row.loss = Loss(
+                at,
+                self._instant(alone_s),
+                min(certainty, OVERRULED),
+                lacks_copy=bool(flags & _LACKS_COPY),
+                heard_until=self._instant(heard_s),
+            )
+        row.is_replaced = bool(flags & _IS_REPLACED)
+        row.has_stopped = bool(flags & _HAS_STOPPED)
+        row.is_partner = bool(flags & _IS_PARTNER)
+        row.is_stand_in = bool(flags & _IS_STAND_IN)
+        row.has_our_share = bool(flags & _HAS_OUR_SHARE)
+        row.hosts_digest = hosts_digest
+        row.hosts_known_at = self._instant(hosts_s)
+        row.witnesses = {each[0] for each in self._many(_WITNESS)}
+        row.terms.seconds = self._seconds()
+        for key, seconds, ends_s in self._many(_FORMER_TERM):
+            row.terms.former[int.from_bytes(key, "big")] = seconds, self._instant(ends_s)
+        return row
+
+    def _seconds(self) -> Seconds:
+        return {int.from_bytes(key, "big"): seconds for key, seconds in self._many(_TERM)}
+
+    def _instant(self, offset_s: float) -> float:
+        if not offset_s < _MAX_OFFSET_S:
+            raise ValueError("an instant is a number, and not in the far future")
+        return self._now + offset_s
+
+    def _one(self, layout: struct.Struct) -> tuple[Any, ...]:
+        self._position += layout.size
+        return layout.unpack_from(self._data, self._position - layout.size)
+
+    def _many(self, layout: struct.Struct) -> list[tuple[Any, ...]]:
+        count: int = self._one(_COUNT)[0]
+        return [self._one(layout) for _ in range(count)]

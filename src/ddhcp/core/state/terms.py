@@ -1,0 +1,91 @@
+"""A server's terms: the bounds on what it grants without telling a partner (``model/terms.pml``)."""
+
+from __future__ import annotations
+
+import math
+from typing import Final
+
+from .blocks import DRIFT, TRANSIT_S
+
+ACK_DELAY_S: Final = 1.5  # a client may count its lease from an ACK that waited this long
+
+# The kinds of term. Each is also the key of its highest value, which stands for the subnets that are not listed.
+LONGEST: Final = 0  # of any dynamic lease
+DEFAULT: Final = 1  # up to which a binding is renewed beyond its own term
+LEAD: Final = 2  # of a lease that no replica has stored
+_KINDS: Final = 4
+
+Seconds = dict[int, int]  # by key
+
+
+def key_of(kind: int, subnet: int) -> int:
+    """Return the key of a term in the subnet with that first address."""
+    return (subnet + 1) * _KINDS + kind
+
+
+def seconds_at(seconds: Seconds, key: int) -> int:
+    """Return the value for a key, or else the highest of its kind; 0 if there is neither."""
+    return seconds.get(key) or seconds.get(key % _KINDS, 0)
+
+
+def lowest(one: Seconds, other: Seconds) -> Seconds:
+    """Return the terms that exceed neither of two."""
+    return {key: min(seconds_at(one, key), seconds_at(other, key)) for key in one | other}
+
+
+def with_margin_s(lease_s: float) -> float:
+    """Return how long a lease of ``lease_s`` seconds can last at a client with a slow clock."""
+    return lease_s * (1 + DRIFT) + ACK_DELAY_S
+
+
+class Terms:
+    """The terms in use, and the higher ones whose leases may still run."""
+
+    __slots__ = ("former", "seconds")
+
+    def __init__(self, seconds: Seconds) -> None:
+        self.seconds = seconds  # replaced, never changed; empty until the server has served a link
+        self.former: dict[int, tuple[int, float]] = {}  # by key: the seconds, and when the last such lease ends
+
+    def ends_at(self, key: int, granted_until: float) -> float:
+        """Return when the last lease under a term ends that was granted until an instant."""
+        seconds = seconds_at(self.seconds, key)
+        ends_at = granted_until + with_margin_s(seconds) if seconds else -math.inf
+        for each in [key] if key in self.seconds else [key, key % _KINDS]:
+            if (former := self.former.get(each)) is not None:
+                ends_at = max(ends_at, min(former[1], granted_until + with_margin_s(former[0])))
+        return ends_at
+
+    def longest_s(self, key: int, at: float) -> int:
+        """Return the highest value of a term under which a lease can run at an instant."""
+        former_s, ends_at = self.former.get(key, (0, -math.inf))
+        return max(seconds_at(self.seconds, key), former_s if at < ends_at else 0)
+
+    def change(self, seconds: Seconds, now: float) -> bool:
+        """Replace the terms in use. Returns whether they differ."""
+        if seconds == self.seconds:
+            return False
+        self.former = {key: former for key, former in self.former.items() if former[1] > now}
+        for key, before_s in self.seconds.items():
+            if before_s > seconds.get(key, 0):
+                self._add_former(key, before_s, now + with_margin_s(before_s))
+        self.seconds = seconds
+        return True
+
+    def include(self, other: Terms, now: float) -> bool:
+        """Allow for the leases under other terms too. Returns whether that adds anything."""
+        higher = {key: seconds for key, seconds in other.seconds.items() if seconds > self.seconds.get(key, 0)}
+        if higher:
+            self.seconds = self.seconds | higher
+        has_changed = bool(higher)
+        for key, (former_s, ends_at) in other.former.items():
+            known_s, known_until = self.former.get(key, (0, now))
+            # An instant gets later with each transmission, and must not circulate for that reason alone.
+            if ends_at > now and (former_s > known_s or ends_at > known_until + TRANSIT_S):
+                self._add_former(key, former_s, ends_at)
+                has_changed = True
+        return has_changed
+
+    def _add_former(self, key: int, seconds: int, ends_at: float) -> None:
+        known_s, known_until = self.former.get(key, (0, -math.inf))
+        self.former[key] = max(known_s, seconds), max(known_until, ends_at)

@@ -1,0 +1,214 @@
+"""A hold follows the stored terms of the lost server. No restart, join, edit or new disk shortens it."""
+
+import pytest
+
+from ddhcp.core import events as e
+from ddhcp.core.policy import ClientClass, Policy, Profile, Reservation
+from ddhcp.core.pool import Pool
+from support.newcomers import NEW, after_service_alone, after_unheard_leases, perform, reserve
+from support.virtual_lan import LEASE_S, RANGE_SIZE, VirtualLan, mac
+
+LEAD_S = 600
+
+
+def pair(**settings):
+    lan = VirtualLan(pool=Pool(0x0A000080, 25, 8), **settings)
+    lan.arrive(4)
+    return lan
+
+
+def free(lan):
+    return sorted(set(range(0x0A000081, 0x0A0000FF)).difference(lan.held.values()))
+
+
+def last_wait_s(lan, server):
+    return max((wait.ends_s for wait in lan.nodes[server].inspect.redundancy(lan.now).waits), default=0)
+
+
+def assert_no_duplicate(lan):
+    lan.arrive(RANGE_SIZE)
+    assert lan.duplicates == []
+
+
+def reinstall(lan, server):
+    lan.restart_with_new_disk(server, lan.shared_config())
+    lan.run_for(30)
+
+
+@pytest.mark.parametrize(("survivor", "steps"), [(0, ""), (1, "retire"), (0, "retire join kill survivor-down")])
+def test_a_new_disk_does_not_end_the_hold_for_leases_that_were_granted_alone(survivor, steps):
+    lan = after_service_alone(survivor)
+    perform(lan, survivor, steps)
+    reinstall(lan, 1 - survivor)
+    lan.run_for(LEAD_S + 100)
+    assert_no_duplicate(lan)
+    waits_s = [last_wait_s(lan, server) for server in lan.running()]
+    assert 0.8 * LEASE_S < min(waits_s) <= max(waits_s) < LEASE_S
+    lan.run_for(1.1 * LEASE_S)
+    assert len(lan.arrive(RANGE_SIZE)) == RANGE_SIZE
+
+
+def test_end_wait_ends_that_hold():
+    lan = after_service_alone(0)
+    reinstall(lan, 1)
+    for server in (0, 1):
+        lan.feed(server, e.EndWaits())
+    lan.run_for(30)
+    assert len(lan.arrive(RANGE_SIZE)) == RANGE_SIZE - 4
+
+
+def test_the_hold_ends_when_the_missing_leases_come_back():
+    lan = after_service_alone(0)
+    perform(lan, 0, "retire join")
+    lan.start(1)
+    lan.run_for(60)
+    assert [last_wait_s(lan, server) for server in lan.running()] == [0, 0, 0]
+    assert len(lan.arrive(RANGE_SIZE)) == RANGE_SIZE - 64
+
+
+@pytest.mark.parametrize(
+    "then",
+    [lambda lan: lan.start(1), lambda lan: lan.stop(1), VirtualLan.join, lambda lan: reinstall(lan, 0)],
+    ids=["restart", "stop", "join", "second-disk"],
+)
+def test_the_short_leases_of_a_lost_store_are_held_for_the_lead_time(then):
+    lan = after_unheard_leases(0)
+    reinstall(lan, 1)
+    lan.run_for(40)
+    then(lan)
+    assert 0 < max(last_wait_s(lan, server) for server in lan.running()) < 1.05 * LEAD_S or 1 in lan.stopped
+    assert_no_duplicate(lan)
+
+
+def test_a_rolled_back_store_is_held_like_a_lost_one():
+    lan = pair()
+    backup = lan.disks[1].copy()
+    for _ in range(4):
+        lan.arrive(1)
+        lan.run_for(5)
+    lan.stop(0)
+    assert len(lan.arrive(60)) == 60
+    lan.kill(1)
+    lan.start(0)
+    lan.restart(1, backup)
+    lan.run_for(LEAD_S + 100)
+    assert_no_duplicate(lan)
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+@pytest.mark.parametrize("raised_at", [[1], [0, 1]])
+def test_the_hold_follows_the_lease_time_of_the_lost_server(raised_at, restarts):
+    lan = pair(lease_time_s=900)
+    lan.set_lease_time(LEASE_S, raised_at)
+    lan.run_for(5)
+    lan.stop(0)
+    assert lan.renew(lan.arrive(40)) == {LEASE_S}
+    lan.kill(1)
+    lan.start(0)
+    lan.declare_down(1, at=0)
+    lan.set_lease_time(60)
+    if restarts:
+        lan.start(0)
+    lan.run_for(1200)
+    assert last_wait_s(lan, 0) == pytest.approx(1.02 * LEASE_S - 1200, abs=30)
+    assert_no_duplicate(lan)
+
+
+def test_the_hold_follows_the_lead_time_of_the_lost_server():
+    lan = after_unheard_leases(0)
+    lan.reconfigure(lead_time_s=20)
+    lan.run_for(1)
+    lan.start(0)
+    lan.declare_down(1, at=0)
+    assert last_wait_s(lan, 0) == pytest.approx(LEAD_S, abs=15)
+    lan.run_for(60)
+    assert_no_duplicate(lan)
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+def test_a_server_uses_higher_terms_only_once_its_partner_has_stored_them(restarts):
+    lan = pair(lease_time_s=900)
+    known = list(lan.held)
+    lan.partition()
+    lan.reconfigure([1], lease_time_s=LEASE_S, lead_time_s=800)
+    if restarts:
+        lan.start(1)
+    assert lan.renew(known, at=1) == {900}
+    assert lan.renew(lan.arrive(2, at=1), at=1) == {LEAD_S}
+    lan.partition(False)
+    lan.run_for(70)
+    assert lan.renew(known, at=1) == {LEASE_S}
+    lan.kill(0)
+    assert lan.renew(lan.arrive(2)) == {800}
+
+
+def test_a_class_lengthens_no_lease_in_the_seconds_before_a_cut_is_noticed():
+    lan = pair(lease_time_s=900)
+    clients = list(lan.held)
+    longer = ClientClass("long", mac_prefixes=tuple(map(mac, clients)), profile=Profile(lease_time_s=LEASE_S))
+    lan.reconfigure(policy=Policy(classes=(longer,)))
+    lan.run_for(5)
+    lan.partition()
+    assert lan.renew(clients + clients, at=1) == {LEAD_S}
+
+
+def test_a_host_gets_its_own_long_lease_time_only_with_a_replica():
+    lan = pair(lease_time_s=900)
+    profile = Profile(lease_time_s=20000)
+    hosts = [Reservation((mac(host),), address=x, profile=profile) for host, x in enumerate(free(lan)[::20], 900)]
+    lan.reconfigure(policy=Policy(reservations=tuple(hosts)))
+    lan.run_for(140)
+    assert lan.boot(900, at=1) == 20000
+    lan.partition()
+    assert {lan.boot(host, at=1) for host in range(901, 906)} <= {LEAD_S, 900}
+    lan.kill(1)
+    lan.retire(1, at=0)
+    lan.reconfigure(policy=Policy())
+    lan.run_for(1500)
+    assert_no_duplicate(lan)
+
+
+def test_hosts_get_the_addresses_that_a_partner_has_confirmed_a_second_before_its_death():
+    lan = pair()
+    hosts = dict(enumerate(free(lan)[::9], 900))
+    lan.reconfigure(policy=Policy(reservations=tuple(Reservation((mac(x),), address=hosts[x]) for x in hosts)))
+    lan.run_for(1)
+    lan.kill(1)
+    assert all(map(lan.boot, hosts))
+    assert {host: lan.held[host] for host in hosts} == hosts
+
+
+@pytest.mark.parametrize("then", [lambda lan: lan.start(0), lambda lan: reinstall(lan, 1)], ids=["restart", "new-disk"])
+def test_a_reservation_that_the_lost_store_never_had_takes_no_address_from_its_clients(then):
+    lan = after_unheard_leases(0)
+    hosts = reserve(lan, list(lan.held.values())[4::3])
+    then(lan)
+    for host in hosts:
+        assert lan.boot(host) or lan.boot(host) or lan.boot(host)
+    assert lan.duplicates == []
+
+
+@pytest.mark.parametrize("survivor", [0, 1])
+def test_a_replacement_that_joins_without_retire_serves_as_many_visitors_as_the_survivor_alone(survivor):
+    served = []
+    for joins in (False, True):
+        lan = pair(lease_time_s=300, peer_down_after_s=3000, heartbeat_s=5)
+        lan.kill(1 - survivor)
+        lan.arrive(5)
+        if joins:
+            lan.join()
+        lan.arrive(RANGE_SIZE)
+        lan.run_for(350)
+        served.append(len(lan.arrive(RANGE_SIZE)))
+    assert served[1] >= served[0] > 30
+
+
+def test_servers_that_have_both_handed_over_are_held_for_the_lead_time_only():
+    lan = pair()
+    for old in (0, 1):
+        lan.stop(old)
+        lan.join()
+    for old in (0, 1):
+        lan.retire(old, at=NEW)
+    lan.run_for(LEAD_S + 60)
+    assert len(lan.arrive(RANGE_SIZE)) == RANGE_SIZE - 4
