@@ -174,7 +174,9 @@ def test_a_clone_whose_port_forwards_late_becomes_the_partner(a, keys):
     lan.clone(a, onto=1 - a)
     lan.run_for(30)
     lan.partition(False)
-    assert len(lan.arrive(20)) == 20
+    assert len(lan.arrive(8)) == 8
+    lan.run_for(lan.nodes[a].config.tentative_timeout_s)  # the first claim of a new node is not hurried
+    assert len(lan.arrive(12)) == 12
     assert not lan.duplicates
     assert lan.phases(0) == lan.phases(1) == ["interrupted", "normal"]
 
