@@ -70,6 +70,7 @@ nav:
       - hooks.md
       - events.md
       - api.md
+      - failover.md
       - support.md
       - limits.md
       - import-rules.md

@@ -29,7 +29,7 @@ def wait_table() -> str:
     head = "| wait | withholds | because | for | `end-wait` is safe if |"
     rows = [
         f"| `{x.name}` | {SUBJECTS[x.addresses].lower()} | {x.because} | {x.lasts} | {x.needless_if} |"
-        for x in waits.REASONS.values()
+        for x in waits.WAITS
     ]
     return "\n".join([head, "| --- | --- | --- | --- | --- |", *rows]) + "\n"
 

@@ -105,12 +105,12 @@ def documents() -> dict[Path, str]:
     metrics = ROOT / "docs" / "metrics.md"
     options = ROOT / "docs" / "options.md"
     protocol = ROOT / "docs" / "protocol.md"
-    two_servers = ROOT / "docs" / "how-to" / "two-servers.md"
+    failover = ROOT / "docs" / "failover.md"
     return {
         protocol: replace_generated(
             protocol, authority_states.standing_table(), authority_states.block_table(), block_states.table()
         ),
-        two_servers: replace_generated(two_servers, authority_states.peer_table(), authority_states.wait_table()),
+        failover: replace_generated(failover, authority_states.peer_table(), authority_states.wait_table()),
         ROOT / "docs" / "block-states.svg": block_states.drawing(),
         ROOT / "packaging" / "examples" / "ddhcp.toml": example(),
         ROOT / "docs" / "events.md": events(),
