@@ -17,8 +17,8 @@ export const round = (value) => value.toFixed(value >= 100 || Number.isInteger(v
 export const nodeName = (node) => plain(node.name || node.address);
 export const ipv4Number = (text) => text.split(".").reduce((sum, part) => sum * 256 + Number(part), 0);
 
-export function shortList(values) {
-  const more = values.length - MAX_LISTED;
+export function shortList(values, leftOut = 0) {
+  const more = Math.max(0, values.length - MAX_LISTED) + leftOut;
   return values.slice(0, MAX_LISTED).join(", ") + (more > 0 ? ` and ${count(more)} more` : "");
 }
 

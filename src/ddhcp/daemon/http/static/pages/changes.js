@@ -77,7 +77,7 @@ function Entry({ entry, isLatest, version }) {
     <li class="head">
       <details onToggle=${({ target }) => setOpen(target.open)}>
         <summary>
-          ${keys.length ? `${totals(entry)}: ${plain(shortList(keys))}` : withoutKeys}
+          ${keys.length ? `${totals(entry)}: ${plain(shortList(keys, entry.changes_left_out))}` : withoutKeys}
           <span class="quiet small">${dateAndTime(entry.at)} · ${author(entry)}${isLatest && " · current"}</span>
         </summary>
         ${isOpen && html`<${Difference} ...${data?.log[0] ?? entry} />`}
