@@ -66,7 +66,9 @@ def test_undoing_a_reservation_keeps_the_label(cluster):
 
 def test_a_name_that_a_device_has_sent_is_no_label(cluster):
     cluster.run(0, "deny", mac=PHONE, device_name="android-18")
-    assert "android-18" not in str(cluster.run(2, "config-log")) + cluster.run(2, "config-show")["toml"]
+    changes = [change for entry in cluster.run(2, "config-log")["log"] for change in entry["changes"]]
+    assert "android-18" in [change.pop("device", None) for change in changes]  # it names the device, but is no change
+    assert "android-18" not in str(changes) + cluster.run(2, "config-show")["toml"]
 
 
 @pytest.mark.parametrize(
