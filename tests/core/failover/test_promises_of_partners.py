@@ -1,4 +1,4 @@
-"""The three promises of two-servers.md, in sequences that real pairs have met."""
+"""The three promises of failover.md, in sequences that real pairs have met."""
 
 from __future__ import annotations
 

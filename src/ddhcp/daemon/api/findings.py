@@ -148,7 +148,7 @@ STATUS_FINDINGS: Final = (
         "After a long absence, this server waits for its partners.",
         "Start the partners, or wait.",
         is_quiet=True,
-        page="how-to/two-servers.md#states",
+        page="failover.md#states",
     ),
     Finding(
         "recovering",
