@@ -1,4 +1,4 @@
-"""The lived-in network on real daemons, through an upgrade, an edit and two failures."""
+"""The lived-in network on real daemons, through an upgrade, an edit, two failures and a replaced disk."""
 
 from __future__ import annotations
 
@@ -86,5 +86,14 @@ def test_all_devices_keep_their_addresses(released_site: LivedInSite, release: s
         for name in ("tablet", "printer", "container", "compute"):
             found = wait_until(partial(resolve, f"{name}.{DOMAIN}", f"{HOME}{number}"), TIMEOUT_S, name, 0.5)
             assert found == [residents.acks[name].yiaddr]
+
+    site.stop(cellar, "KILL")
+    cellar.run("rm -r /var/lib/ddhcp/* /etc/ddhcp/*")
+    cellar.run(f"{site.init['join_command']} -c eth0")
+    site.wait_for_partners("recovering")
+    assert "lost-store" in [wait["reason"] for wait in cellar.json("ddhcpctl status")["redundancy"]["waits"]]
+    check_service(HOME, GUESTS, ANNEX)
     residents.reboot(DEVICES)
     assert [residents.acks[each.name].lease_time_s for each in DEVICES] == [each.lease_s for each in DEVICES]
+    site.stop(attic, "KILL")
+    check_service()  # from the new disk alone

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import math
 import sqlite3
 from collections.abc import Iterator
 from dataclasses import replace
@@ -12,7 +13,9 @@ from ..console.errors import StartError
 from ..core.authority.standing import GRACE_S
 from ..core.effects import SaveLease, SaveNode, SaveReplicaSet, StoreEffect
 from ..core.events import Start
+from ..core.records import StoredNode
 from ..core.state.lease import LEASED, SELF
+from ..core.state.ledger_encoding import read_ledger, write_ledger
 from ..system.clock import boot_time
 from .database import SqliteStore
 
@@ -45,7 +48,8 @@ def mark_restored(path: Path) -> Start:
 def rollback_rows(stored: Start, now: float) -> Iterator[StoreEffect]:
     """Yield the rows of a node that has lost records until ``now``. No partner may be left that could tell it so."""
     if stored.node is not None:
-        yield SaveNode(replace(stored.node, alive_at=None, forgotten_until=now + GRACE_S))  # the start prolongs it
+        node = _with_own_loss(stored.node, now)
+        yield SaveNode(replace(node, alive_at=None, forgotten_until=now + GRACE_S))  # the start prolongs it
     if stored.node is not None and stored.node.has_partner:
         # The node stays an active member: a joining one would not believe the clients that have come since.
         for each in stored.replica_sets:
@@ -56,3 +60,12 @@ def rollback_rows(stored: Start, now: float) -> Iterator[StoreEffect]:
     for lease in stored.leases:
         if lease.state == LEASED.value:
             yield SaveLease(replace(lease, expires_at=max(lease.expires_at, now + (lease.term_s or lease.granted_s))))
+
+
+def _with_own_loss(node: StoredNode, now: float) -> StoredNode:
+    """Enter the rollback into the ledger. A partner that has been off since before the backup would not notice it."""
+    ledger = read_ledger(node.ledger, node.address, node.ledger_at)
+    if ledger is None:
+        return node
+    ledger.add_own_loss(ledger.begin_row(b"", now), now)
+    return replace(node, ledger=write_ledger(ledger, node.address, now, -math.inf), ledger_at=now)

@@ -1,10 +1,15 @@
 """A hold follows the stored terms of the lost server. No restart, join, edit or new disk shortens it."""
 
+import zlib
+
 import pytest
 
 from ddhcp.core import events as e
-from ddhcp.core.policy import ClientClass, Policy, Profile, Reservation
+from ddhcp.core.policy import ClientClass, Network, Policy, Profile, Reservation, Subnet
 from ddhcp.core.pool import Pool
+from ddhcp.core.state.ledger import MAX_ROWS
+from ddhcp.core.state.ledger_encoding import read_ledger, write_ledger
+from ddhcp.store.backup import rollback_rows
 from support.newcomers import NEW, after_service_alone, after_unheard_leases, perform, reserve
 from support.virtual_lan import LEASE_S, RANGE_SIZE, VirtualLan, mac
 
@@ -75,8 +80,8 @@ def test_the_short_leases_of_a_lost_store_are_held_for_the_lead_time(then):
     lan = after_unheard_leases(0)
     reinstall(lan, 1)
     lan.run_for(40)
+    assert 0 < last_wait_s(lan, 1) < LEAD_S
     then(lan)
-    assert 0 < max(last_wait_s(lan, server) for server in lan.running()) < 1.05 * LEAD_S or 1 in lan.stopped
     assert_no_duplicate(lan)
 
 
@@ -212,3 +217,61 @@ def test_servers_that_have_both_handed_over_are_held_for_the_lead_time_only():
         lan.retire(old, at=NEW)
     lan.run_for(LEAD_S + 60)
     assert len(lan.arrive(RANGE_SIZE)) == RANGE_SIZE - 4
+
+
+def test_a_restored_server_tells_a_partner_that_was_stopped_before_the_backup_of_its_loss():
+    lan = pair()
+    lan.stop(0)
+    backup = lan.disks[1].copy()
+    assert len(lan.arrive(60)) == 60
+    lan.kill(1)
+    for row in list(rollback_rows(backup.start_event(), lan.now)):
+        backup.apply(row)
+    lan.start(0)
+    lan.restart(1, backup)
+    lan.run_for(LEAD_S + 100)
+    assert_no_duplicate(lan)
+
+
+def test_a_full_ledger_forgets_its_oldest_losses_and_comes_to_rest():
+    lan = pair()
+    for number in range(MAX_ROWS + 4):
+        reinstall(lan, number % 2)
+    stored = [disk.node.ledger for disk in lan.disks]
+    lan.run_for(LEAD_S + 100)
+    assert [disk.node.ledger for disk in lan.disks] == stored
+    assert len(lan.arrive(RANGE_SIZE)) == RANGE_SIZE - 4
+
+
+def test_the_terms_of_a_thousand_subnets_reach_the_partner_despite_loss():
+    def subnets(first_s):
+        networks = [Network(0x0A000000 + (number << 8), 24) for number in range(1000)]
+        return Policy(
+            subnets=tuple(Subnet(x, profile=Profile(lease_time_s=s)) for s, x in enumerate(networks, first_s))
+        )
+
+    lan = VirtualLan(pool=Pool(0x0A000000, 24, 32), policy=subnets(900))
+    clients = lan.arrive(2)
+    lan.loss = 0.2
+    lan.reconfigure([1], policy=subnets(LEASE_S))
+    lan.run_for(10)
+    assert lan.renew(clients, at=1) == {LEASE_S}
+    lan.kill(1)
+    lan.forget_absence(0)
+    lan.start(0)
+    lan.declare_down(1, at=0)
+    waits = lan.nodes[0].inspect.redundancy(lan.now).waits
+    assert max(x.ends_s for x in waits if "10.0.0.0/24" in x.subnets) == pytest.approx(1.02 * LEASE_S, abs=10)
+
+
+def test_a_damaged_ledger_is_refused_or_read_but_raises_nothing():
+    lan = after_service_alone(0)
+    reinstall(lan, 1)
+    node = lan.disks[0].node
+    plain = zlib.decompress(node.ledger)
+    assert len(read_ledger(node.ledger, node.address, 0.0).rows) == 2
+    assert read_ledger(node.ledger[:-1], node.address, 0.0) is None
+    for at in range(len(plain)):
+        assert read_ledger(zlib.compress(plain[:at]), node.address, 0.0) is None
+        found = read_ledger(zlib.compress(plain[:at] + b"\x7f\xff" + plain[at + 2 :]), node.address, 0.0)
+        assert found is None or write_ledger(found, node.address, 0.0)

@@ -64,13 +64,13 @@ class LivedInSite:
         second.run(f"{self.init['join_command']} -c eth0")
         self.wait_for_partners()
 
-    def wait_for_partners(self) -> None:
+    def wait_for_partners(self, phase: str = "normal") -> None:
         """Wait until both servers serve both links, and store all leases."""
 
         def is_ready(status: dict[str, Any]) -> bool:
             redundancy = status["redundancy"]
             phases = [peer["phase"] for peer in redundancy["peers"]]
-            return "vlan2" in status["client_interfaces"] and phases == ["normal"] and not redundancy["unreplicated"]
+            return "vlan2" in status["client_interfaces"] and phases == [phase] and not redundancy["unreplicated"]
 
         wait_until(lambda: all(is_ready(x.json("ddhcpctl status")) for x in self.servers), TIMEOUT_S, "partners", 0.5)
 

@@ -146,33 +146,18 @@ class Losses(Component):
             self._set_loss(row, NOTHING_MISSING)
 
     def on_own_store_lost(self, lost_at: float, now: float, *, is_rolled_back: bool) -> None:
-        """Hold this node's addresses for the lead time, until a witness tells more."""
+        """Close this node's row after a rollback. A new store has yet to be told its predecessor's row."""
         ledger = self._ledger
         if is_rolled_back:
-            row = self.begin_row(now)
+            row = self._ledger.begin_row(self._context.incarnation, now)
         else:
             row = Row(row_id(ledger.own.identifier), SELF)
             row.is_stand_in = True
-        row.witnesses.add(ledger.own.identifier)
-        row.loss = Loss(lost_at)
-        self._replace(ledger.add(row), now)
-
-    def begin_row(self, now: float) -> Row:
-        """Give this node a new row, as a witness of all that it was, and return the former one."""
-        ledger = self._ledger
-        former = ledger.own
-        own = ledger.own = Row(row_id(former.identifier + self._context.incarnation + repr(now).encode()), SELF)
-        own.terms.include(former.terms, now)
-        own.hosts_digest = former.hosts_digest
-        for row in ledger.rows.values():
-            if former.identifier in row.witnesses:
-                row.witnesses.add(own.identifier)
-        ledger.note_changed()
-        return former
+        ledger.add_own_loss(row, lost_at)
 
     def on_cloned(self, original: NodeIdentity, now: float) -> None:
         """Make this node a newcomer, which the servers in its copy of the ledger have never met."""
-        self.begin_row(now)
+        self._ledger.begin_row(self._context.incarnation, now)
         for row in self._ledger.rows.values():
             row.node = row.node or original
             row.witnesses.discard(self._ledger.own.identifier)
@@ -342,7 +327,7 @@ class Losses(Component):
             ledger.rows = stored.rows
             ledger.agreed = stored.agreed
             ledger.reserved_at = stored.reserved_at
-            ledger.hosts_edited_at = max(stored.reserved_at.values(), default=-math.inf)
+            ledger.hosts_edited_at = stored.hosts_edited_at
         elif node.has_partner:
             ledger.own.identifier = row_id(node.address)
         ledger.note_changed()

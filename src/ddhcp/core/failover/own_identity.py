@@ -107,7 +107,7 @@ class OwnIdentity(Component):
         context, former = self._context, self._context.address
         context.identify(self._mac, NodeIdentity(context.transport.local))
         self._restorer.change_identity(former, now, is_running=False)
-        self._losses.begin_row(now)
+        self._ledger.begin_row(context.incarnation, now)
         self._channels.restart_all(now)
         context.effects.append(self._data_loss.row())
         if self._peers.partners:

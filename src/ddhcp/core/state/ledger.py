@@ -110,6 +110,26 @@ class Ledger:
         self.note_changed()
         return row
 
+    def begin_row(self, seed: bytes, now: float) -> Row:
+        """Give this node a new row, as a witness of all that it was, and return the former one."""
+        former = self.own
+        self.own = Row(row_id(former.identifier + seed + repr(now).encode()), SELF)
+        self.own.terms.include(former.terms, now)
+        self.own.hosts_digest = former.hosts_digest
+        for row in self.rows.values():
+            if former.identifier in row.witnesses:
+                row.witnesses.add(self.own.identifier)
+        self.note_changed()
+        return former
+
+    def add_own_loss(self, row: Row, lost_at: float) -> None:
+        """Enter a store that this node has lost. Its addresses wait for the lead time, until a witness tells more."""
+        row.witnesses.add(self.own.identifier)
+        row.loss = Loss(lost_at)
+        row.is_replaced = row.has_our_share = True
+        self.add(row)
+        self.have_holds_changed = True
+
     def has_room_for(self, row: Row) -> bool:
         """Return False for a row that is no newer than the one it would displace, or partners would swap the two."""
         if row.identifier in self.rows or len(self.rows) < MAX_ROWS:

@@ -106,6 +106,7 @@ class _Reader:
         ledger.rows = {row.identifier: row for row in [self._row() for _ in range(count - 1)]}
         ledger.agreed = self._seconds()
         ledger.reserved_at = {address: self._instant(offset_s) for address, offset_s in self._many(_RESERVED)}
+        ledger.hosts_edited_at = max(ledger.reserved_at.values(), default=-math.inf)
         return ledger
 
     def _row(self) -> Row:
