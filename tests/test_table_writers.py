@@ -26,9 +26,8 @@ METHODS = [
 ROWS = {"lease": "bindings", "holder": "bindings", "block": "ownership", "peer": "membership", "replicas": "state"}
 # A partner's state machine, whose fields only ``authority/`` writes.
 PARTNER_FIELDS = (
-    "has_handed_over is_stopping is_unconfirmed gone_at protected_until beacon_at beacons_since beacon_rank "
-    "known_terms served_until deaf_since idle_since takeover_rank takeover_told_at alone_at back_at "
-    "agreed_at has_disagreed"
+    "has_handed_over is_stopping is_unconfirmed gone_at beacon_at beacons_since beacon_rank "
+    "known_terms deaf_since idle_since takeover_rank takeover_told_at alone_at back_at"
 )
 # Fields that exist only for ddhcpd and older releases.
 COMPAT_FIELDS = {("peer", "order"): "compat", ("peer", "plans"): "compat"}

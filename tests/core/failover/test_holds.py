@@ -233,6 +233,7 @@ def test_a_restored_server_tells_a_partner_that_was_stopped_before_the_backup_of
     assert_no_duplicate(lan)
 
 
+@pytest.mark.slow
 def test_a_full_ledger_forgets_its_oldest_losses_and_comes_to_rest():
     lan = pair()
     for number in range(MAX_ROWS + 4):

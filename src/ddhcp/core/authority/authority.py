@@ -64,13 +64,13 @@ class Authority(Component):
         replicas = self._replica_sets.get(index)
         if replicas is None:
             return states.NOT_STORED
-        # Rule 5. This node is suspended; its replicas declare it down, and give an expired lease's address to a new
+        # Down: this node is suspended; its replicas declare it down, and give an expired lease's address to a new
         # client; it resumes, and would renew the old client's lease.
         if replicas.is_fenced:
             return states.FENCED
         if replicas.is_settling(now):
             return states.SETTLING
-        # Rules 9 and 13. The partner ends leases without this node, which would renew them and cannot tell it so.
+        # Durability and Rank: the partner ends leases without this node, which would renew them and cannot tell it so.
         context, standing = self._context, self._standing.state
         if standing is DEMOTED and (context.is_muted or self._can_clients_turn_to_partner(index, now)):
             return states.LEFT_TO_PARTNER
@@ -90,16 +90,16 @@ class Authority(Component):
         elif replicas.epoch:  # a set without one stores single leases, and no address in it has an allocator
             return states.UNCLAIMED
 
-        # Rule 11. This node hangs and is declared down; the partner leases its free addresses; after a power cut
+        # Return: this node hangs and is declared down; the partner leases its free addresses; after a power cut
         # this node boots first, and would lease them again. A clone would do the same to its original.
         # A node without a partner is never muted, or it would claim more blocks. ``Eligibility`` stops its offers.
         if not standing.allocates or context.transport.is_checking or context.is_muted:
             return states.UNCONFIRMED
-        # Rule 1. While this node was away, a member declared it down and took over its free addresses.
+        # Allocation: while this node was away, a member declared it down and took over its free addresses.
         if replicas.syncing_since is not None or not replicas.has_active(SELF):
             return states.SYNCING
-        # Rule 7. This node grants a lease during a partition and loses its disk; no member knows of the lease.
-        # Rule 13. A partner that does not hear this node takes over, leases this node's free addresses, and dies.
+        # Lost disks: this node grants a lease during a partition and loses its disk; no member knows of the lease.
+        # Rank: a partner that does not hear this node takes over, leases this node's free addresses, and dies.
         if now < self._waits.for_own_addresses(replicas).ends_at:
             return states.RECOVERING
         is_held = replicas.unknown_leases_until is not None or replicas.adopted_at is not None
@@ -114,7 +114,7 @@ class Authority(Component):
         return any(self._partners.is_on_client_link(peer, now) for peer in serving)
 
     def is_taken_over(self, address: Address, now: float) -> bool:
-        """Return whether a partner ends the lease of an address alone, and would not learn of a renewal (rule 13)."""
+        """Return whether a partner ends the lease of an address alone, and would not learn of a renewal (Rank)."""
         is_possible = self._standing.state is DEMOTED and self._leases.plan.is_dynamic(address)
         return is_possible and bool(self._serving_in_place(address, now))
 
@@ -162,7 +162,7 @@ class Authority(Component):
     # --- clients without a record -----------------------------------------------------------------
 
     def believes(self, address: Address, now: float) -> bool:
-        """Return whether to renew an address for its user, although this node may not allocate it (rule 12)."""
+        """Return whether to renew an address for its user, although this node may not allocate it (Belief)."""
         leases, index = self._leases, self._context.pool.index_of(address)
         state, holder = self.state(index, now), leases.binding(address)
         if not state.is_serving or self.is_held(index) or not self.may_believe(address):
@@ -207,7 +207,7 @@ class Authority(Component):
         return context.has_partner and is_able and is_dynamic
 
     def may_be_stale(self, lease: Lease, now: float) -> bool:
-        """Return whether a partner that has declared this node down knows more about a stored binding (rule 13)."""
+        """Return whether a partner that has declared this node down knows more about a stored binding (Rank)."""
         is_demoted = self._standing.state is DEMOTED
         return is_demoted and lease.granted_at == -math.inf and self._partners.may_have_ended_leases(now)
 
@@ -308,7 +308,7 @@ class Authority(Component):
 
     def _was_alike(self, peer: Peer) -> bool:
         """Return whether a peer had this node's configuration when it was last heard."""
-        # Rule 8. A partner dies; the operator adds a host; the hosts that the partner knows must keep their addresses.
+        # Reservations: a partner dies; the operator adds a host; the hosts that it knows keep their addresses.
         return not plan_differs(peer) or self._alike_at.get(peer.address) == peer.heard_at
 
     def is_reserved_everywhere(self, address: Address, replicas: ReplicaSet | None, now: float) -> bool:

@@ -6,7 +6,7 @@ from typing import Final
 
 # What a node does for the clients of a block.
 ALLOCATING: Final = "allocating"  # renews leases, and binds its own free addresses
-# Such a node also binds reserved addresses unless the block is held, and those of clients that it believes (rule 12).
+# Such a node also binds reserved addresses unless the block is held, and those of clients that it believes (Belief).
 RENEWING_ONLY: Final = "renewing only"
 COMPARING: Final = "waiting for a comparison"
 NOT_SERVING: Final = "not serving"  # requests go to the node that announces the block

@@ -162,7 +162,7 @@ class Waits(Component):
     # --- all free addresses -------------------------------------------------------------------------
 
     def for_partners(self, now: float) -> Wait:
-        """Return the wait for partners to boot or to answer (rule 11)."""
+        """Return the wait for partners to boot or to answer (Return)."""
         standing = self._standing
         ends_at = standing.ends_at if standing.state is WAITING else -math.inf
         return Wait(FORGOTTEN if standing.has_forgotten(now) else PARTNER_BOOT, ends_at)
@@ -267,7 +267,7 @@ class Waits(Component):
         return self.for_recovery(replicas, SELF).or_longer(self.for_missed_leases(replicas.index))
 
     def for_missed_leases(self, index: BlockIndex) -> Wait:
-        """Return the wait for what a partner has leased in this node's place, without hearing it (rule 13)."""
+        """Return the wait for what a partner has leased in this node's place, without hearing it (Rank)."""
         if not self._partners.was_replaced:
             return NO_WAIT
         ends = [

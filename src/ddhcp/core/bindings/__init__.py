@@ -1,1 +1,17 @@
-"""The writer of the lease table: grant, merge, restore and end bindings."""
+"""The life of a binding. Only this package writes the lease table.
+
+    free -> offered -> leased -> kept -> free
+
+The invariant: any member may prolong a binding, so no member may end one alone.
+
+``Eligibility`` decides who gets an address and ``LeaseTimes`` for how long; neither changes anything. ``Granting``
+writes the binding, and ``Publisher`` stores and replicates it. A lease that would outlast the hold after this
+node's loss is *pending*: ``AckGate`` delays its ACK until a replica has stored it, or shortens the lease.
+
+On expiry or release, ``Termination`` makes a binding *kept*: over here, but perhaps renewed elsewhere.
+``ExpiryAgreement`` frees the address once every member that is not down has promised not to renew it, and the hold
+for the others is over.
+
+A record's generation grows with each change of holder. ``RecordMerger`` takes the higher generation, and within one
+the later expiry. So replication, a returning disk and a healed partition are one operation, in any order.
+"""

@@ -176,7 +176,7 @@ class Eligibility(Component):
             return None if occasion is REBINDING else Refusal.UNKNOWN_CLIENT
         if self._authority.may_be_stale(own, now):
             return Refusal.UNKNOWN_CLIENT
-        # Rule 11. This node is off; the client's lease ends; the partner leases the address to another client; this
+        # Return: this node is off; the client's lease ends; the partner leases the address to another client; this
         # node returns alone, and the first client reboots with the address.
         is_probed = occasion in (OFFER, SELECTING, REBOOTING) and self._can_probe(client)
         return self._probe_refusal(client, address, now) if is_probed else None

@@ -1,4 +1,4 @@
-"""Tell whether a member has granted an address again since its client gave it back here (rule 4).
+"""Tell whether a member has granted an address again since its client gave it back here (Ending).
 
 There are two proofs that a member has not. It gives each grant that it stores a new *stamp*, and stores every grant
 but a renewal; so a stamp that was known here at the release is one proof, whatever has happened to the clocks. The

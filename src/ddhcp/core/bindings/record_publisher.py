@@ -78,14 +78,14 @@ class Publisher(Component):
 
     def transfer(self, address: Address, node: NodeIdentity, now: float) -> None:
         """Pass one of this node's free addresses to another replica, which may then allocate it."""
-        require(self._leases.allocator(address) == SELF, "only its allocator passes an address on")  # rule 1
+        require(self._leases.allocator(address) == SELF, "only its allocator passes an address on")
         require(self._leases.binding(address) is None, "only a free address is passed on")
         self.publish(address, REASSIGN, now, node)
 
     def take_over(self, address: Address, now: float) -> None:
         """Take a free address from a replica that is down. It is probed for conflicts before its first use."""
         allocator = self._leases.allocator(address)
-        require(not self._replica_sets.at(address).has_live(allocator), "a live member keeps its addresses")  # rule 6
+        require(not self._replica_sets.at(address).has_live(allocator), "a live member keeps its addresses")
         require(self._leases.binding(address) is None, "only a free address is taken over")
         self._leases.taint(address)
         self.publish(address, TAKE_OVER, now, SELF)

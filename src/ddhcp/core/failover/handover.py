@@ -1,4 +1,4 @@
-"""A clean stop (rule 10): the node hands its free addresses and its share of the blocks over to its partners."""
+"""A clean stop (Handover): the node hands its free addresses and its share of the blocks over to its partners."""
 
 from __future__ import annotations
 

@@ -35,105 +35,86 @@ def _lists(addresses: AddressSet, address: Address) -> bool:
 
 @dataclass(slots=True)
 class Peer:
-    """Another node, by its identity (``address``): the one that it names, else the source of its datagrams.
+    """Another node. The fields are grouped by their writer; ``persisted_peers.py`` restores some of them at a start.
 
-    ``order``: its byte order in lease messages, None if unknown.
-    ``is_ddhcp``: it has sent a HELLO, so it runs ddhcp.
-    ``hello_count``, ``hello_at``: the number of HELLO requests to it, and the time of the last.
-    ``capabilities``, ``incarnation``, ``software``, ``name``: from its HELLO.
-    ``restarted_at``: when its incarnation last changed.
-    ``joined_at``: when it joined or restarted; minus infinity if that was before this node started.
-    ``has_left``: its last message announced its shutdown. ``stopped_at``: when it last announced one.
-
-    ``claims_at``, ``claimed_until``: the time of its last announcement, and its latest claim expiry.
-    ``refresh_s``, ``expected_s``: its mean and maximum refresh intervals, 0 if unknown.
-    ``refreshes``, ``refreshes_lost``: announcements received, and estimated to be lost.
-    ``awaited_until``: until when it is assumed active because the store lists it.
-    ``awaited_since``: this node's start, if the store lists it as a partner or routed peer; it counts as heard then.
-    ``has_share``: it is on the hash ring. ``is_up``: peer-up has been logged.
-    ``queued_at``: its last message when it entered the eviction queue.
-
-    ``is_pinned``: replication refers to it, so it is not evicted. ``is_unreachable``: it does not acknowledge.
-    ``has_failed``: it has not acknowledged since it was last unreachable, although it may be tried again.
-    ``partner_address``: its IPv4 address if it is a failover partner, else 0.
-    ``failed_at``: when it last became unreachable.
-    ``beacons_since``, ``beacon_at``: the first and last of its latest series of beacons on a client link.
-    ``beacon_rank``: how far it serves without this node; None if its beacons do not tell.
-    ``gone_at``: when its last unknown lease ends after it was declared down, else infinity.
-
-    ``has_handed_over``: it stopped cleanly, and has not replicated since. It claims no block, also once it is down.
-    ``is_stopping``: its last SYNC said that it stops.
-    ``back_at``: its first beacon after that stop.
-    ``known_terms``: the terms of this node that it has acknowledged.
-    ``deaf_since``, ``idle_since``: since when its beacons say that it hears neither this node, nor any client.
-    ``takeover_rank``: the highest rank that it has told while it did not hear this node, last at ``takeover_told_at``.
-    ``alone_at``: its last beacon which said that it serves clients, and has declared this node down.
-    ``silent_since``: counts its silence before this node's start too; infinity once it is heard.
-    ``sequence``: its latest commit sequence. ``is_unconfirmed``: it was back from an absence at the last comparison.
-    ``plans``: this node's and its address plan digests at the last comparison.
-    ``home``: its home prefix, if that differs from this node's.
-    ``pool``, ``served``: the blocks of its subnets and the subnets with clients; None if unknown.
-    ``differences``: how its subnets conflict with this node's.
-    ``shorter_lease_s``: the least of its subnets' lease times that are shorter than here.
-    ``confirmed``: this node's pool as the peer last saw it; None if it has seen the current one.
+    An instant that has not occurred is minus infinity. The beginning of a condition that does not hold is infinity.
     """
 
-    address: NodeIdentity
+    # The table, state/peers.py. Any message also resets ``has_left``, ``gone_at`` and ``silent_since``.
+    address: NodeIdentity  # the identity that it names, else the source of its datagrams; never changes
     node_id: bytes
-    heard_at: float
-    order: AddressOrder | None = None
-    is_ddhcp: bool = False
-    hello_count: int = 0
-    hello_at: float = -math.inf
-    claimed_until: float = -math.inf
-    awaited_until: float = -math.inf
-    awaited_since: float = -math.inf
-    has_left: bool = False
-    stopped_at: float = -math.inf
-    expected_s: float = 0.0
-    claims_at: float = 0.0
-    refresh_s: float = 0.0
-    refreshes: int = 0
-    refreshes_lost: int = 0
-    capabilities: int = 0
-    incarnation: bytes = b""
-    restarted_at: float = -math.inf
-    joined_at: float = -math.inf
-    software: str = ""
+    heard_at: float  # its last message on the server link; only grows
+    queued_at: float = -math.inf  # ``heard_at`` when it entered the eviction queue
     name: str = ""
-    plans: tuple[bytes, bytes] = (b"", b"")
-    has_share: bool = False
-    is_up: bool = False
-    is_pinned: bool = False
-    is_unreachable: bool = False
-    has_failed: bool = False
-    failed_at: float = -math.inf
-    partner_address: Address = NO_ADDRESS
-    beacon_at: float = -math.inf
-    beacons_since: float = -math.inf
-    beacon_rank: int | None = None
-    gone_at: float = math.inf
-    has_handed_over: bool = False
-    back_at: float = math.inf
-    is_stopping: bool = False
-    known_terms: dict[int, int] = field(default_factory=dict)
-    deaf_since: float = math.inf
-    takeover_rank: int = 0
-    takeover_told_at: float = -math.inf
-    alone_at: float = -math.inf
-    idle_since: float = math.inf
-    silent_since: float = math.inf
-    sequence: int = 0
-    is_unconfirmed: bool = False
-    queued_at: float = -math.inf
-    home: Pool | None = None
-    pool: AddressSet | None = None
-    served: AddressSet | None = None
+    home: Pool | None = None  # its home prefix; set exactly if that differs from this node's
+    has_share: bool = False  # it is on the hash ring
+    is_pinned: bool = False  # it is not evicted; true of every partner and replica
+    partner_address: Address = NO_ADDRESS  # on the client link; set exactly if it is in ``Peers.partners``
+    sequence: int = 0  # its highest commit sequence; falls only for a new store after a handover
+    confirmed: AddressSet | None = None  # this node's pool as it last saw it; None if it has seen the current one
+
+    # Its HELLOs, membership/discovery.py.
+    is_ddhcp: bool = False  # it has sent one since this node's start
+    capabilities: int = 0  # without ``is_ddhcp``, these are from the store
+    incarnation: bytes = b""
+    software: str = ""
+    restarted_at: float = -math.inf  # when its incarnation last changed
+    joined_at: float = -math.inf  # when it joined or restarted, if that was after this node's start
+    has_left: bool = False  # its last message announced its shutdown
+    stopped_at: float = -math.inf  # when it last announced one
+    hello_count: int = 0  # of this node's requests to it
+    hello_at: float = -math.inf  # the last of those
+
+    # Its claims, membership/peer_activity.py.
+    claims_at: float = 0.0  # its last announcement; 0 without one
+    claimed_until: float = -math.inf  # no claim of it that is known here ends later
+    refresh_s: float = 0.0  # the mean interval of its announcements; 0 if unknown
+    expected_s: float = 0.0  # the longest interval that its claims allow; 0 if unknown
+    refreshes: int = 0
+    refreshes_lost: int = 0  # estimated from the gaps
+
+    # Its subnets, membership/subnet_exchange.py.
     subnets_digest: bytes = b""
-    differences: tuple[str, ...] = ()
-    shorter_lease_s: int = NEVER
-    compared: tuple[int, int] = (0, 0)  # checksums of the two subnet lists that ``differences`` is about
-    confirmed: AddressSet | None = None
+    pool: AddressSet | None = None  # its blocks; None until the list with that digest has arrived
+    served: AddressSet | None = None  # its subnets with clients; None if unknown
+    differences: tuple[str, ...] = ()  # how its subnets conflict with this node's
+    compared: tuple[int, int] = (0, 0)  # checksums of the two lists that ``differences`` is about
+    shorter_lease_s: int = NEVER  # its least lease time that is shorter than here; NEVER if it keeps a ledger
+
+    # Whether it answers, membership/failure_detection.py. None of these frees an address.
+    is_unreachable: bool = False  # it does not acknowledge; lifted on trial after this node's own absence
+    has_failed: bool = False  # it has acknowledged nothing since it was unreachable; outlasts that trial
+    failed_at: float = -math.inf  # when it last became unreachable
+    silent_since: float = math.inf  # includes its silence before this node's start; infinity once it is heard
+
+    # The store's word, membership/persisted_peers.py.
+    awaited_until: float = -math.inf  # it counts as active without a message; a beacon prolongs that, a HELLO ends it
+    awaited_since: float = -math.inf  # this node's start, at which a stored partner or routed peer counts as heard
+
+    # membership/peer_log.py.
+    is_up: bool = False  # ``peer-up`` is the last event that was logged for it
+
+    # Its state as a partner, authority/partners.py. What it may have promised is in the ledger.
+    gone_at: float = math.inf  # when its last unknown lease ends; finite exactly while it is down
+    is_stopping: bool = False  # by its last SYNC
+    has_handed_over: bool = False  # it claims no block until it replicates again, also once it is down
+    back_at: float = math.inf  # its first beacon after that handover
+    is_unconfirmed: bool = False  # at the last comparison, so it cannot confirm this node
+    known_terms: dict[int, int] = field(default_factory=dict)  # this node's, as acknowledged; empty while others travel
+
+    # Its beacons, by the same writer. An acknowledgement resets all but ``takeover_rank`` and the two below it.
+    beacon_at: float = -math.inf
+    beacon_rank: int | None = None  # how far it serves without this node; None if its beacons do not tell
+    deaf_since: float = math.inf  # its beacons say that it does not hear this node
+    idle_since: float = math.inf  # nor any client
+    takeover_told_at: float = -math.inf  # its last beacon that told of a takeover while it was deaf
+    takeover_rank: int = 0  # the highest rank in those; stored, and 0 again once its leases are known
+    alone_at: float = -math.inf  # its last beacon which said that it serves, and has declared this node down
+    beacons_since: float = -math.inf  # it has believed no client of this node since then, while beacons last
+
+    # ddhcpd and older versions, compat/.
+    order: AddressOrder | None = None  # its byte order in lease messages; None if unknown
+    plans: tuple[bytes, bytes] = (b"", b"")  # this node's and its address plan digests at the last comparison
 
     def is_unaware_of(self, address: Address) -> bool:
         """Return whether this node has added ``address`` to its pool and the peer has not confirmed that yet."""

@@ -281,7 +281,7 @@ class FailureDetector(Component):
         self._check_at = now + context.config.heartbeat_s if missing or self._removed is not None else math.inf
         for peer in missing:
             self._send_beacon(peer, now)
-            # Rule 11. This node is unplugged for weeks; plugged in again, it must still look for its partners.
+            # Return: this node is unplugged for weeks; plugged in again, it must still look for its partners.
             forgotten_at = self._partners.held_until(peer) + FORGOTTEN_AFTER_S
             down_at = self.down_at(peer, context.longest_term_s)
             if context.absence.client_heard_at > forgotten_at:

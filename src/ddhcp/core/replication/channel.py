@@ -97,7 +97,7 @@ class Channel:
     def restart(self, incarnation: bytes, now: float, *, has_handed_over: bool) -> None:
         """Expect a new replication stream from a peer that has restarted. After a handover, it may lose its disk."""
         # This node restores an unreplicated lease, which opens the channel before the peer's row is read. The peer has
-        # kept running, and would take the stored sequence as proof that its disk was rolled back (rule 7).
+        # kept running, and would take the stored sequence as proof that its disk was rolled back (Lost disks).
         if not self.incarnation or has_handed_over:
             self._remembered = self.peer.sequence
         self.former_incarnation, self.incarnation, self.restarted_at = self.incarnation, incarnation, now

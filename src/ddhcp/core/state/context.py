@@ -199,7 +199,7 @@ class Context:
 
     @property
     def is_muted(self) -> bool:
-        """Whether this node is silent because it cannot commit, so that its partners treat it as dead (rule 9)."""
+        """Whether this node is silent because it cannot commit, so that its partners treat it as dead (Durability)."""
         return not self.can_commit and self.has_partner
 
     def down_after_s(self, lease_s: int) -> int:

@@ -1,4 +1,4 @@
-"""How far a binding is on the way to its end (rule 4): why it ends, and who has agreed."""
+"""How far a binding is on the way to its end (Ending): why it ends, and who has agreed."""
 
 from __future__ import annotations
 
