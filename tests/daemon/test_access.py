@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import hmac
+import json
 import re
 from pathlib import Path
 
@@ -17,11 +18,12 @@ from ddhcp.daemon.cluster import messages as m
 from ddhcp.daemon.http.access import load_access
 from ddhcp.daemon.http.middleware import host_is_known
 from ddhcp.daemon.http.tokens import name_of, read_tokens
-from ddhcp.daemon.shared_config.records import BUCKETS
+from ddhcp.daemon.shared_config.entries import RESERVATION, is_basic_record, try_parse
+from ddhcp.daemon.shared_config.records import BUCKETS, Record
 from ddhcp.settings import parse
 from ddhcp.swarm import Memo
 from support import keyed_swarm
-from support.api_host import client, lease
+from support.api_host import CONFIG, client, lease
 from support.cluster import Cluster, pass_time, reload
 
 
@@ -126,3 +128,24 @@ def test_what_keeps_a_peer_from_listing_and_releasing_leases(guard: str, is_list
     assert any(getattr(reply, "clients", ()) for reply in replies) == is_listed
     assert (swarm.disks[0].leases[address].state != "leased") == is_released
     assert any(isinstance(reply, m.ConfigChunk) for reply in replies) == (guard not in ("key", "shared-config"))
+
+
+@pytest.mark.parametrize("unfiltered", [(0,), (1,), (0, 1)])
+def test_without_a_key_sender_and_receiver_each_hold_back_policy(
+    monkeypatch: pytest.MonkeyPatch, unfiltered: tuple
+) -> None:
+    cluster = Cluster(CONFIG)
+    managers = [host.shared_config for host in cluster.hosts]
+    monkeypatch.setattr(type(managers[0]), "has_key", property(lambda self: managers.index(self) in unfiltered))
+    managers[0].merge(lambda: [Record("dhcp.lease-time", "77", 1, "00" * 8)])
+    pass_time(cluster, 20)
+    assert cluster.lease_times()[:2] == [77, 77 if len(unfiltered) == 2 else 300]
+
+
+@pytest.mark.parametrize("extra", [{}, {"deny": True}, {"boot-file": "other"}, {"options": {"routers": "10.0.0.9"}}])
+def test_without_a_key_a_reservation_sets_only_address_and_name(extra: dict) -> None:
+    mac = "02:00:00:00:00:01"
+    value = json.dumps({"mac": mac, "address": "10.0.0.9", "hostname": "tv"} | extra)
+    assert try_parse(RESERVATION + mac, value)
+    record = Record(RESERVATION + mac, value, 1, "00" * 8)
+    assert is_basic_record(record) == is_basic_record(record._replace(value=None, previous=value)) == (not extra)

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import pytest
 
+from ddhcp.core.state.internal_events import RecordsStored
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
+from ddhcp.swarm.sync import AddressRecord, BlockSection
 from support.virtual_lan import LEASE_S, VirtualLan, mac
 
 
@@ -89,3 +91,16 @@ def test_no_ack_follows_that_its_record_would_not_cover(cause: str) -> None:
         lan.now += 1.2
     lan.run_for(2)
     assert granted(lan) == []
+
+
+@pytest.mark.parametrize("is_member", [False, True])
+def test_only_a_members_confirmation_counts(is_member: bool) -> None:
+    lan = VirtualLan()
+    offer = offered(lan)
+    lan.partition()
+    send(lan, c.REQUEST, offer)
+    unknown, section = (BlockSection(first, 0, b"", []) for first in (0x0A000100, offer.yiaddr))
+    section.records.append(AddressRecord(offer.yiaddr, lan.disks[0].leases[offer.yiaddr].generation, b""))
+    sender = lan.nodes[1].inspect.address if is_member else bytes(16)
+    lan.nodes[0]._components.ack_gate.on_stored(RecordsStored(sender, [unknown, section]), lan.now)
+    assert lan.nodes[0].inspect.record(offer.yiaddr).is_pending != is_member
