@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import argparse
 import contextlib
 import os
 import shutil
@@ -14,6 +15,7 @@ import pytest
 
 from ddhcp.core.effects import SaveLease, SaveNode
 from ddhcp.core.records import StoredLease, StoredNode
+from ddhcp.ctl.join_token import dashboard_token
 from ddhcp.ctl.main import main as ddhcpctl
 from ddhcp.daemon.alerts import saved_state
 from ddhcp.daemon.api import registered_addresses
@@ -24,9 +26,11 @@ from ddhcp.daemon.process.privileges import Identity, create_directories
 from ddhcp.daemon.runtime.files import append_text
 from ddhcp.daemon.setup import backup
 from ddhcp.daemon.setup.backup_file import Manifest
-from ddhcp.daemon.setup.instance import write_file
+from ddhcp.daemon.setup.instance import Instance, write_file
+from ddhcp.daemon.setup.rotation import Rotation
 from ddhcp.daemon.shared_config.records import EMPTY, Record, RecordMap
 from ddhcp.daemon.shared_config.storage import ConfigFile
+from ddhcp.settings import parse
 from ddhcp.store.database import SqliteStore, config_path
 from ddhcp.store.location import move_store
 from ddhcp.swarm import Key
@@ -206,3 +210,30 @@ def test_the_files_beside_the_store_are_private(tmp_path: Path) -> None:
     registered_addresses._rewrite(state / "registered", [], 0.0)
     assert mode(state) == 0o700
     assert [path.name for path in state.iterdir() if mode(path) != 0o600] == []
+
+
+def test_a_change_too_large_to_append_is_saved_as_a_snapshot(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("ddhcp.daemon.shared_config.storage.MAX_APPENDED_BYTES", 2)
+    disk = SyncedFiles(tmp_path, monkeypatch)
+    file = ConfigFile(tmp_path / "store")
+    for shared in configurations():
+        file.save(shared)
+        assert file.peek() == shared
+    assert len(disk.renamed) == 2
+
+
+def test_a_rotation_durably_replaces_the_token_and_then_the_key(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    old, new = b"o" * 32, b"n" * 32
+    key, token = tmp_path / "lan.key", tmp_path / "lan.token"
+    for path, content in ((key, old), (token, dashboard_token(old).encode())):
+        path.touch(0o640)
+        path.write_bytes(content)
+    settings = parse(f'swarm.key-file = "{key}"\nhttp.token-file = "{token}"'.encode(), "lan.toml")
+    monkeypatch.setattr(Instance, "settings", lambda self: settings)
+    disk = SyncedFiles(tmp_path, monkeypatch)
+    Rotation(argparse.Namespace(instance="lan"))._install(new)
+    assert disk.renamed[-2:] == [token, key]
+    assert (disk.after_power_cut(key), disk.after_power_cut(token)) == (new + b"\n", dashboard_token(new).encode())
+    assert mode(key) == mode(token) == 0o640

@@ -510,3 +510,17 @@ def test_committed_leases_survive_sigkill(path: Path) -> None:
         leases = load_store(path)[1]
         last = acknowledged[-1] if acknowledged else 10 + 7 * kills
         assert set(range(1, last + 1)) <= set(leases), "every commit that returned"
+
+
+def test_the_daemon_rereads_the_same_ends_after_a_reboot_and_after_a_clock_step(path: Path, clocks: Clocks) -> None:
+    commit_and_close(path, SaveLease(lease(1)), clocks=clocks)
+    clocks.reboot(100)
+    store = SqliteStore(path)
+    writer = SqliteStore.from_handover(store.hand_over())
+    ends_at = [store.reread().leases[0].expires_at]
+    clocks.wall += 5000
+    writer.commit([SaveLease(lease(2))])
+    ends_at.append(store.reread().leases[0].expires_at)
+    writer.disconnect()
+    store.close()
+    assert ends_at == pytest.approx([clocks.boot + 200] * 2)
