@@ -50,6 +50,12 @@ class Site(ManagedLan6):
             self.start(0)
             self.manage_anew(0).ask("config-apply", toml=SITE)
             self.run_for(120)
+        elif outage.endswith("disk"):
+            number = 0 if outage == "own-disk" else 1
+            self.kill(number)
+            self.restart_with_new_disk(number)
+            self.manage_anew(number)
+            self.pass_time(30)
         elif outage != "none":
             self.kill(1)
         if outage in ("down", "retired"):
@@ -57,10 +63,11 @@ class Site(ManagedLan6):
         self.run_for(1)
 
     def edit(self, command, **arguments):
-        """Return an edit's warning, whose advice the preview must have too."""
+        """Return an edit's warning, whose commands the preview must have too, and no earlier time."""
         preview = self.attic.ask(command, dry_run=True, **arguments).get("warning", "")
         warning = self.attic.ask(command, **arguments).get("warning", "")
-        assert_same_advice(preview, warning)
+        assert commands(preview) == commands(warning)
+        assert seconds(preview) >= seconds(warning)
         return warning
 
     def reserve(self, client, address, **more):
@@ -240,7 +247,13 @@ def test_a_raised_lead_time_waits_for_a_missing_partner(site):
     assert "warning" not in site.attic.ask("config-set", values={"lead-time": "30m"}, dry_run=True)
     site.suffer("dead")
     assert not site.edit("config-set", values={"lead-time": "5m"})
-    assert commands(site.edit("config-set", values={"lead-time": "30m"})) == ["retire cellar"]
+    address = next(x for n, x in enumerate(site.free(), 900) if site.reserve(n, x))
+    assert 600 < seconds(site.explained(address)) < 620, "the partner's own lead time counts"
+    warning = site.edit("config-set", values={"lead-time": "30m"})
+    clients = site.arrive(1)
+    assert max(site.renew(clients)) <= 600
+    site.follow(warning)
+    assert site.renew(clients) == {1800}
 
 
 @pytest.mark.parametrize("number", [0, 2], ids=["survivor", "replacement"])

@@ -10,12 +10,13 @@ from dataclasses import dataclass
 
 from ...dhcp import suboptions
 from ...dhcp.constants import RELAY_CIRCUIT_ID, RELAY_REMOTE_ID
-from ...primitives.identifiers import Address, NodeIdentity
+from ...primitives.identifiers import Address, BlockIndex, NodeIdentity
 from ..identity.peer import Peer
 from ..policy import Reservation
 from ..state.component import Component
-from ..state.failover_times import margin_s, with_margin_s
+from ..state.failover_times import margin_s
 from ..state.lease import KEPT, LEASED, SELF, Lease
+from ..state.ledger import Loss
 from ..state.relation import is_listed
 from ..state.replica_sets import NOBODY
 from ..wiring import Components
@@ -44,7 +45,7 @@ class Forecast:
 
 
 class ForecastInspection(Component):
-    """Makes forecasts. Those of a reservation or release are the same before and after that edit."""
+    """Makes forecasts. A reservation or release need not have been made yet."""
 
     def __init__(self, components: Components, running: WaitInspection) -> None:
         super().__init__(components)
@@ -73,7 +74,7 @@ class ForecastInspection(Component):
             wait_s=max([0.0 if wait is None else wait.ends_s, *running.of_deciders(address, now).values()])
         )
         missing = [node for node in running.missing_holders(address, now) if not running.is_down(node)]
-        return found | self._of_takeover(missing, self._longest_s(address, now)) if missing else found
+        return found | self._of_takeover(missing, self._context.pool.index_of(address), now) if missing else found
 
     def of_release(self, address: Address, now: float) -> Forecast:
         """Return when another client can get an address that is released now."""
@@ -82,10 +83,10 @@ class ForecastInspection(Component):
             return Forecast()
         return self._of_binding(lease, host, now, is_released_now=True)
 
-    def of_new_range(self, longest_s: float) -> Forecast:
-        """Return when all addresses of a new range can be leased. ``longest_s``: the longest lease in its subnet."""
+    def of_new_range(self, now: float) -> Forecast:
+        """Return when all addresses of a new range can be leased."""
         missing = [peer.address for peer in self._missing_partners() if not self._partners.is_stopped(peer)]
-        return self._of_takeover(missing, longest_s) if missing else Forecast()
+        return self._of_takeover(missing, None, now) if missing else Forecast()
 
     def is_releasable(self, address: Address, now: float) -> bool:
         """Return whether the operator may end a binding: no client but its own can have the address."""
@@ -115,7 +116,7 @@ class ForecastInspection(Component):
         if not is_ended and self.is_releasable(address, now):
             found |= Forecast(needs_release=True)
         elif not is_ended:
-            renewed_s = with_margin_s(max(lease.term_s, self._longest_s(address, now))) if voters else 0.0
+            renewed_s = self._hold_s(found.missing, replicas.index, now, lease)
             left_s = lease.expires_at + margin_s(lease) - now
             found |= Forecast(wait_s=max(left_s, renewed_s, 0.0 if wait is None else wait.ends_s))
         # A stopped partner that is declared down no longer counts as knowing a new reservation.
@@ -139,9 +140,12 @@ class ForecastInspection(Component):
         if host is None:
             return True
         absent = [x for x in self._peers.partners.values() if x.is_unreachable or x.is_down]
-        if all(map(self._partners.is_stopped, absent)) and not self._replica_sets.unmet_members():
+        index = self._context.pool.index_of(address)
+        has_lost_store = any(row.is_replaced for row in self._times.rows_with_leases(index, now))
+        is_any_unaware = has_lost_store or self._waits.unmet_with_leases(index, now)
+        if all(map(self._partners.is_stopped, absent)) and not is_any_unaware:
             return False  # the others learn of the reservation within seconds
-        replicas = self._replica_sets.get(self._context.pool.index_of(address))
+        replicas = self._replica_sets.get(index)
         return not self._authority.is_reserved_everywhere(address, replicas, now)
 
     def _of_allocator(self, address: Address, now: float) -> Forecast:
@@ -151,23 +155,26 @@ class ForecastInspection(Component):
         if allocator == SELF:
             return Forecast(wait_s=max(0.0, self._waits.for_own_addresses(replicas).ends_at - now))
         if missing := [x.address for x in replicas.peers if x.is_unreachable and allocator in (x.address, NOBODY)]:
-            return self._of_takeover(missing, self._longest_s(address, now))
+            return self._of_takeover(missing, replicas.index, now)
         if replicas.has_live(allocator):
-            return Forecast()
+            return Forecast(wait_s=max(0.0, self._waits.for_recovery(replicas, allocator).ends_at - now))
         return Forecast(wait_s=max(0.0, self._waits.for_takeover(replicas).ends_at - now))
 
-    def _of_takeover(self, missing: list[NodeIdentity], longest_s: float) -> Forecast:
+    def _of_takeover(self, missing: list[NodeIdentity], index: BlockIndex | None, now: float) -> Forecast:
         """Return the wait that ``peer-down`` would begin. A takeover needs every missing partner declared down."""
         nodes = frozenset([*missing, *(peer.address for peer in self._missing_partners())])
-        are_unknown_leases_short = len(nodes) == 1 and self._standing.state.is_confirmed
-        lease_s = min(longest_s, self._context.config.lead_time_s) if are_unknown_leases_short else longest_s
-        return Forecast(nodes, wait_s=with_margin_s(lease_s))
+        return Forecast(nodes, wait_s=self._hold_s(nodes, index, now))
+
+    def _hold_s(
+        self, nodes: frozenset[NodeIdentity], index: BlockIndex | None, now: float, lease: Lease | None = None
+    ) -> float:
+        """Return the hold that follows from the terms of these servers, if they are lost now."""
+        loss = Loss(now, lacks_copy=len(nodes) > 1 or not self._standing.state.is_confirmed)
+        ends = [self._times.hold_ends_at(self._ledger.present(node), loss, index, lease) for node in nodes]
+        return max([now, *ends]) - now
 
     def _missing_partners(self) -> list[Peer]:
         return [peer for peer in self._peers.partners.values() if peer.is_unreachable and not peer.is_down]
-
-    def _longest_s(self, address: Address, now: float) -> int:
-        return self._times.longest_at_s(self._context.pool.index_of(address), now)
 
 
 def _is_of(lease: Lease, host: Reservation) -> bool:
