@@ -132,7 +132,7 @@ def in_outages(*outages):
     return pytest.mark.parametrize(("outage", "timer"), [*cases, pytest.param("dead", NEVER, id="dead-never")])
 
 
-@in_outages(*OUTAGES, "retired", "alone")
+@in_outages(*OUTAGES, "retired", "alone", "own-disk", "other-disk")
 def test_just_the_reservations_that_wait_say_so(site, outage):
     site.arrive(6)
     site.suffer(outage)
@@ -140,7 +140,9 @@ def test_just_the_reservations_that_wait_say_so(site, outage):
     warnings = {host: site.reserve(host, address) for host, address in hosts.items()}
     site.run_for(6)
     waiting = [host for host, address in hosts.items() if site.gets(host) != address]
-    assert waiting == [host for host in hosts if "cannot go to" in warnings[host]]
+    warned = {host for host in hosts if "cannot go to" in warnings[host]}
+    # A server that has lost its store doubts all unclaimed blocks, while its partner may claim some.
+    assert warned >= set(waiting) if outage == "own-disk" else warned == set(waiting)
     assert bool(waiting) == (outage not in ("none", "stopped"))
     if waiting:
         site.follow(*(site.explained(hosts[host]) for host in waiting), early_s=SLACK_S)

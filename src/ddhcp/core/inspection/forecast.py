@@ -51,6 +51,7 @@ class ForecastInspection(Component):
         super().__init__(components)
         self._running = running
         self._authority = components.authority
+        self._arbitration = components.arbitration
         self._partners = components.partners
         self._standing = components.standing
         self._waits = components.waits
@@ -73,6 +74,7 @@ class ForecastInspection(Component):
         found = Forecast(
             wait_s=max([0.0 if wait is None else wait.ends_s, *running.of_deciders(address, now).values()])
         )
+        found |= self._of_partners_lost_stores(address, now)
         missing = [node for node in running.missing_holders(address, now) if not running.is_down(node)]
         return found | self._of_takeover(missing, self._context.pool.index_of(address), now) if missing else found
 
@@ -159,6 +161,15 @@ class ForecastInspection(Component):
         if replicas.has_live(allocator):
             return Forecast(wait_s=max(0.0, self._waits.for_recovery(replicas, allocator).ends_at - now))
         return Forecast(wait_s=max(0.0, self._waits.for_takeover(replicas).ends_at - now))
+
+    def _of_partners_lost_stores(self, address: Address, now: float) -> Forecast:
+        """Return the wait of a running partner that decides about an unbound address, and has lost a store."""
+        index = self._context.pool.index_of(address)
+        allocator = self._leases.allocator(address) if self._leases.has_block(index) else NOBODY
+        deciders = self._arbitration.partners_to_ask(index, now) if allocator == NOBODY else [allocator]
+        rows = [row for node in deciders if node != SELF for row in self._ledger.lost_stores(node)]
+        ends = [self._times.hold_ends_at(row, row.loss, index) for row in rows if row.loss is not None]
+        return Forecast(wait_s=max([now, *ends]) - now)
 
     def _of_takeover(self, missing: list[NodeIdentity], index: BlockIndex | None, now: float) -> Forecast:
         """Return the wait that ``peer-down`` would begin. A takeover needs every missing partner declared down."""
