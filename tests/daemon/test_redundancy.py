@@ -404,8 +404,9 @@ def test_end_wait_is_advised_for_every_running_server_and_frees_the_addresses_th
 
 
 def test_a_subnet_is_named_once_with_its_longest_wait() -> None:
-    waits = [WaitView("two-losses", ("a",), 3600), *[WaitView("unreplicated", x, 600) for x in (("a", "b"), ("c",))]]
-    assert "withheld for another 1h 00m in a, and for another 10m 00s in b, c: two" in describe_waits(waits)
+    waits = [WaitView("served-alone", ("a",), 3600), *[WaitView("unreplicated", x, 600) for x in (("a", "b"), ("c",))]]
+    assert "withheld for another 1h 00m in a, and for another 10m 00s in b, c:" in describe_waits(waits)
+    assert "served alone" in describe_waits(waits)
 
 
 def test_a_retired_server_is_not_said_to_be_configured_differently() -> None:
