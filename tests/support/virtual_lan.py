@@ -88,7 +88,7 @@ class VirtualLan(VirtualSwarm):
     def join(self, unconfigured_s=5):
         """Add a server as ``ddhcp join`` does: it replicates first, and serves its link once it is configured."""
         new, config = len(self.nodes), self.shared_config()
-        self.add(Node(replace(config, lease_time_s=300, policy=Policy()), random.Random(1)))
+        self.add(Node(replace(config, lease_time_s=300, policy=Policy()), random.Random(new - 1)))
         self.feed(new, self.disks[new].start_event())
         self.feed(new, e.ServerLinkUp(self.server_mac(new), self.addresses[new]))
         self.run_for(unconfigured_s)

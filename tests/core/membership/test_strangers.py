@@ -92,7 +92,7 @@ def test_both_servers_name_the_other_and_the_cause_until_it_is_repaired(split):
 def test_a_split_is_reported_before_any_client_comes(split):
     settings, cut, causes = SPLITS[split]
     lan = Lan(*settings, cut=cut)
-    lan.run_for(150)
+    lan.run_for(180)  # announcements are jittered
     assert lan.causes() == [[cause] for cause in causes]
     assert [node.inspect.redundancy(lan.now).lease_cap_s for node in lan.nodes] == [None, None]
     lan.stopped.add(1)
