@@ -32,7 +32,7 @@ class FailingNode:
 
     inspect = SimpleNamespace(peers=lambda now: [])
     subnets = SimpleNamespace(reach=SimpleNamespace(has_partners=False))
-    config = SimpleNamespace(policy=Policy())
+    config = SimpleNamespace(policy=Policy(), keys=None)
     registrations = None
 
     def __init__(self, failures: int) -> None:

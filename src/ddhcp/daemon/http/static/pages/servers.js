@@ -43,7 +43,7 @@ function Peer({ peer, failover, isStoreFailing }) {
       <div>
         <p><strong>${nodeName(peer)}</strong> <${Pill} level=${state === "up" && !command && !ends ? "ok" : "warning"}>${phase ?? state}<//></p>
         ${meaning && html`<p><${Prose} text=${meaning} /> ${ends > 0 && `${atEnd} in ${duration(ends)}.`}</p>`}
-        ${command && !mayChange && html`<p>Command: <code>${plain(command)}</code></p>`}
+        ${command && !(mayChange && remedy) && html`<p>Command: <code>${plain(command)}</code></p>`}
         <p class="quiet small">${plain(facts.filter(Boolean).join(" · "))}</p>
       </div>
       <div class="tools">
