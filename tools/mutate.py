@@ -49,7 +49,11 @@ PARTS = {
         "core/bindings/granting.py core/bindings/lead_time.py",
         "core/failover/test_ack_gate.py core/failover/test_granting.py",
     ),
-    "holds": Part("core/authority/waits.py", "core/failover/test_*waits.py"),
+    "holds": Part(
+        "core/authority/waits.py core/authority/losses.py core/state/terms.py core/state/ledger.py "
+        "core/state/failover_times.py",
+        "core/failover/test_holds.py core/failover/test_*waits.py",
+    ),
 }
 
 # mypy finds most missing arguments and assignments of None, and a changed text is usually a message.
