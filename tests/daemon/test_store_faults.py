@@ -9,7 +9,7 @@ import stat
 import subprocess
 import sys
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, fields, replace
 from pathlib import Path
 
 import pytest
@@ -17,10 +17,21 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from ddhcp.console.errors import StartError
-from ddhcp.core.effects import ForgetBlock, ForgetLease, SaveBlock, SaveLease, SaveNode, StoreEffect, key_of
-from ddhcp.core.records import StoredBlock, StoredLease, StoredNode
+from ddhcp.core.effects import (
+    ForgetBlock,
+    ForgetLease,
+    SaveBlock,
+    SaveClaim,
+    SaveLease,
+    SaveNode,
+    SavePeer,
+    StoreEffect,
+    key_of,
+)
+from ddhcp.core.records import StoredBlock, StoredClaim, StoredLease, StoredNode, StoredPeer
 from ddhcp.store import database as module
 from ddhcp.store.database import MemoryStore, SqliteStore
+from support import stores
 
 SOURCE = Path(__file__).resolve().parents[2] / "src"
 NOW = 1000.0  # boot time when a test begins
@@ -524,3 +535,37 @@ def test_the_daemon_rereads_the_same_ends_after_a_reboot_and_after_a_clock_step(
     writer.disconnect()
     store.close()
     assert ends_at == pytest.approx([clocks.boot + 200] * 2)
+
+
+@pytest.mark.parametrize("sign", ["configuration", "partner"])
+def test_an_existing_store_leaves_a_sign_by_which_its_loss_is_noticed(path: Path, sign: str) -> None:
+    path = path.parent / "nested" / path.name
+    commit_and_close(path)
+    commit_and_close(path, SaveNode(StoredNode(bytes(16), bytes(8), 1, has_partner=sign == "partner")))
+    if sign == "configuration":
+        module.config_path(path).touch()
+    assert not stores.load_store(path).was_deleted
+    path.unlink()
+    assert stores.load_store(path).was_deleted
+
+
+def test_a_wall_clock_step_moves_no_time_of_any_table(path: Path, clocks: Clocks) -> None:
+    def dated(row):
+        return replace(row, **{each.name: NOW for each in fields(row) if each.name.endswith(("_at", "_until"))})
+
+    store = SqliteStore(path)
+    store.commit(
+        [
+            SaveLease(replace(lease(1), granted_s=300, held_until=NOW + 900)),
+            SaveBlock(StoredBlock(1, NOW)),
+            SaveClaim(StoredClaim(2, bytes(8), bytes(16), NOW)),
+            SavePeer(dated(StoredPeer(bytes(16), bytes(8), NOW))),
+            SaveNode(dated(StoredNode(bytes(16), bytes(8), 1, ledger=b"x"))),
+        ]
+    )
+    before = store.reread()
+    assert all((before.leases, before.blocks, before.claims, before.peers, before.node))
+    clocks.wall += 5000
+    store.commit([ForgetLease(9)])
+    assert store.reread() == before
+    store.close()
