@@ -65,7 +65,8 @@ def test_a_server_without_the_new_key_or_a_working_disk_does_not_confirm(cluster
     give_key(cluster, 0, 1)
     assert take(cluster, "check") == ["done", "other-key"]
     give_key(cluster, 2)
-    (tmp_path / "2.former-key.new").mkdir()
+    (tmp_path / "2.former-key").unlink()
+    (tmp_path / "2.former-key").mkdir()  # no file can replace it
     assert take(cluster, "sign") == ["done", "failed"]
     assert [host.node.config.keys.signing for host in cluster.hosts] == [NEW, NEW, KEY]
     with pytest.raises(RequestError, match="half finished"):

@@ -25,6 +25,8 @@ add_network() {
     outside ip link add "$1" type bridge
     outside ip address add "$2.1/$3" dev "$1"
     outside ip link add "pc-$1" type veth peer name "0-$1"
+    # Or the client's port would answer ARP for the router, with a MAC address that the next client replaces.
+    outside ip link set "pc-$1" arp off
     ip link add "$1" type veth peer name "1-$1" netns "$SWITCH"
     second ip link add "$1" type veth peer name "2-$1" netns "$SWITCH"
     for port in 0 1 2; do outside ip link set "$port-$1" master "$1" up; done

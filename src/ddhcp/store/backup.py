@@ -59,7 +59,8 @@ def rollback_rows(stored: Start, now: float) -> Iterator[StoreEffect]:
     # A node without a partner frees an expired lease at once, although the client may have renewed it since.
     for lease in stored.leases:
         if lease.state == LEASED.value:
-            yield SaveLease(replace(lease, expires_at=max(lease.expires_at, now + (lease.term_s or lease.granted_s))))
+            lease.expires_at = max(lease.expires_at, now + (lease.term_s or lease.granted_s))
+            yield SaveLease(lease)
 
 
 def _with_own_loss(node: StoredNode, now: float) -> StoredNode:

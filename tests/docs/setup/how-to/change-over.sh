@@ -7,7 +7,6 @@ else
     mkdir -p /etc/ddhcp
 fi
 . "$ROOT/tests/docs/pair.sh"
-outside ip link set pc-eth0 arp off # or it would answer for the router, with a MAC address that changes
 mkdir -p /run/ddhcp/dnsmasq /var/lib/misc
 mount -t tmpfs tmpfs /var/lib/misc
 cat >/etc/dnsmasq.conf <<'END'
