@@ -39,7 +39,7 @@ def peer_table() -> str:
     head = "| state | when | new clients get | their addresses are reused on expiry | a client of the partner |"
     rows = [
         f"| `{x.name}` | {x.meaning} | {_NEW_CLIENTS[x.rank]} | {x.reuse.value} | "
-        f"{'keeps its address, also if it is unknown here' if x.believes else 'keeps its stored lease'} |"
+        f"{'keeps its stored lease, or any that it renews' if x.believes else 'keeps its stored lease'} |"
         for x in partners.PARTNER_STATES
     ]
     return "\n".join([head, "| --- | --- | --- | --- | --- |", *rows]) + "\n"

@@ -132,12 +132,14 @@ class WaitView:
     """Addresses that this node withholds for ``ends_s`` more seconds, by the name of the ``reason``.
 
     ``subnets``: where, in CIDR notation; empty for everywhere. ``others``: running partners that may wait too.
+    ``lost``: the names of all servers whose unknown leases may run, for this wait or another; "" for this one.
     """
 
     reason: str
     subnets: tuple[str, ...]
     ends_s: float
     others: tuple[NodeIdentity, ...] = ()
+    lost: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

@@ -9,6 +9,7 @@ from ddhcp.core.policy import ClientClass, Network, Policy, Profile, Reservation
 from ddhcp.core.pool import Pool
 from ddhcp.core.state.ledger import MAX_ROWS
 from ddhcp.core.state.ledger_encoding import read_ledger, write_ledger
+from ddhcp.daemon.api.waits import takeover_text
 from ddhcp.store.backup import rollback_rows
 from support.newcomers import NEW, after_service_alone, after_unheard_leases, perform, reserve
 from support.virtual_lan import LEASE_S, RANGE_SIZE, VirtualLan, mac
@@ -276,3 +277,25 @@ def test_a_damaged_ledger_is_refused_or_read_but_raises_nothing():
         assert read_ledger(zlib.compress(plain[:at]), node.address, 0.0) is None
         found = read_ledger(zlib.compress(plain[:at] + b"\x7f\xff" + plain[at + 2 :]), node.address, 0.0)
         assert found is None or write_ledger(found, node.address, 0.0)
+
+
+def test_a_reinstall_after_a_handover_waits_only_the_lead_time_although_the_survivor_has_rebooted():
+    lan = pair()
+    lan.stop(1)
+    lan.kill(0)
+    lan.forget_absence(0)
+    lan.start(0)
+    reinstall(lan, 1)
+    lan.run_for(LEAD_S + 30)
+    assert len(lan.arrive(RANGE_SIZE)) == RANGE_SIZE - 4
+
+
+def test_the_advice_to_end_the_waits_names_every_lost_server():
+    lan = pair()
+    for server, name in enumerate(["cellar", "attic"]):
+        lan.reconfigure([server], name=name)
+    lan.stop(0)
+    lan.kill(1)
+    lan.start(0)
+    perform(lan, 0, "retire join kill survivor-down restart")
+    assert "must hold for attic and for cellar" in takeover_text(lan.nodes[NEW].inspect.redundancy(lan.now))

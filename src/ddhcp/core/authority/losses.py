@@ -129,8 +129,8 @@ class Losses(Component):
 
     def _replace(self, row: Row, now: float) -> None:
         """Record that a store is lost. An earlier verdict stays, since the new store knows no more than this node."""
-        if row.loss is None:
-            self._judge(row, now, now)
+        if row.loss is None:  # after its handover, a server could serve alone only by declaring this node down
+            self._judge(row, -math.inf if row.has_stopped and not self._standing.is_back_from_stop else now, now)
         elif row.loss.heard_until > -math.inf and row.is_partner:  # the beacons may have come from the new store
             row.loss = Loss(now, row.loss.alone_until)
             self._judge(row, now if row.loss.alone_until == -math.inf else -math.inf, now)
@@ -180,7 +180,9 @@ class Losses(Component):
             if row is not present and not row.is_replaced:
                 self._replace(row, now)
         has_changed = bool(theirs.own.terms.seconds) and present.terms.change(theirs.own.terms.seconds, now)
-        if present.terms.include(theirs.own.terms, now) or has_changed or not ledger.is_witness(present):
+        has_changed = present.terms.include(theirs.own.terms, now) or has_changed
+        if has_changed or present.has_stopped or not ledger.is_witness(present):
+            present.has_stopped = False
             present.witnesses.add(ledger.own.identifier)
             ledger.note_changed()
         present.hosts_digest = theirs.own.hosts_digest
@@ -202,6 +204,7 @@ class Losses(Component):
         if (may_learn and row.terms.include(told.terms, now)) or witnesses:
             row.witnesses |= witnesses
             ledger.note_changed()
+        row.name = row.name or told.name
         was_replaced = row.is_replaced
         if not was_replaced and not row.is_partner:
             self._follow(row, told)
@@ -263,11 +266,14 @@ class Losses(Component):
         row = self._ledger.present(peer.address) if tells_terms(peer) else self._partner_row(peer)
         if row is None or (tells_terms(peer) and not self._ledger.is_witness(row)):
             return
-        if not row.is_partner or row.has_stopped != peer.has_handed_over:
+        # A partner that runs again may have another store, and the former one has stopped for good.
+        has_stopped = peer.has_handed_over or (row.has_stopped and tells_terms(peer) and not peer.is_down)
+        if not row.is_partner or row.has_stopped != has_stopped or row.name != peer.name:
+            row.name = peer.name
             row.witnesses.add(self._ledger.own.identifier)
             row.is_partner = True
             row.is_stand_in = row.is_stand_in and tells_terms(peer)
-            row.has_stopped = peer.has_handed_over
+            row.has_stopped = has_stopped
             self._ledger.note_changed()
 
     def _partner_row(self, peer: Peer) -> Row:

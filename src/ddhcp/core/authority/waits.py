@@ -51,7 +51,7 @@ FORGOTTEN: Final = Reason(
     ALL_FREE,
     "this server has started with a damaged or empty store, and a partner may have leases",
     "110 s after the last sign of that partner",
-    "no other server has leased addresses from these ranges",
+    "this server lists every device that has a lease",
 )
 UNREPLICATED: Final = Reason(
     "unreplicated", PARTNERS_FREE, "that server may have granted short leases without replicating them", "the lead time"
@@ -61,8 +61,8 @@ SERVED_ALONE: Final = Reason(
     PARTNERS_FREE,
     "that server may have served alone, or only with servers that are missing too",
     "a lease time",
-    "that server has answered no client since it was last in contact with a server that still has its leases, as when "
-    "both lost power together",
+    "that server answered no client while out of contact with its partners, as when all were in contact until they "
+    "lost power together",
 )
 TAKEN_OVER: Final = Reason(
     "taken-over",

@@ -10,6 +10,7 @@ from typing import Final
 from ...primitives.identifiers import HOME_SCOPE, Address, BlockIndex, NodeIdentity, ScopeNumber
 from ..authority.standing import DEMOTED
 from ..authority.waits import ENDED, PARTNERS_FREE, REASONS, SERVED_ALONE, TAKEN_OVER, Wait
+from ..identity.peer import address_text
 from ..state.component import Component
 from ..state.lease import KEPT, SELF, Lease
 from ..state.relation import is_listed
@@ -135,7 +136,11 @@ class WaitInspection(Component):
 
     def _view(self, wait: Wait, subnets: set[str], now: float) -> WaitView:
         others = self._running_partners() if wait.reason.addresses in (PARTNERS_FREE, ENDED) else []
-        return WaitView(wait.reason.name, tuple(sorted(subnets)), wait.ends_at - now, tuple(others))
+        rows = [row for row in self._times.rows_with_leases(None, now) if row.loss is not None]
+        lost = {"" if row.node == SELF else row.name or address_text(row.node) for row in rows}
+        return WaitView(
+            wait.reason.name, tuple(sorted(subnets)), wait.ends_at - now, tuple(others), tuple(sorted(lost))
+        )
 
     def _is_subject(self, address: Address, lease: Lease | None, now: float) -> bool:
         """Return whether waits apply to an address. A host gets its own at once, unless a server may not know that."""

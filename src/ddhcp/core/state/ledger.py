@@ -64,6 +64,7 @@ class Row:
     def __init__(self, identifier: bytes, node: NodeIdentity) -> None:
         self.identifier = identifier
         self.node = node
+        self.name = ""  # for the operator
         self.terms = Terms({})
         self.witnesses: set[bytes] = set()  # the rows of the servers that it has met, and whose shares it leaves alone
         self.loss: Loss | None = None  # None while it may run

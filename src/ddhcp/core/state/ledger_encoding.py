@@ -17,7 +17,7 @@ _MAX_OFFSET_S: Final = 1e11
 _KEY_SIZE: Final = 17
 
 _COUNT: Final = struct.Struct("!I")
-_ROW: Final = struct.Struct("!8s16sBBdddId")
+_ROW: Final = struct.Struct("!8s16sBBdddId64s")
 _WITNESS: Final = struct.Struct("!8s")
 _TERM: Final = struct.Struct("!17sI")
 _FORMER_TERM: Final = struct.Struct("!17sId")
@@ -71,6 +71,7 @@ def _write_row(row: Row, holder: NodeIdentity, known: set[bytes], now: float) ->
         loss.heard_until - now,
         row.hosts_digest,
         row.hosts_known_at - now,
+        row.name.encode(),
     )
     former = [
         _FORMER_TERM.pack(key.to_bytes(_KEY_SIZE, "big"), seconds, ends_at - now)
@@ -110,7 +111,7 @@ class _Reader:
         return ledger
 
     def _row(self) -> Row:
-        identifier, node, flags, certainty, lost_s, alone_s, heard_s, hosts_digest, hosts_s = self._one(_ROW)
+        identifier, node, flags, certainty, lost_s, alone_s, heard_s, hosts_digest, hosts_s, name = self._one(_ROW)
         row = Row(identifier, SELF if node == self._reader else node)
         if flags & (_IS_LOST | _IS_REPLACED):
             at = self._instant(lost_s)
@@ -126,6 +127,7 @@ class _Reader:
         row.is_partner = bool(flags & _IS_PARTNER)
         row.is_stand_in = bool(flags & _IS_STAND_IN)
         row.has_our_share = bool(flags & _HAS_OUR_SHARE)
+        row.name = "".join([chr(x) if 32 <= x < 127 else "?" for x in name.rstrip(b"\0")])
         row.hosts_digest = hosts_digest
         row.hosts_known_at = self._instant(hosts_s)
         row.witnesses = {each[0] for each in self._many(_WITNESS)}

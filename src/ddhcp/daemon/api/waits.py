@@ -50,7 +50,13 @@ def describe_waits(waits: list[WaitView]) -> str:
     spans = [f"{time} in {listed(names)}" for time, names in subnets.items() if names] or [_time(waits[0])]
     text = f"{SUBJECTS[reason.addresses]} are withheld {', and '.join(spans[:MAX_DESCRIBED])}: {reason.because}."
     where = " on every running server" if waits[0].others else ""
-    return f"{text} If {reason.needless_if}, `{END_WAIT}`{where} frees them now." if reason.needless_if else text
+    if not reason.needless_if:
+        return text
+    # The command ends all waits, so a condition about a server must hold for every lost one.
+    lost = waits[0].lost if reason.addresses in (PARTNERS_FREE, ENDED) else ()
+    condition = "this server lists every device that has a lease" if "" in lost else reason.needless_if
+    whom = f" That condition must hold for {' and for '.join(lost)}." if lost and "" not in lost else ""
+    return f"{text} If {condition}, `{END_WAIT}`{where} frees them now.{whom}"
 
 
 def running_waits(inspect: Inspection, address: Address, now: float) -> list[str]:
