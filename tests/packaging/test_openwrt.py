@@ -21,7 +21,13 @@ EXPECTED = {
 }  # fmt: skip
 
 # These need libraries from PyPI anyway.
-OPTIONAL = ("daemon/http", "daemon/registry", "daemon/names/ddns", "daemon/alerts/sender.py")
+OPTIONAL = (
+    "daemon/http",
+    "daemon/registry",
+    "daemon/names/ddns",
+    "daemon/alerts/sender.py",
+    "daemon/alerts/safeguards.py",
+)
 
 
 def test_depends_covers_every_import() -> None:

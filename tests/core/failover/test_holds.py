@@ -190,7 +190,7 @@ def test_a_reservation_that_the_lost_store_never_had_takes_no_address_from_its_c
     hosts = reserve(lan, list(lan.held.values())[4::3])
     then(lan)
     for host in hosts:
-        assert lan.boot(host) or lan.boot(host) or lan.boot(host)
+        assert lan.boot(host) or lan.boot(host)
     assert lan.duplicates == []
 
 

@@ -260,7 +260,11 @@ class Waits(Component):
         if member.lost_at is None or member.is_cleared:
             return NO_WAIT
         wait = self._hold(self._ledger.present(node), Loss(member.lost_at), replicas.index)
-        return wait.or_longer(self._for_rows(self._ledger.lost_stores(node), replicas.index))
+        return wait.or_longer(self.for_lost_stores(node, replicas.index))
+
+    def for_lost_stores(self, node: NodeIdentity, index: BlockIndex) -> Wait:
+        """Return the hold for the stores that a server no longer has."""
+        return self._for_rows(self._ledger.lost_stores(node), index)
 
     def for_own_addresses(self, replicas: ReplicaSet) -> Wait:
         """Return the wait for the addresses that this node allocates in a block."""

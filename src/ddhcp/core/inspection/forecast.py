@@ -167,8 +167,7 @@ class ForecastInspection(Component):
         index = self._context.pool.index_of(address)
         allocator = self._leases.allocator(address) if self._leases.has_block(index) else NOBODY
         deciders = self._arbitration.partners_to_ask(index, now) if allocator == NOBODY else [allocator]
-        rows = [row for node in deciders if node != SELF for row in self._ledger.lost_stores(node)]
-        ends = [self._times.hold_ends_at(row, row.loss, index) for row in rows if row.loss is not None]
+        ends = [self._waits.for_lost_stores(node, index).ends_at for node in deciders if node != SELF]
         return Forecast(wait_s=max([now, *ends]) - now)
 
     def _of_takeover(self, missing: list[NodeIdentity], index: BlockIndex | None, now: float) -> Forecast:

@@ -174,9 +174,16 @@ class ClaimArbitration(Component):
             return bool(self._waits.unmet_with_leases(index, now))
         return any(self._is_silent(peer, now) for peer in required)
 
-    def waits_for_unmet(self, index: BlockIndex, now: float) -> bool:
+    def _waits_for_unmet(self, index: BlockIndex, now: float) -> bool:
         """Return whether a member that this node has never met may own a block, and no arbiter is left to ask."""
         return bool(self._waits.unmet_with_leases(index, now)) and not self._required_peers(index, now)
+
+    def is_withheld(self, index: BlockIndex, now: float) -> bool:
+        """Return whether no claim of a free block succeeds until a partner returns or a hold ends."""
+        if self.missing_arbiters(index, now) or self._waits_for_unmet(index, now):
+            return True
+        is_refused = any(now < self._waits.for_lost_stores(x, index).ends_at for x in self.partners_to_ask(index, now))
+        return is_refused or not self._waits.knows_own_share(index, now)
 
     def missing_arbiters(self, index: BlockIndex, now: float) -> list[Peer]:
         """Return the partners that cannot be reached, and whose consent the claim of a free block needs."""
@@ -232,7 +239,7 @@ class ClaimArbitration(Component):
 
     def have_consented(self, block: Block, now: float) -> bool:
         """Return whether a block claim has the required consent. An orphaned block gets it after its adoption."""
-        if block.was_free and self.waits_for_unmet(block.index, now):  # the last arbiter has stopped during the claim
+        if block.was_free and self._waits_for_unmet(block.index, now):  # the last arbiter has stopped during the claim
             return False
         is_adopted = not block.was_free and not block.is_forfeited
         return is_adopted or not (self.missing_consents(block, now) or self.has_granted(block.index, now))

@@ -63,7 +63,7 @@ class ReservedOffers(Component):
             reason = "classic-owner"  # ddhcpd has no reservations and may lease it to any client
         elif self._table.state(index) is BlockState.BLOCKED:
             reason = "blocked"
-        elif self._arbitration.missing_arbiters(index, now) or self._arbitration.waits_for_unmet(index, now):
+        elif self._arbitration.is_withheld(index, now):
             reason = "owner-silent"
         else:
             self._offers.wait(exchange, now)
