@@ -12,7 +12,7 @@ CORE = Path(__file__).resolve().parent.parent / "src" / "ddhcp" / "core"
 # A table's variable name, its methods that change it, and the one layer outside state/ that may call them.
 METHODS = [
     ("leases", "offer withdraw_offer bind forget end keep extend remember set_version pop_expired", "bindings"),
-    ("leases", "extend_quarantine note_alive taint taint_block untaint", "bindings"),
+    ("leases", "extend_quarantine note_alive mark_for_probe mark_block_for_probe clear_probe_mark", "bindings"),
     ("leases", "replan reserve unreserve begin_restoring restore end_restoring", "bindings"),
     ("table", "apply set_owner enter_claim set_expiry pop_timed_out grow mark_blocked", "ownership"),
     ("peers", "note_message note_claim note_missing mark_identified assume_active", "membership"),

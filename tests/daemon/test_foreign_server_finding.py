@@ -10,7 +10,7 @@ from ddhcp.core import NodeConfig, Pool
 from ddhcp.core import events as e
 from ddhcp.core.membership.foreign_servers import MAX_SERVERS, MAX_WINS, WIN_LASTS_S
 from ddhcp.daemon.alerts.episodes import Episodes
-from ddhcp.daemon.api.strangers import stranger_problems
+from ddhcp.daemon.api.rivals import rival_problems
 from ddhcp.dhcp import constants as c
 from ddhcp.dhcp6 import constants as c6
 from support.dhcp6 import NA, ia
@@ -196,6 +196,6 @@ def test_a_day_of_roaming_in_a_mesh_raises_no_finding():
             reply = mesh.ask(heard_by, say(c.REQUEST, client, xid=step, o50=offer.yiaddr, o54=offer.server_identifier))
             leases += reply is not None and reply.message_type == c.ACK
         mesh.run_for(11)
-        assert not [problem for node in mesh.nodes for problem in stranger_problems(node, mesh.now)], step
+        assert not [problem for node in mesh.nodes for problem in rival_problems(node, mesh.now)], step
         assert all(node.service.view(mesh.now).is_ok for node in mesh.nodes), step
     assert leases > 150

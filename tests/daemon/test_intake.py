@@ -34,7 +34,7 @@ def test_a_crowd_of_known_clients_does_not_hold_up_everything_else() -> None:
     assert [len(intake.take(0.0)) for _ in range(4)] == [KNOWN_AT_ONCE] * 3 + [1000 - 3 * KNOWN_AT_ONCE]
 
 
-def test_strangers_wait_while_more_comes_than_can_be_read() -> None:
+def test_rivals_wait_while_more_comes_than_can_be_read() -> None:
     intake = ReceiveQueue(is_known)
     intake.put(map(message, range(1000, 1100)), 0.0)
     assert len(intake.take(0.0, is_flooded=True)) == FLOOD_BATCH

@@ -128,7 +128,7 @@ class Node:
             components.detector.on_beacon(event.data, now)
             if isinstance(event, e.DhcpReceived):
                 components.detector.answer_retired(event.data, Address(event.source))
-                components.strangers.on_beacon(event, now)
+                components.rivals.on_beacon(event, now)
                 if not event.data.startswith(NOTICE):
                     components.absences.on_beacon(now)
             components.absences.review(now)

@@ -71,8 +71,8 @@ from .membership.peer_log import PeerLog
 from .membership.persisted_claims import PersistedClaims
 from .membership.persisted_peers import PersistedPeers
 from .membership.ring_placement import Placement
+from .membership.rivals import Rivals
 from .membership.startup_learning import Learning
-from .membership.strangers import Strangers
 from .membership.subnet_exchange import SubnetExchange
 from .ownership.block_claiming import BlockClaimer
 from .ownership.claim_announcements import Announcer
@@ -147,7 +147,7 @@ class Components(State):
         self.persisted_peers = PersistedPeers(self, partners, detector)
         self.peer_log = PeerLog(self)
         self.foreign_servers = ForeignServers(self, learning)
-        self.strangers = Strangers(self, discovery, learning, self.foreign_servers)
+        self.rivals = Rivals(self, discovery, learning, self.foreign_servers)
         activity = self.activity = PeerActivity(self, partners, sync, self.peer_log)
 
         # ownership: block claims
@@ -305,7 +305,7 @@ class Components(State):
         while_running = self._while_running = Schedule(
             lambda: not context.stopping, self.identity, self.absences, roster, ack_gate, detector,
             balancer, discovery, self.subnet_exchange, self.usage,
-            self.foreign_servers, self.strangers, self.first_contact,
+            self.foreign_servers, self.rivals, self.first_contact,
             directory, lookup.pending, borrowing.pending, release_forwarding.pending, self.persisted_peers,
             termination, self.server, conflicts, self.wait_queue, ownership, learning, own_blocks, persisted_claims,
             while_linked, self.peer_log, Step(self.settle), Step(self.ensure_supply),
@@ -414,7 +414,7 @@ class Components(State):
                 elif isinstance(event, ClientLocated):
                     self.server.client_located(event, now)
                 elif isinstance(event, OtherServerChosen):
-                    self.strangers.on_selection(event, now)
+                    self.rivals.on_selection(event, now)
                 elif isinstance(event, UnknownPartnerServes):
                     self.absences.on_unknown_partner(now)
                 elif isinstance(event, WaitEnded):

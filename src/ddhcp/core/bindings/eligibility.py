@@ -29,7 +29,7 @@ _T2_SHARE: Final = 0.875  # of a lease (RFC 2131 4.4.5)
 SAME_GRANT_S: Final = 1.0  # a replica reports a grant of this node as later by the transit time
 
 
-class Occasion(enum.Enum):
+class RequestType(enum.Enum):
     """The message for which an address is wanted."""
 
     OFFER = "offer"  # a DISCOVER, also with Rapid Commit
@@ -44,21 +44,21 @@ class Occasion(enum.Enum):
 
 
 # Aliases for the packet path: enum attribute access is slow in Python 3.11.
-OFFER: Final = Occasion.OFFER
-SELECTING: Final = Occasion.SELECTING
-REBOOTING: Final = Occasion.REBOOTING
-RENEWING: Final = Occasion.RENEWING
-REBINDING: Final = Occasion.REBINDING
-BOOTP: Final = Occasion.BOOTP
-FORWARDED: Final = Occasion.FORWARDED
-LOOKUP: Final = Occasion.LOOKUP
-LOAN: Final = Occasion.LOAN
+OFFER: Final = RequestType.OFFER
+SELECTING: Final = RequestType.SELECTING
+REBOOTING: Final = RequestType.REBOOTING
+RENEWING: Final = RequestType.RENEWING
+REBINDING: Final = RequestType.REBINDING
+BOOTP: Final = RequestType.BOOTP
+FORWARDED: Final = RequestType.FORWARDED
+LOOKUP: Final = RequestType.LOOKUP
+LOAN: Final = RequestType.LOAN
 CLAIMS_A_LEASE: Final = (REBOOTING, RENEWING, REBINDING, FORWARDED)  # the client may have been granted it before
 
 
-def is_renewal(occasion: Occasion) -> bool:
+def is_renewal(request_type: RequestType) -> bool:
     """Return whether the client says that it is using the address."""
-    return occasion is RENEWING or occasion is REBINDING
+    return request_type is RENEWING or request_type is REBINDING
 
 
 class Refusal(enum.Enum):
@@ -115,38 +115,38 @@ class Eligibility(Component):
         self._granting = granting
         self._probes = probes
 
-    def refusal(self, client: Applicant, address: Address, occasion: Occasion, now: float) -> Refusal | None:
+    def refusal(self, client: Applicant, address: Address, request_type: RequestType, now: float) -> Refusal | None:
         """Return why ``client`` may not have ``address`` now, or None if it may."""
         holder = self._leases.at(address)
         own = holder if client.owns(holder) else None
-        refusal = self._check_configuration(client, address, own, occasion, now)
+        refusal = self._check_configuration(client, address, own, request_type, now)
         if refusal is not None:
             return refusal
         is_leased = own is not None and own.state is LEASED and not self._authority.may_have_expired(own, now)
-        is_believed = not is_leased and self._is_believed(client, address, occasion, now)
+        is_believed = not is_leased and self._is_believed(client, address, request_type, now)
         if not is_believed:
-            refusal = self._check_authority(client, address, holder, own, occasion, now)
+            refusal = self._check_authority(client, address, holder, own, request_type, now)
             if refusal is not None:
                 return refusal
         # A believed client replaces an expired binding, which the partner may have ended.
         if holder is not None and is_taken(holder.state) and not (is_believed and own is None and holder.state is KEPT):
-            return self._check_binding(client, holder, own is not None, occasion, now)
+            return self._check_binding(client, holder, own is not None, request_type, now)
         # A node that was no replica may have leased the address, before this one took over the block.
-        may_be_leased = occasion in CLAIMS_A_LEASE and self._authority.may_have_unknown_lease(address, now)
-        refusal = self._check_unbound(client, address, own is not None, occasion, is_believed, may_be_leased)
+        may_be_leased = request_type in CLAIMS_A_LEASE and self._authority.may_have_unknown_lease(address, now)
+        refusal = self._check_unbound(client, address, own is not None, request_type, is_believed, may_be_leased)
         if refusal is not None or own is not None or may_be_leased:
             return refusal
-        return self._check_unused(client, address, holder, occasion, now)
+        return self._check_unused(client, address, holder, request_type, now)
 
     def _check_configuration(
-        self, client: Applicant, address: Address, own: Lease | None, occasion: Occasion, now: float
+        self, client: Applicant, address: Address, own: Lease | None, request_type: RequestType, now: float
     ) -> Refusal | None:
         """Step 1. For a running lease, the configuration of the node that saw the client's message counts."""
-        if client.peer is not None and own is not None and own.state in HELD and occasion is not LOAN:
+        if client.peer is not None and own is not None and own.state in HELD and request_type is not LOAN:
             return None
-        misfit = self.misfit(client, address)
-        is_left = misfit is not None and self.is_left_to_partner(client, address, occasion, now)
-        return Refusal.PARTNER_DIFFERS if is_left else misfit
+        policy_mismatch = self.policy_mismatch(client, address)
+        is_left = policy_mismatch is not None and self.is_left_to_partner(client, address, request_type, now)
+        return Refusal.PARTNER_DIFFERS if is_left else policy_mismatch
 
     def _check_authority(
         self,
@@ -154,48 +154,48 @@ class Eligibility(Component):
         address: Address,
         holder: Lease | None,
         own: Lease | None,
-        occasion: Occasion,
+        request_type: RequestType,
         now: float,
     ) -> Refusal | None:
         """Step 2. The records of a node that does not decide may be outdated. BOOTP has no lease to decide about."""
-        if self._authority.node_for(address, now) != SELF and (occasion is not BOOTP or holder is None):
+        if self._authority.node_for(address, now) != SELF and (request_type is not BOOTP or holder is None):
             return Refusal.OTHER_NODE
-        is_offer = occasion is OFFER or occasion is LOAN
-        if not self._context.can_commit and (is_offer or occasion is LOOKUP):
+        is_offer = request_type is OFFER or request_type is LOAN
+        if not self._context.can_commit and (is_offer or request_type is LOOKUP):
             return Refusal.NOT_AVAILABLE
         if is_offer and not self._lease_times.can_cover(address, min(client.lease_s, SHORTEST_GRANT_S), now):
             return Refusal.NOT_AVAILABLE
         if (
             own is None
             or own.state is not LEASED
-            or occasion is RENEWING
+            or request_type is RENEWING
             or not self._authority.is_in_doubt(address, now)
         ):
             return None
         if self._authority.is_taken_over(address, now):  # another request may follow a release at the partner
-            return None if occasion is REBINDING else Refusal.UNKNOWN_CLIENT
+            return None if request_type is REBINDING else Refusal.UNKNOWN_CLIENT
         if self._authority.may_be_stale(own, now):
             return Refusal.UNKNOWN_CLIENT
         # Return: this node is off; the client's lease ends; the partner leases the address to another client; this
         # node returns alone, and the first client reboots with the address.
-        is_probed = occasion in (OFFER, SELECTING, REBOOTING) and self._can_probe(client)
+        is_probed = request_type in (OFFER, SELECTING, REBOOTING) and self._can_probe(client)
         return self._probe_refusal(client, address, now) if is_probed else None
 
     def _check_binding(
-        self, client: Applicant, holder: Lease, is_own: bool, occasion: Occasion, now: float
+        self, client: Applicant, holder: Lease, is_own: bool, request_type: RequestType, now: float
     ) -> Refusal | None:
         """Step 3. An address that is bound goes to its holder alone."""
         leases, address = self._leases, holder.address
-        if not is_own and occasion in CLAIMS_A_LEASE and not self._standing.state.is_confirmed:
+        if not is_own and request_type in CLAIMS_A_LEASE and not self._standing.state.is_confirmed:
             return Refusal.UNKNOWN_CLIENT  # the partner may have ended that binding
         if holder.state is DECLINED:
-            return None if self._may_keep_declined(client, holder, is_own, occasion) else Refusal.IN_USE
+            return None if self._may_keep_declined(client, holder, is_own, request_type) else Refusal.IN_USE
         if holder.state is OFFERED:
-            if is_renewal(occasion) and client.owns(leases.last_client(address)):
+            if is_renewal(request_type) and client.owns(leases.last_client(address)):
                 return None  # the last client still uses the address, so its RELEASE was forged
-            if not is_own and occasion in CLAIMS_A_LEASE and self._standing.has_forgotten(now):
+            if not is_own and request_type in CLAIMS_A_LEASE and self._standing.has_forgotten(now):
                 return Refusal.UNKNOWN_CLIENT  # its lease may be one of those that this node has forgotten
-            if is_own and occasion is not OFFER and self._probes.is_awaited(address):
+            if is_own and request_type is not OFFER and self._probes.is_awaited(address):
                 return Refusal.PROBING  # the OFFER has not been sent, and a REQUEST must not overtake the probe
         if holder.state is KEPT and leases.is_reserved(address):
             return Refusal.NOT_AVAILABLE  # excluded since it was leased
@@ -204,7 +204,7 @@ class Eligibility(Component):
             return None
         if self._is_same_host(client, holder):
             if found is OTHER_IDENTIFIER:
-                return self._check_guest(client, holder, occasion, now)
+                return self._check_guest(client, holder, request_type, now)
             return self._probe_refusal(client, address, now) if client.may_be_clone_of(holder) else None
         if client.peer is not None:
             # The REQUEST that follows a lookup is matched by hardware address alone.
@@ -214,13 +214,13 @@ class Eligibility(Component):
         # The same identifier on other hardware: a replaced interface, or a clone while the original runs.
         return self._probe_refusal(client, address, now) if holder.state in HELD else None
 
-    def _check_guest(self, client: Applicant, holder: Lease, occasion: Occasion, now: float) -> Refusal | None:
+    def _check_guest(self, client: Applicant, holder: Lease, request_type: RequestType, now: float) -> Refusal | None:
         """Tell a reserved host's next system from its containers, which ask while the host uses the address."""
         if holder.state is not LEASED:
             return None
         # The host may sleep. A client that has a lease, and so runs beside it, is not its next system.
-        is_starting = occasion in (OFFER, REBOOTING)
-        has_lease = is_renewal(occasion) or (is_starting and self._has_other_lease(client, holder.address))
+        is_starting = request_type in (OFFER, REBOOTING)
+        has_lease = is_renewal(request_type) or (is_starting and self._has_other_lease(client, holder.address))
         if has_lease and may_be_guest(holder, client.key, client.chaddr):
             return Refusal.IN_USE
         if not is_starting:
@@ -232,61 +232,61 @@ class Eligibility(Component):
             return Refusal.UNPROBED
         return Refusal.IN_USE if responder else None
 
-    def _may_keep_declined(self, client: Applicant, holder: Lease, is_own: bool, occasion: Occasion) -> bool:
+    def _may_keep_declined(self, client: Applicant, holder: Lease, is_own: bool, request_type: RequestType) -> bool:
         if client.is_found_using(holder):
             return True  # the client itself answered the probe
         # A renewal after a DECLINE shows that the DECLINE was forged. Another request may follow an offer from a
         # replica that had not yet received the DECLINE.
-        may_be_offered = occasion in CLAIMS_A_LEASE and bool(self._replica_sets.at(holder.address).peers)
+        may_be_offered = request_type in CLAIMS_A_LEASE and bool(self._replica_sets.at(holder.address).peers)
         is_checked = client.peer is None or applies_policy(client.peer)
-        return is_own and is_checked and (is_renewal(occasion) or may_be_offered)
+        return is_own and is_checked and (is_renewal(request_type) or may_be_offered)
 
     def _check_unbound(
         self,
         client: Applicant,
         address: Address,
         is_own: bool,
-        occasion: Occasion,
+        request_type: RequestType,
         is_believed: bool,
         may_be_leased: bool,
     ) -> Refusal | None:
         """Step 4. An unbound address goes to a client that may have one more."""
         peer, is_reserved = client.peer, self._leases.plan.reservation(address) is not None
-        if peer is not None and (refusal := self._check_peer(client, peer, is_own or is_reserved, occasion)):
+        if peer is not None and (refusal := self._check_peer(client, peer, is_own or is_reserved, request_type)):
             return refusal
-        if occasion is not OFFER and self._granting.has_max_identities(client.chaddr, client.scope):
+        if request_type is not OFFER and self._granting.has_max_identities(client.chaddr, client.scope):
             return Refusal.TOO_MANY_IDENTITIES  # its next DISCOVER reclaims one of the others
         if is_believed:
             return None
-        if not may_be_leased and not self._is_available(client, address, occasion, is_reserved):
+        if not may_be_leased and not self._is_available(client, address, request_type, is_reserved):
             return Refusal.NOT_AVAILABLE
         # RFC 2131 4.3.2: without a record of the client, a server remains silent. A peer offers a reserved address
         # without leaving a record here.
-        is_unknown = occasion in CLAIMS_A_LEASE and not is_own and not (is_reserved and peer is not None)
+        is_unknown = request_type in CLAIMS_A_LEASE and not is_own and not (is_reserved and peer is not None)
         return Refusal.UNKNOWN_CLIENT if is_unknown and not self._context.config.policy.authoritative else None
 
-    def _check_peer(self, client: Applicant, peer: Peer, has_title: bool, occasion: Occasion) -> Refusal | None:
+    def _check_peer(self, client: Applicant, peer: Peer, has_title: bool, request_type: RequestType) -> Refusal | None:
         """Return why a peer's message cannot bind an address. ``has_title``: it was the client's, or is reserved."""
         if self._context.authenticator.is_unauthenticated(peer.address):
             return Refusal.NOT_AVAILABLE
-        if occasion is FORWARDED and not any(client.chaddr):
+        if request_type is FORWARDED and not any(client.chaddr):
             return Refusal.UNKNOWN_CLIENT  # nothing in the message identifies the client
-        if occasion is LOOKUP and not (has_title or peer.partner_address):
+        if request_type is LOOKUP and not (has_title or peer.partner_address):
             return Refusal.UNKNOWN_CLIENT  # in a mesh, every renewal of a wished address would have to be forwarded
         return None
 
-    def _is_available(self, client: Applicant, address: Address, occasion: Occasion, is_reserved: bool) -> bool:
+    def _is_available(self, client: Applicant, address: Address, request_type: RequestType, is_reserved: bool) -> bool:
         if not self._leases.is_available_to(address, client.key, client.chaddr, is_matched_by_peer=True):
             return False
         if is_reserved:
             return not self._authority.is_held(self._context.pool.index_of(address))
-        return occasion is OFFER or not self._has_other_lease(client, address)
+        return request_type is OFFER or not self._has_other_lease(client, address)
 
     def _check_unused(
-        self, client: Applicant, address: Address, former: Lease | None, occasion: Occasion, now: float
+        self, client: Applicant, address: Address, former: Lease | None, request_type: RequestType, now: float
     ) -> Refusal | None:
         """Step 5. No other device may use the address. An offer is probed later, while the address is set aside."""
-        if occasion is OFFER or not self._needs_probe(client, address, former, occasion):
+        if request_type is OFFER or not self._needs_probe(client, address, former, request_type):
             return None
         responder = self._probes.responder(address, now)
         if responder is None:
@@ -296,18 +296,20 @@ class Eligibility(Component):
         is_itself = client.answers_as(responder, address) and not is_shared
         return Refusal.IN_USE if responder and not is_itself else None
 
-    def _needs_probe(self, client: Applicant, address: Address, former: Lease | None, occasion: Occasion) -> bool:
+    def _needs_probe(
+        self, client: Applicant, address: Address, former: Lease | None, request_type: RequestType
+    ) -> bool:
         mode = self._context.config.policy.conflicts.probe
         if mode is Probe.NEVER or not self._context.has(Safeguard.PROBING) or address >= FIRST_SLOT:
             return False  # DHCPv6 clients detect duplicates themselves
         if self._leases.plan.reservation(address) is not None:
             return False
-        if former is not None or self._leases.is_tainted(address):
+        if former is not None or self._leases.is_marked_for_probe(address):
             return True  # after another client, the RELEASE or DECLINE may have been forged
         # Any other address is probed only by ARP on the client's link: an echo reply could be the client's own.
         peer = client.peer
         is_near = (peer is None or bool(peer.partner_address)) and self._probes.can_probe_scope(client.scope)
-        return mode is Probe.ALWAYS and is_near and not is_renewal(occasion)
+        return mode is Probe.ALWAYS and is_near and not is_renewal(request_type)
 
     def _probe_refusal(self, client: Applicant, address: Address, now: float) -> Refusal | None:
         """Return why a probe does not show that a client's own address is unused by other devices, or None."""
@@ -320,7 +322,7 @@ class Eligibility(Component):
         is_enabled = self._context.config.policy.conflicts.probe is not Probe.NEVER
         return is_enabled and client.peer is None and self._probes.can_probe_scope(client.scope)
 
-    def misfit(self, client: Applicant, address: Address) -> Refusal | None:
+    def policy_mismatch(self, client: Applicant, address: Address) -> Refusal | None:
         """Return why this node's configuration does not let ``client`` have ``address``, or None if it does."""
         plan = self._leases.plan
         if plan.scope_at(address) != client.scope:
@@ -330,26 +332,26 @@ class Eligibility(Component):
             return None if reservation is client.reservation else Refusal.RESERVED_FOR_ANOTHER
         return None if plan.is_in_ranges(address) else Refusal.OUTSIDE_RANGES
 
-    def _is_believed(self, client: Applicant, address: Address, occasion: Occasion, now: float) -> bool:
+    def _is_believed(self, client: Applicant, address: Address, request_type: RequestType, now: float) -> bool:
         """Return whether a client keeps the address that it uses, since a silent partner may have granted it."""
-        is_possible = is_renewal(occasion) and client.peer is None and self._context.has_partner
+        is_possible = is_renewal(request_type) and client.peer is None and self._context.has_partner
         return is_possible and self._authority.believes(address, now)
 
-    def is_left_to_partner(self, client: Applicant, address: Address, occasion: Occasion, now: float) -> bool:
+    def is_left_to_partner(self, client: Applicant, address: Address, request_type: RequestType, now: float) -> bool:
         """Return whether a running partner may have granted the address under another configuration.
 
         Neither node knows whose configuration is the newer one, so each answers for its own grants.
         """
-        if occasion not in CLAIMS_A_LEASE or client.peer is not None:
+        if request_type not in CLAIMS_A_LEASE or client.peer is not None:
             return False
         lease = self._leases.at(address)
         is_running = lease is not None and lease.state is LEASED and client.owns(lease)
         is_here = lease is not None and is_running and lease.place == SELF  # else the partner's configuration applied
         if lease is not None and is_here and lease.renewed_at < lease.granted_at + SAME_GRANT_S < now:
             return False  # the latest grant is this node's, and did not answer a duplicate of this request
-        if occasion is RENEWING and (lease is None or lease.place == SELF):
+        if request_type is RENEWING and (lease is None or lease.place == SELF):
             return False  # the client names this node as its server
-        if lease is not None and is_running and occasion is REBINDING and self._was_left_in_vain(lease, now):
+        if lease is not None and is_running and request_type is REBINDING and self._was_left_in_vain(lease, now):
             return False  # no configuration allows the address, and each node would leave it to the others
         return any(self._may_allow(peer, address, now) for peer in self._peers.partners.values())
 
@@ -400,4 +402,4 @@ class Eligibility(Component):
         other = self._leases.in_scope(client.scope, client.key, client.chaddr)
         if other is None or other.state is not LEASED or other.address == address:
             return False
-        return self.misfit(client, other.address) is None
+        return self.policy_mismatch(client, other.address) is None

@@ -78,7 +78,7 @@ class ExpiryAgreement(Component):
     def _free(self, lease: Lease, replicas: ReplicaSet, now: float) -> None:
         if lease.state is DECLINED:
             if not lease.ending.is_early:
-                self._leases.taint(lease.address)
+                self._leases.mark_for_probe(lease.address)
             self._leases.forget(lease)
         elif keys.is_former_host(lease.identity):
             self._leases.forget(lease)

@@ -171,7 +171,7 @@ class RecordMerger(Component):
             return
         if lease is not None:
             if lease.state is DECLINED and is_ours:
-                leases.taint(record.address)
+                leases.mark_for_probe(record.address)
             leases.forget(lease)
         if keys.names_client(record.identity):
             state = LeaseState.RELEASED if record.flags & wire.IS_RELEASED else LeaseState.EXPIRED

@@ -87,7 +87,7 @@ class Publisher(Component):
         allocator = self._leases.allocator(address)
         require(not self._replica_sets.at(address).has_live(allocator), "a live member keeps its addresses")
         require(self._leases.binding(address) is None, "only a free address is taken over")
-        self._leases.taint(address)
+        self._leases.mark_for_probe(address)
         self.publish(address, TAKE_OVER, now, SELF)
 
     def report_end(self, lease: Lease, how: str = "") -> None:

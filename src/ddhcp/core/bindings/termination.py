@@ -85,7 +85,7 @@ class Termination(Component):
         if not self._decline_rate.allows(lease.chaddr, now) or self._is_quarantine_full():
             self._context.count_for(address, "drop.too-many-declines")
             self._context.log_client(logging.WARNING, "too-many-declines", client)
-            self._leases.taint(address)
+            self._leases.mark_for_probe(address)
             self.release(address, now, is_delayed=is_delayed, how="")
             if self._leases.binding(address) is None:
                 self._leases.forget(lease)
@@ -144,15 +144,15 @@ class Termination(Component):
     def require_probes(self, index: BlockIndex) -> None:
         """Have a block's free addresses probed before use, because clients may keep them beyond their leases."""
         if self._leases.has_block(index):
-            self._leases.taint_block(index)
+            self._leases.mark_block_for_probe(index)
 
     def require_probe(self, address: Address) -> None:
         """Have an address probed before it is offered, even to the client for which it is set aside."""
-        self._leases.taint(address)
+        self._leases.mark_for_probe(address)
 
     def note_unused(self, address: Address) -> None:
         """Record that a probe found no conflict for an address."""
-        self._leases.untaint(address)
+        self._leases.clear_probe_mark(address)
 
     def note_alive(self, lease: Lease) -> None:
         """Record that a lease is still in use, so that it is reclaimed last."""

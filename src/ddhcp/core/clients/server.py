@@ -127,7 +127,9 @@ class Server(Component):
     def _fits(self, exchange: Exchange4) -> bool:
         """Return whether this node's configuration lets a client keep the address that it uses."""
         address = exchange.in_use
-        return exchange.policy.reserved in (None, address) and self._eligibility.misfit(exchange, address) is None
+        return (
+            exchange.policy.reserved in (None, address) and self._eligibility.policy_mismatch(exchange, address) is None
+        )
 
     def _normalise_renewal(self, request: Message, event: DhcpReceived, link: ClientLink) -> bool:
         """Remove options 50 and 54 from a renewal or rebind, where some clients send them (RFC 2131 Table 4).

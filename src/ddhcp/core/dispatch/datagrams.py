@@ -68,7 +68,7 @@ class PeerDispatcher(Component):
             if locator != transport.local:
                 self._components.identity.on_own_identity(data, locator, now)
             return
-        if transport.is_checking or not self._components.strangers.can_read(data, source, now):
+        if transport.is_checking or not self._components.rivals.can_read(data, source, now):
             return
         is_plain = bool(transport.routes) and source == locator
         if is_plain and (transport.may_be_clone(source, now) or transport.predates_move(data, locator, now)):

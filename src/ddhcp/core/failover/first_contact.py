@@ -19,7 +19,7 @@ from ..state.component import Component, State
 from ..state.internal_events import Continuation
 
 PARTNERS_S: Final = 1.0  # for partners to answer and begin to synchronise
-STRANGERS_S: Final = 0.1  # for any node on a LAN to answer a HELLO
+ANY_NODE_S: Final = 0.1  # for any node on a LAN to answer a HELLO
 MAX_HELD: Final = 4096  # messages; the clients of further ones retransmit
 
 
@@ -58,7 +58,7 @@ class FirstContact(Component):
         are_silent = bool(partners) and all(peer.is_silent_everywhere(heartbeat_s, now) for peer in partners)
         lacks_partner = are_silent or self._standing.has_forgotten(now)
         if self._was_alone or lacks_partner:
-            self._until = now + (PARTNERS_S if lacks_partner else STRANGERS_S)
+            self._until = now + (PARTNERS_S if lacks_partner else ANY_NODE_S)
             self._discovery.discover_peers(now)
             self._detector.send_beacons(now)
 

@@ -8,7 +8,7 @@ from typing import Final
 
 from ...primitives.identifiers import Address
 from ..membership.foreign_servers import ForeignServerView
-from ..membership.strangers import StrangerView
+from ..membership.rivals import RivalView
 from ..pool import FIRST_SLOT
 from ..state.component import Component
 from ..state.decision_log import Decision
@@ -82,16 +82,16 @@ class ServiceInspection(Component):
         self._slots = slots
         self._outcomes = components.decisions.outcomes
         self._learning = components.learning
-        self._strangers = components.strangers
+        self._rivals = components.rivals
         self._foreign_servers = components.foreign_servers
 
     def foreign_servers(self, now: float) -> list[ForeignServerView]:
         """Return the DHCP servers outside the swarm that have recently won clients."""
         return self._foreign_servers.view(now)
 
-    def strangers(self, now: float) -> list[StrangerView]:
+    def rivals(self, now: float) -> list[RivalView]:
         """Return the servers that lease from this node's ranges without being its peers."""
-        return self._strangers.view(now)
+        return self._rivals.view(now)
 
     def refused(self, now: float) -> list[tuple[bytes, Decision]]:
         """Return the devices whose last request for an address was in vain, by chaddr, the most recent first."""

@@ -20,7 +20,7 @@ _crc32: Final = zlib.crc32  # compiled code would look it up at every call
 class FreeAddresses:
     """Base class of the lease table that holds its blocks and indexes their free dynamic addresses.
 
-    Blocked addresses (network, broadcast, server, router) and reserved ones are never free. A tainted one may be in
+    Blocked addresses (network, broadcast, server, router) and reserved ones are never free. A marked one may be in
     use without a lease, and is probed before it is offered. ``changed_scopes``: those whose free addresses have
     changed.
     """
@@ -32,7 +32,7 @@ class FreeAddresses:
         self._blocks: dict[BlockIndex, BlockLeases] = {}
         self._recent: BlockLeases | None = None  # the last one found; a request looks at its address dozens of times
         self._blocked: set[Address] = set()
-        self._tainted: set[Address] = set()
+        self._to_probe: set[Address] = set()
         self.changed_scopes: dict[ScopeNumber, None] = {}
 
     def _subnet_of(self, block: BlockLeases, address: Address) -> SubnetLeases:
@@ -138,17 +138,17 @@ class FreeAddresses:
         self._blocked.discard(address)
         self._reindex_free(address)
 
-    def taint(self, address: Address) -> None:
+    def mark_for_probe(self, address: Address) -> None:
         """Have an address probed before it is offered again."""
-        self._tainted.add(address)
+        self._to_probe.add(address)
 
-    def taint_block(self, index: BlockIndex) -> None:
+    def mark_block_for_probe(self, index: BlockIndex) -> None:
         """Have this node's free addresses in a block probed for conflicts before they are offered."""
-        self._tainted.update(self._blocks[index].free)
+        self._to_probe.update(self._blocks[index].free)
 
-    def untaint(self, address: Address) -> None:
+    def clear_probe_mark(self, address: Address) -> None:
         """Record that a probe found an address unused."""
-        self._tainted.discard(address)
+        self._to_probe.discard(address)
 
     def _check_free_index(self) -> None:
         """Raise ``InvariantError`` unless exactly the unbound dynamic addresses are indexed, each at its allocator."""
@@ -169,9 +169,9 @@ class FreeAddresses:
 
     # --- queries ----------------------------------------------------------------------------------
 
-    def is_tainted(self, address: Address) -> bool:
+    def is_marked_for_probe(self, address: Address) -> bool:
         """Return whether an address may be in use without a lease."""
-        return address in self._tainted
+        return address in self._to_probe
 
     def is_reserved(self, address: Address) -> bool:
         """Return whether an address is excluded from allocation, like a router's."""
@@ -230,7 +230,7 @@ class FreeAddresses:
             block, free = self._blocks[index], self.free_in_block(index, scope)
             offset = _crc32(identity) % self._pool.block_size
             wanted = Address(block.first + offset)
-            if wanted in free and block.bindings[offset] is None and wanted not in self._tainted:
+            if wanted in free and block.bindings[offset] is None and wanted not in self._to_probe:
                 return wanted
             return next(iter(free))
         return None

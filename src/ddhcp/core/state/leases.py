@@ -125,7 +125,7 @@ class LeaseTable(FreeAddresses):
         for lease in block.leases():
             self.forget(lease)
         self._unindex_block(block)
-        self._tainted.difference_update(block.addresses())
+        self._to_probe.difference_update(block.addresses())
         (self.own_indices if block.is_own else self.replica_indices).remove(index)
         self._remove_block(index)
         return block.recorded()

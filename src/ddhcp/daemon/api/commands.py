@@ -52,6 +52,7 @@ from .local_settings import Tokens, describe, setting_problems
 from .muted import known_while_muted
 from .own_address import own_address_problems
 from .redundancy import is_off, redundancy_problems, redundancy_status
+from .rivals import rival_problems
 from .rows import (
     address_text,
     block_row,
@@ -60,7 +61,6 @@ from .rows import (
 )
 from .service import service_problems
 from .stop_safety import stop_safety
-from .strangers import stranger_problems
 from .subnet_redundancy import SubnetRedundancy
 from .subnets import disagreements, subnet_problems, subnet_rows
 from .verdicts import declare_peer_down, end_waits, retire_peer
@@ -324,7 +324,7 @@ class Api:
         found += rotation_problems(self.cluster.rotation)
         found += config_problems(self._host.shared_config) + subnet_problems(node, redundancy, now)
         found += [*disagreements(node, now), *setting_problems(node, self.cluster.evidence, now)]
-        found += [*stranger_problems(node, now), *own_address_problems(node, daemon.addresses)]
+        found += [*rival_problems(node, now), *own_address_problems(node, daemon.addresses)]
         found += self._redundancy.problems(self._host.shared_config.effective.settings, now)
         found += [*service_problems(node, redundancy, now), *redundancy_problems(redundancy)]
         ipv6 = None

@@ -67,7 +67,7 @@ def test_b8_a_bound_client_gets_an_offer_whatever_the_probe_result(by: bytes | N
     """In an adopted block, even a client's current address is probed."""
     segment = Segment()
     bound = segment.lease(1)
-    segment.node._leases.taint(bound)
+    segment.node._leases.mark_for_probe(bound)
     assert segment.send(discover(1), wait_s=0) == []
     segment.feed(e.AddressProbed("client0", bound, by is not None, by or b""))
     offer = segment.replies[-1]

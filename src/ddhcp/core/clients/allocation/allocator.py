@@ -113,7 +113,7 @@ class Allocator(Component):
 
     def is_valid_for(self, address: Address, exchange: Exchange) -> bool:
         """Return whether the configuration lets the client have ``address``."""
-        return self._eligibility.misfit(exchange, address) is None
+        return self._eligibility.policy_mismatch(exchange, address) is None
 
     def ensure_owner(self, address: Address, now: float) -> None:
         """Inquire the block of an address that a peer has confirmed if its claim was missed: the owner objects."""

@@ -65,8 +65,8 @@ class ConflictDetector(Component):
         if before is not None and (
             exchange.owns(before) or self._leases.is_reservation_holder(before, exchange.key, exchange.chaddr)
         ):
-            return self._leases.is_tainted(address)
-        return self._checks_new or before is not None or self._leases.is_tainted(address)
+            return self._leases.is_marked_for_probe(address)
+        return self._checks_new or before is not None or self._leases.is_marked_for_probe(address)
 
     def probe(self, exchange: Exchange, address: Address, now: float, then: Callback) -> None:
         """Probe an address for a client, and call ``then`` when the result is known."""

@@ -14,8 +14,8 @@ from ...bindings.eligibility import (
     RENEWING,
     SELECTING,
     Eligibility,
-    Occasion,
     Refusal,
+    RequestType,
     is_renewal,
 )
 from ...bindings.lease_time import TO_FORWARD, LeaseTimes
@@ -108,7 +108,7 @@ class RequestHandler(Component):
         if not address:
             address, is_selecting = self._implied_address(exchange, now), False
         if address:
-            self._check(address, SELECTING if is_selecting else _occasion(exchange), exchange, now)
+            self._check(address, SELECTING if is_selecting else _request_type(exchange), exchange, now)
 
     def _implied_address(self, exchange: Exchange, now: float) -> Address:
         """Return the client's current address for a REQUEST that names none. Without one, drop it and return 0."""
@@ -120,29 +120,29 @@ class RequestHandler(Component):
 
     # --- 2. a host is moved to its reserved address, since many devices never restart ---------------
 
-    def _check(self, address: Address, occasion: Occasion, exchange: Exchange, now: float) -> None:
+    def _check(self, address: Address, request_type: RequestType, exchange: Exchange, now: float) -> None:
         """Move the client if another address is reserved for it, else decide about ``address``."""
         reserved = exchange.policy.reserved
         if (
             reserved is not None
             and reserved != address
-            and occasion is not SELECTING
-            and self._eligibility.misfit(exchange, address) is None
-            and not self._may_be_from_partner(exchange, address, occasion, now)
+            and request_type is not SELECTING
+            and self._eligibility.policy_mismatch(exchange, address) is None
+            and not self._may_be_from_partner(exchange, address, request_type, now)
         ):
-            retry = self._exchanges.continuation(exchange, partial(self._check, address, occasion))
+            retry = self._exchanges.continuation(exchange, partial(self._check, address, request_type))
             if self._begin_move(exchange, address, reserved, retry, now):
                 return
-        self._decide(address, occasion, exchange, now)
+        self._decide(address, request_type, exchange, now)
 
-    def _may_be_from_partner(self, exchange: Exchange, address: Address, occasion: Occasion, now: float) -> bool:
+    def _may_be_from_partner(self, exchange: Exchange, address: Address, request_type: RequestType, now: float) -> bool:
         """Return whether a partner that may lack the client's reservation can have granted it ``address``."""
-        if not self._eligibility.is_left_to_partner(exchange, address, occasion, now):
+        if not self._eligibility.is_left_to_partner(exchange, address, request_type, now):
             return False
         # A host boots with an address that it remembers from elsewhere, and would get it as a new lease.
         index = self._context.pool.index_of(address)
         is_stored_elsewhere = not self._leases.has_block(index) and self._authority.owner_address(index) is not None
-        return occasion is not REBOOTING or is_stored_elsewhere or exchange.owns(self._leases.at(address))
+        return request_type is not REBOOTING or is_stored_elsewhere or exchange.owns(self._leases.at(address))
 
     def _begin_move(self, exchange: Exchange, address: Address, reserved: Address, then: Callback, now: float) -> bool:
         """Start moving a client from ``address`` to ``reserved``. Returns False if its REQUEST proceeds as usual.
@@ -176,7 +176,7 @@ class RequestHandler(Component):
         address = exchange.requested or exchange.in_use
         is_to_move = event.address is not None and not (event.is_held and exchange.in_use)
         if not is_to_move or not self._move(exchange, address, now):
-            self._decide(address, _occasion(exchange), exchange, now)
+            self._decide(address, _request_type(exchange), exchange, now)
 
     def _move(self, exchange: Exchange, address: Address, now: float) -> bool:
         """Send a NAK so that the client restarts with a DISCOVER. Returns False if that is rate limited."""
@@ -187,20 +187,24 @@ class RequestHandler(Component):
 
     # --- 3. whether the client may have the address -------------------------------------------------
 
-    def _decide(self, address: Address, occasion: Occasion, exchange: Exchange, now: float) -> None:
+    def _decide(self, address: Address, request_type: RequestType, exchange: Exchange, now: float) -> None:
         if address == exchange.policy.reserved:
             self._unclaimed.open_reserved(address, now)
-        elif is_renewal(occasion) and self._context.has_partner and self._eligibility.misfit(exchange, address) is None:
+        elif (
+            is_renewal(request_type)
+            and self._context.has_partner
+            and self._eligibility.policy_mismatch(exchange, address) is None
+        ):
             self._unclaimed.open_for_belief(address, now)
-        refusal = self._eligibility.refusal(exchange, address, occasion, now)
+        refusal = self._eligibility.refusal(exchange, address, request_type, now)
         if refusal is None:
             self._grant(exchange, address, now)
         elif refusal in _POLICY_MISMATCHES:
-            self._refuse_by_policy(exchange, address, occasion, refusal, now)
+            self._refuse_by_policy(exchange, address, request_type, refusal, now)
         elif refusal is Refusal.OTHER_NODE:
-            self._route(exchange, address, occasion is SELECTING, now)
+            self._route(exchange, address, request_type is SELECTING, now)
         else:
-            retry = self._exchanges.continuation(exchange, partial(self._decide, address, occasion))
+            retry = self._exchanges.continuation(exchange, partial(self._decide, address, request_type))
             self._refuse(exchange, address, refusal, now, retry)
 
     # --- 4. this node answers -----------------------------------------------------------------------
@@ -216,7 +220,7 @@ class RequestHandler(Component):
             self._decisions.note(exchange.chaddr, now, "REQUEST", "ignored", "not-promised", address)
 
     def _refuse_by_policy(
-        self, exchange: Exchange, address: Address, occasion: Occasion, refusal: Refusal, now: float
+        self, exchange: Exchange, address: Address, request_type: RequestType, refusal: Refusal, now: float
     ) -> None:
         """Answer a request for an address that the configuration does not let the client have.
 
@@ -226,8 +230,8 @@ class RequestHandler(Component):
             exchange.on_ignored(refusal.value, address, now)
             return
         is_foreign_network = address not in exchange.policy.network or address in self._context.pool
-        may_refuse = self._context.config.policy.authoritative and (is_foreign_network or occasion is RENEWING)
-        is_ours = occasion is SELECTING or refusal is Refusal.RESERVED_FOR_ANOTHER
+        may_refuse = self._context.config.policy.authoritative and (is_foreign_network or request_type is RENEWING)
+        is_ours = request_type is SELECTING or refusal is Refusal.RESERVED_FOR_ANOTHER
         if is_ours or may_refuse or self._has_record(exchange, address):
             self._replies.nak(exchange, refusal.value, address, now)
             return
@@ -338,7 +342,7 @@ class RequestHandler(Component):
             self._replies.nak(exchange, "owner-refused", event.address, now)
 
 
-def _occasion(exchange: Exchange) -> Occasion:
+def _request_type(exchange: Exchange) -> RequestType:
     """Return the state of a client whose REQUEST selects no server."""
     if not exchange.in_use:
         return REBOOTING

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from ...core import Node, dotted
 from ...core.membership.foreign_servers import MAX_WINS, ForeignServerView, server_text
-from ...core.membership.strangers import StrangerView
+from ...core.membership.rivals import RivalView
 from .device_names import device_text
 from .health import MAX_NAMED, Problem, counted, finding, listed
 
@@ -30,10 +30,10 @@ _CAUSES = {
 }
 
 
-def stranger_problems(node: Node, now: float) -> Iterator[Problem]:
-    """Yield one problem for each of the first few strangers, and for each foreign server."""
-    for stranger in node.service.strangers(now)[:MAX_NAMED]:
-        yield finding("other-server", _text(stranger))
+def rival_problems(node: Node, now: float) -> Iterator[Problem]:
+    """Yield one problem for each of the first few rivals, and for each foreign server."""
+    for rival in node.service.rivals(now)[:MAX_NAMED]:
+        yield finding("other-server", _text(rival))
     accepted = [server_text(each) for each in node.config.policy.accepted_servers]
     for server in node.service.foreign_servers(now):
         yield _foreign(server, accepted)
@@ -53,12 +53,12 @@ def _foreign(found: ForeignServerView, accepted: list[str]) -> Problem:
     )
 
 
-def _text(stranger: StrangerView) -> str:
-    example = f" (such as {dotted(stranger.address)})" if stranger.address else ""
-    advice = _CAUSES[stranger.cause].format(server=stranger.server)
-    if not stranger.is_ddhcp:
+def _text(rival: RivalView) -> str:
+    example = f" (such as {dotted(rival.address)})" if rival.address else ""
+    advice = _CAUSES[rival.cause].format(server=rival.server)
+    if not rival.is_ddhcp:
         advice = f"Stop it, or separate the ranges, unless it runs ddhcp. If it does: {advice[0].lower()}{advice[1:]}"
     return (
-        f"Server {stranger.server} leases addresses of this server's ranges{example} without being its partner, so two "
+        f"Server {rival.server} leases addresses of this server's ranges{example} without being its partner, so two "
         f"clients may get one address. {advice}"
     )

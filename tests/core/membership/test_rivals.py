@@ -9,8 +9,8 @@ import pytest
 
 from ddhcp.core import Node, Pool, dotted
 from ddhcp.core import events as e
-from ddhcp.core.membership.strangers import MAX_STRANGERS, MAX_UNANSWERED, REJECTION_LASTS_S, SELECTION_LASTS_S
-from ddhcp.daemon.api.strangers import stranger_problems
+from ddhcp.core.membership.rivals import MAX_RIVALS, MAX_UNANSWERED, REJECTION_LASTS_S, SELECTION_LASTS_S
+from ddhcp.daemon.api.rivals import rival_problems
 from ddhcp.dhcp import constants as c
 from ddhcp.sim.disk import Disk
 from ddhcp.swarm import Key, KeyRing, SwarmCodec
@@ -47,7 +47,7 @@ class Lan(VirtualLan):
             super()._on_beacon(effect)
 
     def causes(self):
-        return [[each.cause for each in node.service.strangers(self.now)] for node in self.nodes]
+        return [[each.cause for each in node.service.rivals(self.now)] for node in self.nodes]
 
     def select(self, client, server, address):
         self.exchange(c.DISCOVER, client)
@@ -78,7 +78,7 @@ def test_both_servers_name_the_other_and_the_cause_until_it_is_repaired(split):
         lan.run_for(wait_s)
         assert lan.causes() == [[cause] for cause in causes]
     for number, node in enumerate(lan.nodes):
-        (problem,) = stranger_problems(node, lan.now)
+        (problem,) = rival_problems(node, lan.now)
         assert f"Server {dotted(FIRST_SERVER + 1 - number)} " in problem.text
         assert node.inspect.redundancy(lan.now).lease_cap_s is None
     lan.partition(False)
@@ -122,7 +122,7 @@ def test_servers_in_other_networks_are_told_to_name_each_other():
     lan = Lan({}, {}, cut=deaf(0, 1), prefix_len=32)
     lan.arrive(1)
     lan.run_for(10)
-    (problem,) = stranger_problems(lan.nodes[0], lan.now)
+    (problem,) = rival_problems(lan.nodes[0], lan.now)
     assert 'swarm.peers = ["10.0.0.3"], and allow UDP port 1236' in problem.text
 
 
@@ -154,7 +154,7 @@ def stays_quiet(lan, *, but_for_foreign_servers=False):
     return not lan.notices
 
 
-def test_a_foreign_server_with_another_range_is_no_stranger():
+def test_a_foreign_server_with_another_range_is_no_rival():
     lan = Lan({})
     for client in range(5):
         lan.select(client, FOREIGN, OUTSIDE + client)
@@ -180,13 +180,13 @@ def test_one_client_that_names_the_server_of_its_last_network_is_no_sign():
     ],
     ids=["three", "unreplicated", "own identifiers", "mixed and none", "mixed and strict", "two swarms"],
 )
-def test_ordinary_servers_are_no_strangers(settings):
+def test_ordinary_servers_are_no_rivals(settings):
     lan = Lan(*settings)
     assert len(lan.arrive(12)) == 12
     assert stays_quiet(lan, but_for_foreign_servers="pool" in settings[1])
 
 
-def test_partners_in_a_partition_are_no_strangers():
+def test_partners_in_a_partition_are_no_rivals():
     lan = Lan({}, {})
     lan.arrive(2)
     lan.partition(splits_lan=False)
@@ -194,7 +194,7 @@ def test_partners_in_a_partition_are_no_strangers():
     assert stays_quiet(lan)
 
 
-def test_a_classic_node_with_its_own_address_is_no_stranger():
+def test_a_classic_node_with_its_own_address_is_no_rival():
     lan = Lan({})
     pool = lan.nodes[0].config.pool
     index = min(set(range(pool.block_count)) - lan.nodes[0].own_blocks(lan.now))
@@ -217,4 +217,4 @@ def test_forged_notices_take_bounded_room_and_earn_few_answers():
     for source in range(FOREIGN, FOREIGN + 1000):
         lan.feed(0, e.DhcpReceived("client0", notice, source, FIRST_SERVER))
     lan.run_for(2)
-    assert len(lan.causes()[0]) == MAX_STRANGERS
+    assert len(lan.causes()[0]) == MAX_RIVALS

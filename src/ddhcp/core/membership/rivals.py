@@ -1,4 +1,4 @@
-"""Detect strangers: servers that lease from this node's ranges without being its peers. Affects no lease.
+"""Detect rivals: servers that lease from this node's ranges without being its peers. Affects no lease.
 
 The signs are a client's REQUEST that selects one, a beacon from a partner that this node does not hear, and peer
 messages with the wrong key. Often only one side sees a sign: the slower server, or the one without a firewall. So it
@@ -30,21 +30,21 @@ from .failure_detection import MAX_PARTNERS, beacon_sender
 from .foreign_servers import CHECK_AFTER_S, ForeignServers
 from .startup_learning import Learning
 
-MAX_STRANGERS: Final = 16  # per table; the one with the oldest sign is evicted
+MAX_RIVALS: Final = 16  # per table; the one with the oldest sign is evicted
 MAX_SELECTIONS: Final = 4  # REQUESTs per server that await their check
 ASK_EVERY_S: Final = 20.0
 MAX_UNANSWERED: Final = 3  # notices to a server that never answers, since it does not run ddhcp
 ANSWER_S: Final = 1.0  # the wait for an answer, and the shortest interval between two
 NOTICE_LASTS_S: Final = 65.0  # outlasts two lost notices
 SELECTION_LASTS_S: Final = 600.0  # for a server that answers no notice; only new clients reveal it
-ADVERTISE_EVERY_S: Final = 60.0  # HELLOs of a node that serves alone, or rejects a stranger's messages
+ADVERTISE_EVERY_S: Final = 60.0  # HELLOs of a node that serves alone, or rejects a rival's messages
 REJECTION_LASTS_S: Final = 3 * ADVERTISE_EVERY_S + 20
 _FIRST_MULTICAST: Final = 0xE0000000
 _LOOPBACK_NETWORK: Final = 127
 
 
 @dataclass(frozen=True, slots=True)
-class StrangerView:
+class RivalView:
     """A server that leases from this node's ranges without being its peer.
 
     ``server``: its IP address. ``address``: one that it has leased, or 0. ``cause``: "no-key-here", "no-key-there",
@@ -88,8 +88,8 @@ class _Rejections:
     at: float
 
 
-class Strangers(Component):
-    """Collects the signs of strangers, and exchanges notices with them."""
+class Rivals(Component):
+    """Collects the signs of rivals, and exchanges notices with them."""
 
     def __init__(self, state: State, discovery: PeerDiscovery, learning: Learning, foreign: ForeignServers) -> None:
         super().__init__(state)
@@ -100,7 +100,7 @@ class Strangers(Component):
         self._rejected: OrderedDict[bytes, _Rejections] = OrderedDict()  # by source address on the server link
         self._due_at = math.inf
         self._advertised_at = -math.inf
-        self._has_met_stranger = False  # on the server link, since then
+        self._has_met_rival = False  # on the server link, since then
         self._replies = 0  # sent to clients until then
 
     # --- signs ------------------------------------------------------------------------------------
@@ -118,7 +118,7 @@ class Strangers(Component):
             server.selections.append((event, now))
 
     def on_beacon(self, event: DhcpReceived, now: float) -> None:
-        """Handle a notice, or a beacon: its sender is a stranger if this node does not know it."""
+        """Handle a notice, or a beacon: its sender is a rival if this node does not know it."""
         if event.destination == BROADCAST_ADDRESS:
             return
         if event.data.startswith(NOTICE):
@@ -174,10 +174,10 @@ class Strangers(Component):
         before = self._rejected.get(source)
         since = before.since if before is not None and now < before.at + SELECTION_LASTS_S else now
         span = network_of(header.prefix, min(32, header.prefix_len)).span
-        remember(self._rejected, source, _Rejections(cause, span, since, now), MAX_STRANGERS)
-        # With long leases this node is silent for long, so the stranger would see no sign. A large swarm is not.
-        if not self._has_met_stranger and now >= since + CHECK_AFTER_S and len(self._peers) <= MAX_PARTNERS:
-            self._has_met_stranger = self._overlaps_ranges(*span)
+        remember(self._rejected, source, _Rejections(cause, span, since, now), MAX_RIVALS)
+        # With long leases this node is silent for long, so the rival would see no sign. A large swarm is not.
+        if not self._has_met_rival and now >= since + CHECK_AFTER_S and len(self._peers) <= MAX_PARTNERS:
+            self._has_met_rival = self._overlaps_ranges(*span)
 
     def _server(self, address: int, link: str, source: int, now: float) -> _Server | None:
         """Return or create the entry of the server at ``address``; None if no other host can have that address."""
@@ -187,7 +187,7 @@ class Strangers(Component):
         server = self._servers.get(address)
         if server is None or (now >= server.until and not server.selections):
             server = _Server(link, source, math.inf)
-        remember(self._servers, address, server, MAX_STRANGERS)
+        remember(self._servers, address, server, MAX_RIVALS)
         server.due_at = min(server.due_at, now + CHECK_AFTER_S)
         self._due_at = min(self._due_at, server.due_at)
         return server
@@ -209,19 +209,19 @@ class Strangers(Component):
         context = self._context
         # Behind a firewall a node hears no request for its HELLO. Its claims alone look like those of a classic node.
         is_serving_alone = not self._peers and context.tally.sent != self._replies
-        if not (is_serving_alone or self._has_met_stranger) or not context.link_up or context.config.has_registry:
+        if not (is_serving_alone or self._has_met_rival) or not context.link_up or context.config.has_registry:
             return math.inf
         # Two partners that have retired each other in a partition lease the same addresses until they meet.
         interval_s = ASK_EVERY_S if is_serving_alone and self._peers.retired else ADVERTISE_EVERY_S
         return max(context.link_up_at, self._advertised_at) + interval_s
 
     def _advertise(self, now: float) -> None:
-        """Multicast a HELLO. It shows a stranger this node's key and software, and ends a split that was repaired."""
-        self._advertised_at, self._replies, self._has_met_stranger = now, self._context.tally.sent, False
+        """Multicast a HELLO. It shows a rival this node's key and software, and ends a split that was repaired."""
+        self._advertised_at, self._replies, self._has_met_rival = now, self._context.tally.sent, False
         self._discovery.advertise(now)
 
     def run(self, now: float) -> None:
-        """Check the signs that are due, ask the strangers again, and forget those that are gone."""
+        """Check the signs that are due, ask the rivals again, and forget those that are gone."""
         if now >= self._advertise_at():
             self._advertise(now)
         if now < self._due_at:
@@ -240,7 +240,7 @@ class Strangers(Component):
         if now >= server.until:
             server.notice = None
         self._check_selections(server, now)
-        if now >= server.until or not self._is_stranger(address, server):
+        if now >= server.until or not self._is_rival(address, server):
             server.shown_from = math.inf
             # A server that has answered as a peer is remembered, so that it is not asked about each client.
             return bool(server.selections) or now < server.until
@@ -270,7 +270,7 @@ class Strangers(Component):
                 server.address, server.shown_from = event.address, min(server.shown_from, now + ANSWER_S)
             server.suspect = event.chaddr
 
-    def _is_stranger(self, address: int, server: _Server) -> bool:
+    def _is_rival(self, address: int, server: _Server) -> bool:
         if server.address and not self._leases.plan.is_dynamic(server.address):
             return False
         peer = self._peer(server.sender)
@@ -290,18 +290,18 @@ class Strangers(Component):
 
     # --- view -------------------------------------------------------------------------------------
 
-    def view(self, now: float) -> list[StrangerView]:
-        """Return the strangers. Takes time for each subnet while peer messages are being rejected."""
+    def view(self, now: float) -> list[RivalView]:
+        """Return the rivals. Takes time for each subnet while peer messages are being rejected."""
         found = [
-            StrangerView(dotted(address), self._cause(address, server), server.address, server.notice is not None)
+            RivalView(dotted(address), self._cause(address, server), server.address, server.notice is not None)
             for address, server in sorted(self._servers.items())
-            if server.shown_from <= now < server.until and self._is_stranger(address, server)
+            if server.shown_from <= now < server.until and self._is_rival(address, server)
         ]
         causes = {each.cause for each in found}  # probably the same servers, under their IPv4 addresses
         for source, each in self._rejected.items():
             is_lasting = each.since + CHECK_AFTER_S <= each.at and now < each.at + REJECTION_LASTS_S
             if is_lasting and each.cause not in causes and self._overlaps_ranges(*each.span):
-                found.append(StrangerView(address_text(source), each.cause, NO_ADDRESS, each.cause != "no-key-there"))
+                found.append(RivalView(address_text(source), each.cause, NO_ADDRESS, each.cause != "no-key-there"))
         return found
 
     def _overlaps_ranges(self, first: int, last: int) -> bool:
