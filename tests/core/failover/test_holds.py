@@ -299,3 +299,18 @@ def test_the_advice_to_end_the_waits_names_every_lost_server():
     lan.start(0)
     perform(lan, 0, "retire join kill survivor-down restart")
     assert "must hold for attic and for cellar" in takeover_text(lan.nodes[NEW].inspect.redundancy(lan.now))
+
+
+@pytest.mark.parametrize("then", [VirtualLan.join, lambda lan: reinstall(lan, 2)], ids=["join", "new-disk"])
+def test_a_server_without_the_leases_is_not_the_missing_second_copy(then):
+    lan = pair(servers=3, replicas=2)
+    lan.cut, lan.is_lan_split = lambda sender, receiver: 0 in (sender, receiver), True
+    lan.run_for(90)
+    assert lan.renew(lan.arrive(60, at=1), at=1) == {LEASE_S}
+    lan.stopped.update((1, 2))
+    lan.partition(False)
+    for lost in (1, 2):
+        lan.declare_down(lost, at=0)
+    then(lan)
+    lan.run_for(LEAD_S + 100)
+    assert_no_duplicate(lan)

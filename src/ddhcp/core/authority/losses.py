@@ -68,17 +68,23 @@ class Losses(Component):
         if not is_confirmed:
             alone_until = max(alone_until, off_since)
         row.has_our_share = self._standing.is_back_from_stop
-        self._set_loss(row, self._verdict(now, alone_until, lacks_copy=not self._has_copies(row.node)))
+        self._set_loss(row, self._verdict(now, alone_until, lacks_copy=not self._has_copies(row)))
 
     def _verdict(self, at: float, alone_until: float, *, lacks_copy: bool = False) -> Loss:
         is_sure = self._standing.state.is_confirmed and not lacks_copy
         return Loss(at, alone_until, WITNESSED if is_sure else IN_DOUBT, lacks_copy=lacks_copy)
 
-    def _has_copies(self, node: NodeIdentity) -> bool:
+    def _has_copies(self, row: Row) -> bool:
         """Return whether the running servers know all that a lost partner has replicated. Its replicas are partners."""
-        peer = self._peers.get(node)
-        others = [other for other in self._peers.partners.values() if other is not peer]
-        missing = [other for other in others if other.is_unreachable]
+        peer = self._peers.get(row.node)
+        others, missing = [], []
+        for other in self._peers.partners.values():
+            # A server that has joined since was no replica, and one with a new store has lost its copy.
+            stores = [x for x in self._ledger.of(other.address) if x.identifier in row.witnesses]
+            if other is not peer and (stores or other.is_unreachable or not tells_terms(other)):
+                others.append(other)
+                if other.is_unreachable or (stores and all(x.is_replaced for x in stores)):
+                    missing.append(other)
         if peer is None or len(missing) >= self._context.config.replicas:
             return False
         # This node is cut off; two partners claim a block and grant full leases there; both are lost.
@@ -109,7 +115,7 @@ class Losses(Component):
             if row.node == peer.address and not row.is_replaced:
                 row.has_our_share = False
                 self._set_loss(row, None)
-            elif loss.lacks_copy and row.is_partner and self._has_copies(row.node):
+            elif loss.lacks_copy and row.is_partner and self._has_copies(row):
                 self._set_loss(row, self._verdict(loss.at, loss.alone_until))
             elif row.is_stand_in and loss.certainty == GUESSED and is_confirmed:  # the only verdict of version 0.6
                 self._set_loss(row, Loss(loss.at, certainty=WITNESSED))
