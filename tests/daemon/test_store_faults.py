@@ -565,6 +565,7 @@ def test_a_wall_clock_step_moves_no_time_of_any_table(path: Path, clocks: Clocks
     )
     before = store.reread()
     assert all((before.leases, before.blocks, before.claims, before.peers, before.node))
+    assert (before.node, before.peers[0]) == (dated(before.node), dated(before.peers[0]))
     clocks.wall += 5000
     store.commit([ForgetLease(9)])
     assert store.reread() == before

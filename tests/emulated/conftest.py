@@ -21,3 +21,8 @@ def machine(booted):
     yield booted
     print(booted.logs())  # pytest shows them if the test failed
     booted.reset()
+
+
+def pytest_collection_modifyitems(items):
+    """Tests with a machine of their own come first: the clock of the shared one would race while it is idle."""
+    items.sort(key=lambda item: "booted" in getattr(item, "fixturenames", ()))
