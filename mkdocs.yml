@@ -51,6 +51,7 @@ nav:
       - how-to/classic-swarm.md
       - how-to/sizing.md
   - Operation:
+      - dashboard.md
       - how-to/shared-configuration.md
       - how-to/reservations.md
       - how-to/network-boot.md
