@@ -35,6 +35,7 @@ PAGES = (ROOT / "docs/performance.md", ROOT / "README.md")
 RESULTS = ROOT / "build/bench.json"
 MARK, END = "<!-- measured: {} -->", "<!-- end -->"
 TIE = "a tie"
+SLOWER = "slower"
 NOT_MEASURED = "not measured"
 _WIDTH = 120
 _DHCP = [each for each in SCENARIOS.values() if not each.is_dns]
@@ -104,7 +105,7 @@ def verdict(found: Spread | None) -> str:
     """Say whether ddhcp is faster or slower than its rival, which takes all rounds to agree."""
     if found is None:
         return NOT_MEASURED
-    return "faster" if found.low > 1 else "slower" if found.high < 1 else TIE
+    return "faster" if found.low > 1 else SLOWER if found.high < 1 else TIE
 
 
 def _comparison(results: Results, scenario: Scenario, phase: str) -> list[str]:
@@ -118,6 +119,11 @@ def _comparisons(results: Results, scenarios: Sequence[Scenario], phase: str) ->
     rival = PROGRAM_TITLES[scenarios[0].rival]
     heads = ["", "ddhcp /s", f"{rival} /s", "ratio (range)", "ddhcp is", f"CPU µs each, ddhcp / {rival}"]
     return _table(heads, (_comparison(results, scenario, phase) for scenario in scenarios))
+
+
+def _written_renewals(results: Results) -> str:
+    peak = _median(results, f"{PAIR.name} {DDHCP}", "renew_peak", "per_s")
+    return f"{_comparisons(results, _WRITTEN, 'renew')}\n\nUntil the copies are due, ddhcp's pair answers {peak} /s."
 
 
 def _bursts(results: Results) -> str:
@@ -280,8 +286,7 @@ def _details(results: Results) -> str:
 
 
 def _has_lower_rate(results: Results, scenario: Scenario, phase: str) -> bool:
-    found = _ratio(results, scenario, phase)
-    return found is not None and found.median < 1
+    return verdict(_ratio(results, scenario, phase)) == SLOWER
 
 
 def _has_longer_wait(results: Results, scenario: Scenario, case: str) -> bool:
@@ -299,7 +304,7 @@ def _place(scenario: Scenario) -> str:
 
 
 def _where_kea_leads(results: Results) -> str:
-    """Say in one sentence where Kea's median is the better one."""
+    """Say in one sentence where Kea has the higher rate in all rounds, or the shorter median wait."""
     leads = []
     for each in _DHCP:
         place = _place(each)
@@ -336,7 +341,8 @@ def _headlines(results: Results) -> str:
     introduction = _paragraph(
         f"The [figures](docs/performance.md) are for {build_name(machine)}, beside Kea {machine['kea']} on "
         f"{machine['cores']} idle cores. ddhcp probes each address and syncs each lease to disk. Kea does not probe, "
-        f"and syncs only on PostgreSQL. The idle daemon uses {_memory_mb(results, 'empty')} of memory, or "
+        f"and syncs only on PostgreSQL. A pair's rates include the copy to the partner's disk. "
+        f"The idle daemon uses {_memory_mb(results, 'empty')} of memory, or "
         f"{_memory_mb(results, 'small')} with a small machine or pool."
     )
     table = _table(["", "written renewals /s", "new clients /s"], lines)
@@ -346,7 +352,7 @@ def _headlines(results: Results) -> str:
 SECTIONS: Mapping[str, Callable[[Results], str]] = {
     "machine": lambda results: _paragraph(f"{describe(results['machine'])} {_conditions(results)} {_errors(results)}"),
     "new clients": lambda results: _comparisons(results, _FULL, "acquire"),
-    "written renewals": lambda results: _comparisons(results, _WRITTEN, "renew"),
+    "written renewals": _written_renewals,
     "renewals": lambda results: _comparisons(results, _UNWRITTEN, "renew"),
     "bursts": _bursts,
     "first clients": _first_clients,

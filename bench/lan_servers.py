@@ -81,6 +81,11 @@ class Servers:
         except CtlError:
             return 0
 
+    def replication_lag(self) -> int:
+        """Return how many lease records of ddhcp servers their partners have yet to store."""
+        replies = (Daemon(self.home(number) / "ctl").ask("statistics") for number in self._running)
+        return sum(reply["statistics"]["swarm.replication_lag"] for reply in replies)
+
 
 @contextmanager
 def running(scenario: Scenario, program: str, more_settings: str = "") -> Iterator[Servers]:

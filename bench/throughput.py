@@ -16,13 +16,14 @@ from bench.avalanche import OpenLoop
 from bench.clients import Clients, Crowd
 from bench.clients6 import Clients6, MulticastLink
 from bench.closed_loop import ClosedLoop
+from bench.deferred_work import with_deferred_work
 from bench.frames import FRAME_SIZE, SLOT_SIZE, ClientFrames
 from bench.lan_servers import PATIENCE_S, Servers, running
 from bench.loadgen import CLIENT_PORT
 from bench.network import LAN_END
 from bench.packet_socket import BatchLink
 from bench.relay import RelayLink
-from bench.scenarios import DNSMASQ, KEA, KEA_SYNCED, PROGRAM_TITLES, SCENARIOS, Scenario
+from bench.scenarios import DDHCP, DNSMASQ, KEA, KEA_SYNCED, PROGRAM_TITLES, SCENARIOS, Scenario
 from bench.statistics import quantile_ms
 from ddhcp.testbed import kernel
 
@@ -76,6 +77,7 @@ def measure(
     """Measure a burst at idle servers, then up to ``count`` new clients in two phases, and their first renewals.
 
     "ramp" is the first phase, in which ddhcp builds up its stock of probed addresses. "acquire" follows at once.
+    For a pair's written renewals, "renew" includes the copies to the partner, and "renew_peak" ends at the last ACK.
     ``is_repeat``: leave out the first client and Kea's burst, which take seconds and change no later phase.
     """
     if scenario.is_dns:
@@ -100,12 +102,16 @@ def measure(
         ramp, acquired = loop.acquire(range(count // 3)), loop.acquire(range(count // 3, count))
         time.sleep(SETTLE_S / 2)
         lease_bytes = (servers.memory_mb() - idle_mb) * 1e6 / len(clients.bound_clients(range(count + BURST)))
+        renewed = peak = loop.renew(range(count))  # each lease once, since the copies of one lease would coalesce
+        if program == DDHCP and scenario.servers > 1 and scenario.writes_renewals:
+            renewed = with_deferred_work(peak, servers.cpu_s, servers.replication_lag)
         return {
             "first": first,
             "burst": burst,
             "ramp": ramp.summary(),
             "acquire": {**acquired.summary(), "duplicates": clients.duplicates()},
-            "renew": loop.renew(range(count)).summary(),
+            "renew": renewed.summary(),
+            "renew_peak": peak.summary(),
             "memory": {"idle_mb": idle_mb, "lease_bytes": round(lease_bytes)},
         }
 

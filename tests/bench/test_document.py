@@ -118,6 +118,13 @@ def test_a_tie_is_a_tie_in_the_headlines_too(write) -> None:
     assert "| 2,000 (a tie with Kea) |" in write(found)[1]
 
 
+def test_a_tie_with_a_lower_median_is_no_lead_of_kea(write) -> None:
+    found = complete()
+    for run in found["runs"]["pair ddhcp"][:2]:
+        run["acquire"] = {"per_s": 900}
+    assert "as a pair" not in write(found)[1]
+
+
 def test_the_headline_is_the_written_renewal(write) -> None:
     found = complete()
     for written, unwritten in zip(found["runs"]["pair ddhcp"], found["runs"]["unwritten-pair ddhcp"], strict=True):
