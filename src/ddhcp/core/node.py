@@ -242,7 +242,7 @@ class Node:
         components.persisted_claims.save_all()
         hands_over = components.handover.complete()
         if self._peers.partners:
-            components.persisted_peers.save_silences(now)
+            components.persisted_peers.save_partners(now)
             components.absences.note_alive(now)
         components.discovery.announce_shutdown(now, hands_over=hands_over)
         self._context.effects.append(Stopped())

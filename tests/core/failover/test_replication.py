@@ -84,10 +84,11 @@ def test_renewals_share_a_message() -> None:
     for client, address in enumerate(addresses, 1):
         swarm.client_sends(0, message(c.REQUEST, client, 50, ciaddr=address))
         swarm.run_for(1)
-    swarm.run_for(15)
+    renewed_at = swarm.now
+    swarm.run_for(LEASE_S / 5)
     assert sent_kinds(swarm)["direct.send_sync"] - before == 4, "a segment and its acknowledgement for each replica"
     for node in swarm.nodes[1:]:
-        assert min(row.expires_at for row in node.inspect.leases(0, 99, copies=True)[0]) > swarm.now + 0.9 * LEASE_S
+        assert min(row.expires_at for row in node.inspect.leases(0, 99, copies=True)[0]) > renewed_at + 0.9 * LEASE_S
 
 
 def test_releases_and_declines_are_replicated() -> None:

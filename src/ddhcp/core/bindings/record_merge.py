@@ -28,7 +28,7 @@ from .grant_order import (
     is_granted_after,
     was_granted_after_decline,
 )
-from .record_publisher import MAX_RENEWAL_DELAY_S, REAFFIRM, REASSIGN, Publisher
+from .record_publisher import LATEST_RENEWAL_S, REAFFIRM, REASSIGN, Publisher
 
 
 class RecordMerger(Component):
@@ -239,7 +239,7 @@ class RecordMerger(Component):
         A restart extends a lease, and so does a stop of the sender's clock. If that earned new slack, repeated
         restarts would keep the lease from expiring.
         """
-        is_recent = record.granted_ago_ms / 1000 <= MAX_RENEWAL_DELAY_S + ROUNDING_S
+        is_recent = record.granted_ago_ms / 1000 <= LATEST_RENEWAL_S + ROUNDING_S
         return self._context.config.renewal_slack_s if is_recent and expires_by_senders_grant(record) else 0
 
     def _copy_details(self, lease: Lease, record: AddressRecord, sender: NodeIdentity, now: float) -> None:

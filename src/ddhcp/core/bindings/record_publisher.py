@@ -7,6 +7,7 @@ import math
 from typing import Final
 
 from ...primitives.identifiers import Address, NodeIdentity
+from ..compat.capabilities import takes_late_renewals
 from ..effects import RunHook, SaveLease
 from ..errors import require
 from ..identity.peer import address_text
@@ -26,6 +27,9 @@ TAKE_OVER: Final = 1024  # outranks what a member did unseen before it was decla
 RENEWAL_DELAY: Final = 1 / 20
 MIN_RENEWAL_DELAY_S: Final = 1.0
 MAX_RENEWAL_DELAY_S: Final = 15.0
+# A mesh node has too few clients to fill such a batch, and its replicas only stand by. Their copies must not expire.
+MESH_DELAY_FACTOR: Final = 4
+LATEST_RENEWAL_S: Final = MESH_DELAY_FACTOR * MAX_RENEWAL_DELAY_S
 
 
 class Publisher(Component):
@@ -49,9 +53,12 @@ class Publisher(Component):
 
     def send_renewal(self, lease: Lease, now: float) -> None:
         """Queue a renewed lease's later expiry for all live replicas, to be sent with a delay."""
-        for peer in self._replica_sets.at(lease.address).peers:
-            delay_s = max(MIN_RENEWAL_DELAY_S, min(MAX_RENEWAL_DELAY_S, RENEWAL_DELAY * (lease.expires_at - now)))
-            self._channels.send_later(peer, lease.address, delay_s, now)
+        replicas = self._replica_sets.at(lease.address)
+        for peer in replicas.peers:
+            delay_s = min(MAX_RENEWAL_DELAY_S, RENEWAL_DELAY * (lease.expires_at - now))
+            if not peer.partner_address and takes_late_renewals(peer) and replicas.index in self._table.ours:
+                delay_s *= MESH_DELAY_FACTOR
+            self._channels.send_later(peer, lease.address, max(MIN_RENEWAL_DELAY_S, delay_s), now)
 
     def publish(self, address: Address, step: int, now: float, allocator: NodeIdentity | None = None) -> None:
         """Store and replicate a new version of an address's record, optionally changing which node may assign it."""

@@ -172,6 +172,11 @@ def halves_prefix_blocks(peer: Peer) -> bool:
     return bool(peer.partner_address) and bool(peer.capabilities & CAN_HALVE)
 
 
+def takes_late_renewals(peer: Peer) -> bool:
+    """Return whether a peer needs no write for a renewal that arrives a minute late. An older one allows 15 s."""
+    return bool(peer.capabilities & CAN_LEDGER)
+
+
 def tells_terms(peer: Peer) -> bool:
     """Return whether a peer, heard or stored, keeps a ledger. An older one waits by its own settings."""
     return bool(peer.capabilities & CAN_LEDGER)

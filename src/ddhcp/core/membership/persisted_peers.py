@@ -21,7 +21,8 @@ from .persisted_claims import SAVE_AFTER_S, SAVE_PAUSE_S
 
 WRITTEN_EVERY = 0.5  # refresh interval, as a fraction of the time for which a silent peer counts as active
 SILENCE_STEPS = 50  # writes of a partner's silence until it is declared down; a crash loses one step
-MAX_SILENCE_STEP_S = 60.0
+MAX_SILENCE_STEP_S = 600.0
+MAX_SEQUENCE_STEP_S = 60.0  # between writes of a partner's commit sequence, while that grows
 MAX_ROWS = 1024  # further peers are not persisted
 
 
@@ -32,7 +33,7 @@ class PersistedPeers(Component):
         super().__init__(state)
         self._partners = partners
         self._detector = detector
-        self._silence_saved_at = -math.inf
+        self._silence_saved_at = self._sequences_saved_at = -math.inf
         self._rows: dict[NodeIdentity, float] = {}  # persisted expiry, by peer address
         self._states: dict[NodeIdentity, tuple[object, ...]] = {}  # the stored values that must be current
         self._sequences: dict[NodeIdentity, int] = {}  # the stored commit sequences of the partners
@@ -101,17 +102,19 @@ class PersistedPeers(Component):
             bool(peer.partner_address) and peer.has_failed, peer.takeover_rank,
         )  # fmt: skip
 
-    def save_silences(self, now: float) -> None:
+    def save_partners(self, now: float, *, step_s: float = 0.0) -> None:
         """Persist the partners' silence and commit sequence, so that a restart hides neither a death nor a rollback."""
-        self._silence_saved_at = now
+        if now < self._sequences_saved_at + min(step_s, MAX_SEQUENCE_STEP_S):
+            return
+        self._sequences_saved_at = now
+        is_silence_due = now >= self._silence_saved_at + min(step_s, MAX_SILENCE_STEP_S)
+        if is_silence_due:
+            self._silence_saved_at = now
         stored, self._sequences = self._sequences, {x.address: x.sequence for x in self._peers.partners.values()}
         for peer in self._peers.partners.values():
-            if (peer.has_failed and not peer.is_down) or stored.get(peer.address, 0) != peer.sequence:
+            is_silent = peer.has_failed and not peer.is_down
+            if (is_silent and is_silence_due) or stored.get(peer.address, 0) != peer.sequence:
                 self._write(peer, self._known_until(peer), now)
-
-    @property
-    def _silence_step_s(self) -> float:
-        return min(MAX_SILENCE_STEP_S, self._context.down_after_s(self._context.lease_time_s) / SILENCE_STEPS)
 
     def save_retired(self, address: NodeIdentity) -> None:
         """Reduce a peer's row to the fact that it was retired; delete it if that is no longer remembered."""
@@ -130,8 +133,8 @@ class PersistedPeers(Component):
 
     def run(self, now: float) -> None:
         """Persist new peers, or refresh and expire all stored peers, when due."""
-        if self._peers.partners and now >= self._silence_saved_at + self._silence_step_s:
-            self.save_silences(now)
+        if self._peers.partners:
+            self.save_partners(now, step_s=self._context.down_after_s(self._context.lease_time_s) / SILENCE_STEPS)
         if now >= self._save_new_at:
             new, self._new, self._save_new_at = self._new, {}, math.inf
             for address in new:
