@@ -17,7 +17,7 @@ from bench.clients import Clients
 from bench.frames import ClientFrames
 from bench.packet_socket import BatchLink
 from bench.servers import TENTATIVE_S
-from bench.swarm import Swarm
+from bench.swarm import Swarm, quick_options
 from ddhcp.testbed import kernel
 
 PATIENCE_S = 60.0
@@ -69,9 +69,9 @@ def measure(nodes: int, clients: int, within_s: float) -> dict[str, object]:
     """Start ``clients`` across all nodes within ``within_s``, and return the costs. Raises TimeoutError."""
     with (
         tempfile.TemporaryDirectory(prefix="ddhcp-mesh-") as name,
-        Swarm(nodes, Path(name), block_bits=BLOCK_BITS, spares=SPARES) as swarm,
+        Swarm(nodes, Path(name), quick_options(BLOCK_BITS, SPARES)) as swarm,
     ):
-        swarm.wait_until_ready()
+        swarm.start_all(SPARES)
         frames = ClientFrames(clients)
         arriving = Clients(CombinedLink(swarm.links(frames)), frames)
         cpu_s, (packets, sent) = swarm.cpu_s(), swarm.sent()

@@ -13,7 +13,7 @@ from bench.closed_loop import ClosedLoop, Outcome
 from bench.frames import ClientFrames
 from bench.packet_socket import BatchLink
 from bench.servers import BLOCK_BITS
-from bench.swarm import Swarm
+from bench.swarm import Swarm, quick_options
 from ddhcp.testbed import kernel
 
 SPARES = 300
@@ -23,9 +23,9 @@ def measure(clients: int, window: int, rounds: int) -> dict[str, object]:
     """Measure renewals at the node that granted the leases, then at its peer. Raises TimeoutError."""
     with (
         tempfile.TemporaryDirectory(prefix="ddhcp-roam-") as name,
-        Swarm(2, Path(name), block_bits=BLOCK_BITS, spares=SPARES) as swarm,
+        Swarm(2, Path(name), quick_options(BLOCK_BITS, SPARES)) as swarm,
     ):
-        swarm.wait_until_ready()
+        swarm.start_all(SPARES)
         frames = ClientFrames(clients)
         home, away = swarm.links(frames)
         held = Clients(home, frames)

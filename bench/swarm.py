@@ -6,13 +6,14 @@ import os
 import subprocess
 import sysconfig
 import time
+from collections import Counter
 from pathlib import Path
 from types import TracebackType
 from typing import Self
 
 import ddhcp
 from bench.frames import FRAME_SIZE, SLOT_SIZE, ClientFrames
-from bench.loadgen import CLIENT_PORT, process_cpu_s
+from bench.loadgen import CLIENT_PORT, process_cpu_s, with_children
 from bench.network import inside, realms
 from bench.packet_socket import BatchLink
 from bench.servers import ADDRESS, INTERFACE, SWARM_INTERFACE, TENTATIVE_S, daemon_command
@@ -28,19 +29,23 @@ _SENT = ("mcast.send_pkg", "direct.send_pkg")
 _SENT_BYTES = ("mcast.send_byte", "direct.send_byte")
 
 
-class Swarm:
-    """Runs ``count`` daemons, each with its own client link and ``spares`` spare leases. Files go to ``directory``."""
+def quick_options(block_bits: int, spares: int) -> list[str]:
+    """Return the options of a node that serves at once, with that many spare leases."""
+    timers = ["-L", "-t", str(TENTATIVE_S), "-o", "lease-time=3600"]
+    return [*timers, "-N", str(ADDRESS.network), "-b", str(block_bits), "-s", str(spares)]
 
-    def __init__(self, count: int, directory: Path, *, block_bits: int, spares: int) -> None:
+
+class Swarm:
+    """The network for ``count`` daemons, each with its own client link. Files go to ``directory``."""
+
+    def __init__(self, count: int, directory: Path, options: list[str]) -> None:
         self._directory = directory
-        self._options = ["-L", "-t", str(TENTATIVE_S), "-b", str(block_bits), "-s", str(spares)]
-        self._spares = spares
+        self._options = options
         self._realms, self._network = range(count), realms(count)
         self._nodes: list[subprocess.Popen[bytes]] = []
 
     def __enter__(self) -> Self:
         self._network.__enter__()
-        self._nodes += map(self._start, self._realms)
         return self
 
     def __exit__(
@@ -52,9 +57,13 @@ class Swarm:
             node.wait()
         self._network.__exit__(None, None, None)
 
+    def start_next(self) -> None:
+        """Start one more daemon."""
+        self._nodes.append(self._start(len(self._nodes)))
+
     def _start(self, realm: int) -> subprocess.Popen[bytes]:
-        command = [*daemon_command(), *self._options, "-N", str(ADDRESS.network), "-i", SWARM_INTERFACE]
-        command += ["-c", INTERFACE, "-o", "lease-time=3600", "-C", str(self._socket(realm))]
+        command = [*daemon_command(), *self._options, "-i", SWARM_INTERFACE]
+        command += ["-c", INTERFACE, "-C", str(self._socket(realm))]
         command += ["--store", str(self._directory / f"{realm}.sqlite")]
         # The daemon may run with the system's interpreter, which does not know this virtual environment.
         paths = os.pathsep.join([str(Path(ddhcp.__file__).parents[1]), sysconfig.get_path("purelib")])
@@ -78,18 +87,25 @@ class Swarm:
             for realm in self._realms
         ]
 
-    def wait_until_ready(self) -> None:
-        """Wait until every node knows all its peers and has its spare leases. Raises RuntimeError or TimeoutError."""
-        wait_until(lambda: all(map(self._is_ready, self._realms)), READY_S, "nodes with spare addresses", poll_s=0.2)
+    def start_all(self, spares: int) -> None:
+        """Start the daemons, and wait until each has all peers and its spares. Raises RuntimeError or TimeoutError."""
+        for _ in self._realms:
+            self.start_next()
+        wait_until(
+            lambda: all(self._is_ready(realm, spares) for realm in self._realms),
+            READY_S,
+            "nodes with spare addresses",
+            poll_s=0.2,
+        )
         time.sleep(SETTLE_S)
 
-    def _is_ready(self, realm: int) -> bool:
+    def _is_ready(self, realm: int, spares: int) -> bool:
         if self._nodes[realm].poll() is not None:
             lines = self._log(realm).read_text(errors="replace").strip().splitlines()
             raise RuntimeError(f"a node exited: {' '.join(lines[-1:])}")
         found = self._statistics(realm)
         knows_all_peers = found.get("ddhcp.peers", 0) >= len(self._realms) - 1
-        return knows_all_peers and found.get("ddhcp.leases.free", 0) >= self._spares
+        return knows_all_peers and found.get("ddhcp.leases.free", 0) >= spares
 
     def _statistics(self, realm: int) -> dict[str, int]:
         try:
@@ -102,8 +118,18 @@ class Swarm:
         """Return the total CPU seconds of all nodes."""
         return sum(process_cpu_s(node.pid) or 0.0 for node in self._nodes)
 
+    def memory_mb(self) -> float:
+        """Return the mean of the nodes' anonymous memory, which they cannot share as they do their files."""
+        pids = [pid for node in self._nodes for pid in with_children(node.pid)]
+        lines = [line for pid in pids for line in Path(f"/proc/{pid}/status").read_text().splitlines()]
+        kilobytes = sum(int(line.split()[1]) for line in lines if line.startswith("RssAnon:"))
+        return kilobytes * 1024 / 1e6 / len(self._nodes)
+
+    def counters(self) -> Counter[str]:
+        """Return the sums of the nodes' statistics."""
+        return sum((Counter(self._statistics(realm)) for realm in self._realms), Counter[str]())
+
     def sent(self) -> tuple[int, int]:
         """Return the total packets and bytes that the nodes have sent to their peers."""
-        found = [self._statistics(realm) for realm in self._realms]
-        packets, size = (sum(each.get(key, 0) for each in found for key in keys) for keys in (_SENT, _SENT_BYTES))
-        return packets, size
+        found = self.counters()
+        return sum(found[key] for key in _SENT), sum(found[key] for key in _SENT_BYTES)

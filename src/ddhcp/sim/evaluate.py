@@ -41,11 +41,11 @@ def main(arguments: Sequence[str] | None = None) -> int:
     """Run the missing simulations, then write docs/evaluation.md. Returns the exit status."""
     parser = argparse.ArgumentParser(prog="python -m ddhcp.sim.evaluate", description=__doc__)
     add = parser.add_argument
-    add("--sizes", type=_integers, default=(10, 50), help="numbers of nodes, with commas (default 10,50)")
+    add("--sizes", type=_integers, default=(30, 100, 300), help="numbers of nodes, with commas (default 30,100,300)")
     add("--losses", type=_shares, default=(0.0, 0.1, 0.3), help="packet loss rates, with commas (default 0,0.1,0.3)")
     add("--kinds", type=_kinds, default=tuple(KINDS), help="swarm types: classic, mixed, ours (default all)")
     add("--clients", type=int, default=CLIENTS_PER_NODE, help=f"clients per node (default {CLIENTS_PER_NODE})")
-    add("--seeds", type=int, default=3, help="runs per configuration (default 3)")
+    add("--seeds", type=int, default=1, help="runs per configuration (default 1)")
     add("--seed", type=int, default=1, help="the first seed (default 1)")
     add("--jobs", type=int, default=1, help="parallel runs")
     add("--full", action="store_true", help=f"all of N {SIZES} and losses {LOSSES}: many hours")
@@ -92,7 +92,8 @@ def _kinds(text: str) -> tuple[str, ...]:
 def _run_grid(options: argparse.Namespace, done: set[_Cell]) -> list[Measurement]:
     cells = [cell for cell in _cells(options) if cell not in done]
     results = []
-    with options.results.open("a") as file, concurrent.futures.ProcessPoolExecutor(options.jobs) as pool:
+    pool = concurrent.futures.ProcessPoolExecutor(options.jobs, max_tasks_per_child=1)  # for the memory of each run
+    with options.results.open("a") as file, pool:
         for number, result in enumerate(pool.map(_measure_cell, cells), 1):
             results.append(result)
             file.write(json.dumps(asdict(result)) + "\n")

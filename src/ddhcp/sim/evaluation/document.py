@@ -12,12 +12,25 @@ from .measurement import LARGE, LARGE_HEALING_S, LARGE_QUIET_S, Measurement
 
 SIZES = (10, 100, 1000)  # of the whole grid
 LOSSES = (0.0, 0.1, 0.3)
-_COLUMNS = (
-    ("messages per lease", "messages_per_allocation", "{:.1f}"),
-    ("latency, s", "latency_p50_s", "{:.3f}"),
-    ("idle packets/s", "idle_packets_per_s", "{:.2f}"),
+_Columns = tuple[tuple[str, str, str], ...]  # title, field and format
+_MESSAGES: _Columns = (
+    ("to start, per node", "start_messages_per_node", "{:.0f}"),
+    ("per lease", "arrival_messages_per_allocation", "{:.1f}"),
+    ("per lease with the start", "messages_per_allocation", "{:.1f}"),
+    ("life cycle multicasts/s", "idle_packets_per_s", "{:.2f}"),
+    ("idle unicasts/s", "idle_unicasts_per_s", "{:.1f}"),
+)
+_SERVICE: _Columns = (
+    ("median wait, s", "latency_p50_s", "{:.3f}"),
+    ("after a common boot: median, s", "boot_wait_p50_s", "{:.0f}"),
+    ("longest, s", "boot_wait_max_s", "{:.0f}"),
     ("addresses kept after a death", "kept_after_death", "{:.0%}"),
     ("address-seconds with two clients", "duplicate_address_seconds", "{:.0f}"),
+)
+_COST: _Columns = (
+    ("datagrams received per node", "received_per_node", "{:,.0f}"),
+    ("CPU µs per datagram", "cpu_us_per_received", "{:.0f}"),
+    ("MB per node", "node_mb", "{:.2f}"),
 )
 PLOTS = (
     ("evaluation-idle", "Idle packets a second against the number of nodes"),
@@ -28,8 +41,8 @@ _INTRODUCTION = f"""\
 # Evaluation
 
 [Simulated](simulator.md) swarms of ddhcp {__version__}, of classic nodes, and of half of each ("mixed").
-Classic nodes are a model of the C daemon; the others run the daemon's core. `make evaluation` repeats the measurement,
-whose results depend on the seeds and not on the machine.
+Classic nodes are a model of the C daemon; the others run the daemon's core. `make evaluation` repeats the measurement.
+Only the CPU times depend on the machine. [Real daemons](performance.md#a-large-mesh) confirm the counts.
 
 ## Scenario
 
@@ -37,9 +50,27 @@ Nodes boot within a minute, and their clients arrive within two. After five idle
 fails, and its clients roam. Then the swarm is partitioned for 150 s while a quarter of the clients roam. Timers have
 their defaults (leases of 300 s), and the pool is four times as large as needed.
 
-Messages are those between nodes until the clients have arrived, start-up included. Latency is the median wait for a
-lease. Idle packets are the multicasts of all nodes together. In a mixed swarm, the node that fails may be of either
-kind.
+In a mixed swarm, the node that fails may be of either kind. In a second run all nodes boot within two seconds, with
+empty stores, and their clients ask at once.
+"""
+_ABOUT_MESSAGES = """\
+## Messages between nodes
+
+"Per lease" divides all messages of the three minutes in which the clients arrive, including replication and the first
+renewals. The last two columns are for all nodes together, in the five idle minutes. The unicasts replicate renewals and
+register clients for roaming; classic nodes do neither.
+"""
+_ABOUT_SERVICE = """\
+## What clients get
+
+A wait includes the client's back-off, which doubles from 4 to 64 s. On batman-adv, nodes first
+[wait for routes](how-to/mesh.md#after-a-reboot), which the simulated link does not need.
+"""
+_ABOUT_COST = """\
+## What grows with the mesh
+
+Every node receives every multicast. So a node's work grows with the mesh's size, and a simulation's with its square.
+The figures are for the compiled core with the simulator's share, up to the end of the idle minutes.
 """
 _LARGE_SWARMS = (
     f"With {LARGE:,} nodes the idle phase lasts {LARGE_QUIET_S:.0f} s, and the run ends {LARGE_HEALING_S:.0f} s after "
@@ -106,22 +137,41 @@ def mixed_lines(paths: Sequence[Path]) -> list[str]:
 
 def write(results: list[Measurement], path: Path, campaign: Sequence[str]) -> None:
     """Write docs/evaluation.md. ``campaign``: the lines about simulations with random faults."""
-    losses = cell_text([m.loss for m in results], "{:.0%}")
+    least = min(m.loss for m in results)
+    calm = [m for m in results if m.loss == least]
+    lossy = [m for m in results if m.loss > least]
     lines = [
         _INTRODUCTION,
         *([_LARGE_SWARMS] if any(m.nodes >= LARGE for m in results) else []),
-        f"Each cell gives the range over packet losses of {losses}, and over {_seeds(results)}.", "",
-        "| nodes | clients | kind | " + " | ".join(name for name, _, _ in _COLUMNS) + " |",
-        "| --- | --- | --- |" + " --- |" * len(_COLUMNS),
-    ]  # fmt: skip
+        f"Each cell gives the range over its losses, and over {_seeds(results)}.\n",
+        _ABOUT_MESSAGES,
+        *_table(calm, _MESSAGES),
+        *_table(lossy, _MESSAGES),
+        _ABOUT_SERVICE,
+        *_table(calm, _SERVICE),
+        *_table(lossy, _SERVICE),
+        *(f"![{name}](images/{stem}.svg)\n" for stem, name in PLOTS),
+        _ABOUT_COST,
+        *_table([m for m in calm if m.kind == "ours"], _COST),
+        *campaign,
+    ]
+    path.write_text("\n".join(lines).rstrip() + "\n")
+
+
+def _table(results: Sequence[Measurement], columns: _Columns) -> list[str]:
+    """Format one row for each size and kind of swarm; nothing without results."""
     cells: dict[tuple[int, int, str], list[Measurement]] = {}
     for m in results:
         cells.setdefault((m.nodes, m.clients, "ddhcp" if m.kind == "ours" else m.kind), []).append(m)
+    lines = [
+        "| nodes | clients | kind | loss | " + " | ".join(name for name, _, _ in columns) + " |",
+        "| --- | --- | --- | --- |" + " --- |" * len(columns),
+    ]
     for (nodes, clients, kind), cell in sorted(cells.items()):
-        texts = [cell_text([getattr(m, field) for m in cell], form) for _, field, form in _COLUMNS]
-        lines.append(f"| {nodes} | {clients:,} | {kind} | " + " | ".join(texts) + " |")
-    lines += ["", *(f"![{name}](images/{stem}.svg)\n" for stem, name in PLOTS), *campaign]
-    path.write_text("\n".join(lines).rstrip() + "\n")
+        losses = cell_text([m.loss for m in cell], "{:.0%}")
+        texts = [cell_text([getattr(m, field) for m in cell], form) for _, field, form in columns]
+        lines.append(f"| {nodes} | {clients:,} | {kind} | {losses} | " + " | ".join(texts) + " |")
+    return [*lines, ""] if cells else []
 
 
 def _seeds(results: Sequence[Measurement]) -> str:

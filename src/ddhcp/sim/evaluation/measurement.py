@@ -1,17 +1,17 @@
 """Measure a swarm in a fixed scenario.
 
 Nodes boot, clients arrive and the swarm idles. The node with most leases fails and its clients roam. Then the swarm is
-partitioned and heals.
+partitioned and heals. In a second run, all nodes boot together while their clients wait.
 """
 
 from __future__ import annotations
 
 import math
+import resource
 import statistics
 import time
 from dataclasses import dataclass
 
-from ..checks.ownership import IdleTraffic
 from ..client import Client
 from ..setup import Setup
 from ..simulation import Simulation
@@ -27,7 +27,9 @@ HEALING_S = 480.0  # until the dead owner's claims have expired
 LARGE = 1000  # nodes from which the scenario is shortened
 LARGE_QUIET_S, LARGE_HEALING_S = 100.0, 180.0
 REST_S = 60.0  # how long a swarm must be stable to count as converged
-CLIENTS_PER_NODE = 2
+CLIENTS_PER_NODE = 4
+TOGETHER_S = 2.0  # within which all nodes boot after a power cut
+PATIENCE_S = 900.0  # for the last client after that
 
 
 @dataclass(frozen=True)
@@ -35,7 +37,8 @@ class Measurement:
     """The results of one simulation run. ``converged_s`` is None if the swarm did not converge.
 
     ``kept_after_death`` and ``kept_for_good`` are the shares of the dead owner's clients that have their addresses
-    three minutes later and at the end.
+    three minutes later and at the end. ``messages_per_allocation`` includes the nodes' start. ``node_mb`` is valid only
+    for the first run of a process.
     """
 
     kind: str
@@ -54,6 +57,30 @@ class Measurement:
     kept_for_good: float
     converged_s: float | None
     took_s: float
+    start_messages_per_node: float = math.nan
+    arrival_messages_per_allocation: float = math.nan
+    idle_unicasts_per_s: float = math.nan
+    boot_wait_p50_s: float = math.nan
+    boot_wait_max_s: float = math.nan
+    received_per_node: float = math.nan
+    cpu_us_per_received: float = math.nan
+    node_mb: float = math.nan
+
+
+@dataclass(frozen=True)
+class Sent:
+    """The messages of all nodes in one phase of the scenario."""
+
+    multicasts: int
+    unicasts: int
+
+    @property
+    def total(self) -> int:
+        """The messages of both kinds."""
+        return self.multicasts + self.unicasts
+
+    def __sub__(self, earlier: Sent) -> Sent:
+        return Sent(self.multicasts - earlier.multicasts, self.unicasts - earlier.unicasts)
 
 
 def setup_for(kind: str, nodes: int, loss: float, clients: int) -> Setup:
@@ -68,43 +95,100 @@ def setup_for(kind: str, nodes: int, loss: float, clients: int) -> Setup:
 def measure(kind: str, nodes: int, loss: float, seed: int, clients: int = CLIENTS_PER_NODE) -> Measurement:
     """Measure one configuration and seed, with ``clients`` per node."""
     began_at = time.process_time()
-    simulation = Simulation(setup_for(kind, nodes, loss, clients), seed)
-    simulation.network.unicast_faults.loss = loss
-    _arrive(simulation)
+    before_mb = _peak_mb()
+    setup = setup_for(kind, nodes, loss, clients)
+    simulation = _simulation(setup, seed)
+    start, arrival, idle = calm_phases(simulation)
     allocations = max(1, simulation.allocations)
-    messages = simulation.network.multicasts + simulation.network.unicasts
     latencies = sorted(simulation.latencies_s)
-    idle = _be_quiet(simulation)
+    node_mb = (_peak_mb() - before_mb) / nodes
+    received = simulation.network.deliveries
+    calm_cpu_s = time.process_time() - began_at
     refusals, orphaned = _lose_owner(simulation)
     kept = _kept(simulation, orphaned)
     converged_s = _cut_and_heal(simulation)
+    booted = _simulation(setup, seed)
+    boot_waits_s = _boot_together(booted)
     return Measurement(
-        kind=kind, nodes=nodes, loss=loss, seed=seed, clients=len(simulation.clients), allocations=allocations,
-        messages_per_allocation=messages / allocations,
+        kind=kind,
+        nodes=nodes,
+        loss=loss,
+        seed=seed,
+        clients=len(simulation.clients),
+        allocations=allocations,
+        messages_per_allocation=(start.total + arrival.total) / allocations,
         latency_p50_s=statistics.median(latencies) if latencies else math.nan,
         latency_p99_s=latencies[int(len(latencies) * 0.99)] if latencies else math.nan,
-        idle_packets_per_s=idle.packets_per_s, duplicate_address_seconds=simulation.addresses.duplicate_seconds,
-        refusals_after_death=refusals, kept_after_death=kept,
-        kept_for_good=_kept(simulation, orphaned), converged_s=converged_s,
+        idle_packets_per_s=idle.multicasts / _quiet_s(setup),
+        duplicate_address_seconds=simulation.addresses.duplicate_seconds + booted.addresses.duplicate_seconds,
+        refusals_after_death=refusals,
+        kept_after_death=kept,
+        kept_for_good=_kept(simulation, orphaned),
+        converged_s=converged_s,
         took_s=time.process_time() - began_at,
-    )  # fmt: skip
+        start_messages_per_node=start.total / nodes,
+        arrival_messages_per_allocation=arrival.total / allocations,
+        idle_unicasts_per_s=idle.unicasts / _quiet_s(setup),
+        boot_wait_p50_s=statistics.median(boot_waits_s),
+        boot_wait_max_s=max(boot_waits_s),
+        received_per_node=received / nodes,
+        cpu_us_per_received=calm_cpu_s / max(1, received) * 1e6,
+        node_mb=node_mb,
+    )
 
 
-def _arrive(simulation: Simulation) -> None:
+def _simulation(setup: Setup, seed: int) -> Simulation:
+    simulation = Simulation(setup, seed)
+    simulation.network.unicast_faults.loss = setup.loss
+    return simulation
+
+
+def _peak_mb() -> float:
+    return resource.getrusage(resource.RUSAGE_SELF).ru_maxrss * 1024 / 1e6
+
+
+def start_s(setup: Setup) -> float:
+    """Return the length of the first phase, after which even a classic node has a block."""
+    return BOOT_S + setup.block_timeout_s + 2 * setup.tentative_timeout_s
+
+
+def _quiet_s(setup: Setup) -> float:
+    return QUIET_S if setup.nodes < LARGE else LARGE_QUIET_S
+
+
+def calm_phases(simulation: Simulation) -> tuple[Sent, Sent, Sent]:
+    """Run the phases without faults: the nodes start, the clients arrive, and the clients only renew."""
     simulation.start_all(BOOT_S)
-    simulation.run_for(BOOT_S + simulation.setup.block_timeout_s + 2 * simulation.setup.tentative_timeout_s)
+    start = _count(simulation, start_s(simulation.setup))
+    _let_arrive(simulation, ARRIVAL_S)
+    arrival = _count(simulation, ARRIVAL_S + SETTLE_S)
+    return start, arrival, _count(simulation, _quiet_s(simulation.setup))
+
+
+def _count(simulation: Simulation, seconds: float) -> Sent:
+    network = simulation.network
+    before = Sent(network.multicasts, network.unicasts)
+    simulation.run_for(seconds)
+    return Sent(network.multicasts, network.unicasts) - before
+
+
+def _let_arrive(simulation: Simulation, within_s: float) -> None:
     rng = simulation.stream("arrivals")
     for client in simulation.clients.values():
         client.stop_random_actions()
         host = simulation.random_host(rng, None)
-        simulation.engine.after(rng.random() * ARRIVAL_S, client.join, host)
-    simulation.run_for(ARRIVAL_S + SETTLE_S)
+        simulation.engine.after(rng.random() * within_s, client.join, host)
 
 
-def _be_quiet(simulation: Simulation) -> IdleTraffic:
-    simulation.idling.begin()
-    simulation.run_for(QUIET_S if simulation.setup.nodes < LARGE else LARGE_QUIET_S)
-    return simulation.idling.end(check=False)
+def _boot_together(simulation: Simulation) -> list[float]:
+    """Boot all nodes at once with empty stores. Returns each client's wait, infinity if it was not served."""
+    simulation.start_all(TOGETHER_S)
+    simulation.run_for(TOGETHER_S)
+    _let_arrive(simulation, TOGETHER_S)
+    clients = simulation.clients.values()
+    while simulation.now < PATIENCE_S and not all(client.is_served for client in clients):
+        simulation.run_for(1.0)
+    return simulation.latencies_s + [math.inf for client in clients if not client.is_served]
 
 
 def _lose_owner(simulation: Simulation) -> tuple[int, dict[int, int]]:
