@@ -43,8 +43,10 @@ def lines() -> Lines:
 
 
 @pytest.fixture
-def make_hooks(lines: Lines, tmp_path: Path) -> Iterator[Callable[[str], Hooks]]:
+def make_hooks(lines: Lines, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Callable[[str], Hooks]]:
     """Yield a factory for hooks that run a shell script, and kill the remaining processes afterwards."""
+    for name in [name for name in os.environ if name.startswith("DDHCP_")]:  # a hook inherits the tests' own switches
+        monkeypatch.delenv(name)
     made: list[Hooks] = []
 
     def make(script: str) -> Hooks:
