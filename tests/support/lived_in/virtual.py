@@ -38,7 +38,7 @@ class LivedInLan(ManagedLan6):
         self._blank = self.nodes[0].config
         self.servers[0].ask("config-apply", toml=shared_configuration("client0"))
         self.pass_time(30)
-        self.residents = Residents(self._send)
+        self.residents = Residents(self.deliver)
         self.residents.move_in()
         self.router = self.client()
         self.router.boot()
@@ -80,7 +80,8 @@ class LivedInLan(ManagedLan6):
             if _link(effect.link, number).address == effect.address and not self.is_lan_split:
                 self.feed(number, e.DhcpReceived(effect.link, effect.payload, effect.source, effect.address))
 
-    def _send(self, device: Device, message: Message, to: int) -> Message | None:
+    def deliver(self, device: Device, message: Message, to: int) -> Message | None:
+        """Send a device's message on its link, and return the first reply."""
         name = "guest0" if device.link == GUESTS else "client0"
         self.answers.clear()
         for number in self.running():

@@ -65,6 +65,10 @@ class Exchange(ClientRequest):
         """Return whether the client is certain to get its reserved address once another one is refused."""
         return True
 
+    def fits_link(self, address: Address, now: float) -> bool:
+        """Return whether the requested ``address`` can be valid on the client's link, whichever server leased it."""
+        return address in self.policy.network
+
     def relay_fields(self) -> dict[str, object]:
         """Return the log fields for the request's relay agent, if they are not among the client's."""
         return {}

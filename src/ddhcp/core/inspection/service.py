@@ -28,6 +28,8 @@ _MAC_SIZE: Final = 6
 
 # Reasons for silence that lie with this node, and hit any client.
 _CANNOT_SERVE: Final = frozenset({"no-free-address", "too-many-waiting", "not-promised"})
+# Reasons for silence towards another server's client. If that server does not answer, a DISCOVER follows.
+_LEFT_TO_OTHERS: Final = frozenset({"other-server-chosen", "not-ours"})
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,7 +72,7 @@ class ServiceView:
 
 
 def _is_refusal(decision: Decision) -> bool:
-    wants_address = decision.message in ("DISCOVER", "REQUEST", "BOOTP") and decision.reason != "other-server-chosen"
+    wants_address = decision.message in ("DISCOVER", "REQUEST", "BOOTP") and decision.reason not in _LEFT_TO_OTHERS
     return wants_address and decision.outcome in ("ignored", "refused", "waiting")
 
 

@@ -8,6 +8,7 @@ from ....dhcp import Message
 from ....dhcp import constants as c
 from ....primitives.identifiers import NO_ADDRESS, Address
 from ...events import ClientLink, DhcpReceived
+from ...pool import FIRST_SLOT
 from ...state.component import Component, State
 from ..exchange import Exchange
 from ..replies4 import Exchange4, Replies4
@@ -85,8 +86,21 @@ class Admission(Component):
         request = exchange.request
         if request.message_type == c.REQUEST and self._policies.names_other_server(request, exchange.policy):
             self._load_balancer.on_server_selected(exchange, request.server_identifier or 0, now)
+        address = exchange.requested or exchange.in_use
+        if request.message_type == c.REQUEST and self.is_left_to_accepted_server(exchange, address, now):
+            self._decisions.note(exchange.chaddr, now, "REQUEST", "ignored", "not-ours", address)
+            return
         exchange.on_ignored(reason, NO_ADDRESS, now)
         self._decisions.note_scope(exchange.chaddr, self._leases.plan.address_in(exchange.policy.scope))
+
+    def is_left_to_accepted_server(self, exchange: Exchange, address: Address, now: float) -> bool:
+        """Return whether one of ``accepted-servers`` may have leased an address. Relays take it to any subnet."""
+        accepted = self._context.config.policy.accepted_servers
+        if not any(isinstance(server, bytes) == (address >= FIRST_SLOT) for server in accepted):
+            return False
+        plan = self._leases.plan
+        is_planned = plan.is_in_ranges(address) or plan.reservation(address) is not None
+        return not is_planned and self._leases.binding(address) is None and exchange.fits_link(address, now)
 
     def _note_arrival(self, request: Message, link: ClientLink, now: float) -> None:
         self._context.absence.broadcast_heard_at = now

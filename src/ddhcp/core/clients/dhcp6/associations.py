@@ -79,6 +79,11 @@ class IaExchange(Exchange):
     def prefix_lifetime_s(self, address: Address, now: float) -> float:
         return self._owner.prefix_lifetime_s(address, now)
 
+    def fits_link(self, address: Address, now: float) -> bool:
+        ia = self._association.ia
+        is_prefix = ia.kind == c.OPT_IA_PD  # a delegated prefix lies outside the subnets of the link
+        return is_prefix or self._owner.are_on_link(self._transaction, _named(ia), now)
+
     def refreshed(self) -> Exchange | None:
         return self if self._owner.transactions.is_current(self._transaction) else None
 

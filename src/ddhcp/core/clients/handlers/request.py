@@ -229,14 +229,20 @@ class RequestHandler(Component):
         if refusal is Refusal.PARTNER_DIFFERS:
             exchange.on_ignored(refusal.value, address, now)
             return
-        is_foreign_network = address not in exchange.policy.network or address in self._context.pool
-        may_refuse = self._context.config.policy.authoritative and (is_foreign_network or request_type is RENEWING)
+        may_refuse = self._context.config.policy.authoritative and (
+            request_type is RENEWING or not self._may_be_from_other_server(exchange, address, now)
+        )
         is_ours = request_type is SELECTING or refusal is Refusal.RESERVED_FOR_ANOTHER
         if is_ours or may_refuse or self._has_record(exchange, address):
             self._replies.nak(exchange, refusal.value, address, now)
             return
         self._context.count_for(address, "unknown_address")
         self._decisions.note(exchange.chaddr, now, "REQUEST", "ignored", "not-ours", address)
+
+    def _may_be_from_other_server(self, exchange: Exchange, address: Address, now: float) -> bool:
+        """Return whether a server outside the swarm may rightly have leased ``address`` to the client."""
+        is_beside_pool = address in exchange.policy.network and address not in self._context.pool
+        return is_beside_pool or self._admission.is_left_to_accepted_server(exchange, address, now)
 
     def _has_record(self, exchange: Exchange, address: Address) -> bool:
         """Return whether the client had ``address``, or has another lease, and ``address`` is ours to lease."""
