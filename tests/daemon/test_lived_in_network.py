@@ -9,6 +9,7 @@ import pytest
 
 from ddhcp.dhcp6.constants import SOLICIT
 from ddhcp.settings import parse
+from ddhcp.sim.disk import Disk
 from support.lived_in.network import (
     ANNEX,
     DEVICES,
@@ -216,3 +217,20 @@ def test_partners_with_different_lead_times_both_say_so(lived_in: LivedInLan) ->
     lived_in.pass_time(30)
     for server in (0, 1):
         assert "failover.lead-time differs: 600s at attic; 3600s at cellar." in said(server)
+
+
+def test_retire_and_peer_down_name_a_longer_wait_that_already_runs(lived_in: LivedInLan) -> None:
+    lived_in.stop(1)
+    lived_in.kill(0)
+    lived_in.start(1)
+    lived_in.restart(0, Disk())
+    survivor = lived_in.manage_anew(0)
+    lived_in.pass_time(30)
+    lived_in.kill(1)
+    answers = [" ".join(survivor.ctl(command, "cellar").split()) for command in ("peer-down", "retire")]
+    lived_in.run_for(700)
+    assert not lived_in.residents.boot(newcomer(1))
+    survivor.json("end-wait")
+    assert lived_in.residents.boot(newcomer(1))
+    for answer in answers:
+        assert re.search(f"another 7d 03h in {HOME}0/24.*`ddhcpctl end-wait`.*takes over.*another 10m", answer)

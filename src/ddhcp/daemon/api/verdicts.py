@@ -20,7 +20,7 @@ from .health import MAX_NAMED
 from .muted import MUTED
 from .redundancy import label, labels, takeover_needs, wait_s
 from .rows import address_text
-from .waits import takeover_text, wait_rows
+from .waits import verdict_text, wait_rows
 
 if TYPE_CHECKING:
     from ...control_protocol import replies
@@ -42,7 +42,7 @@ def declare_peer_down(
         "lead_time_s": node.config.lead_time_s,
         "wait_s": math.ceil(wait_s(view)),
         "waits": wait_rows(view),
-        "takeover": takeover_text(view),
+        "takeover": verdict_text(view),
         "needs": takeover_needs(view),
     }
 
@@ -58,7 +58,7 @@ def retire_peer(
         "name": peer.name or None,
         "address": address_text(peer.address),
         "waits": wait_rows(view),
-        "takeover": takeover_text(view),
+        "takeover": verdict_text(view),
     }
 
 

@@ -161,6 +161,14 @@ def takeover_text(view: RedundancyView) -> str | None:
     return " ".join(describe_waits(waits) for waits in kinds if waits) or None
 
 
+def verdict_text(view: RedundancyView) -> str | None:
+    """Describe every wait that delays the use of a lost server's addresses, this server's own waits first."""
+    texts = [describe_waits(waits) for kind in (ALL_FREE, OWN_FREE) if (waits := _for(view, kind))]
+    if texts:
+        texts.append("Addresses that this server takes over there are withheld at least as long.")
+    return " ".join(filter(None, [*texts, takeover_text(view)])) or None
+
+
 def wait_problems(view: RedundancyView, needed: list[str]) -> Iterator[Problem]:
     """Yield a warning for each kind of withheld addresses. ``needed``: the missing partners that delay a takeover."""
     if waits := _for(view, ALL_FREE):
