@@ -234,3 +234,18 @@ def test_retire_and_peer_down_name_a_longer_wait_that_already_runs(lived_in: Liv
     assert lived_in.residents.boot(newcomer(1))
     for answer in answers:
         assert re.search(f"another 7d 03h in {HOME}0/24.*`ddhcpctl end-wait`.*takes over.*another 10m", answer)
+
+
+def test_a_range_that_is_moved_during_a_wait_is_reported_with_that_wait(lived_in: LivedInLan) -> None:
+    lived_in.kill(1)
+    lived_in.pass_time(65)
+    lived_in.servers[0].json("retire", "cellar")
+    lived_in.join()
+    moved = f'[[subnet]]\nnetwork = "{HOME}0/24"\nranges = "{HOME}60-{HOME}63"'
+    lived_in.servers[0].ask("config-apply", toml=moved, prune=True)
+    for _ in range(5):
+        assert not lived_in.residents.boot(newcomer(1))
+    for number in lived_in.running():
+        texts = {x["name"]: x["text"] for x in lived_in.servers[number].ask("status")["problems"]}
+        assert "4 free addresses for another" in texts["clients-unanswered"]
+        assert "withheld for another" in texts["takeover-pending"]

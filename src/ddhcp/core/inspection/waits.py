@@ -11,6 +11,7 @@ from ...primitives.identifiers import HOME_SCOPE, Address, BlockIndex, NodeIdent
 from ..authority.standing import DEMOTED
 from ..authority.waits import ENDED, PARTNERS_FREE, REASONS, SERVED_ALONE, TAKEN_OVER, Wait
 from ..identity.peer import address_text
+from ..state.blocks import BlockState
 from ..state.component import Component
 from ..state.lease import KEPT, SELF, Lease
 from ..state.relation import is_listed
@@ -179,14 +180,25 @@ class WaitInspection(Component):
         missing = dict.fromkeys([row.node for row in self._ledger.rows.values() if row.loss is not None])
         if now >= self._ledger.leases_end_at and not self._partners.was_replaced:
             return
+        inquired = self._inquired_blocks()
         for scope in plan.scope_numbers:
             free = self._table.free.sample(random.Random(0), SAMPLED_BLOCKS, plan.blocks_of(scope))
+            free += inquired.get(scope, [])[:SAMPLED_BLOCKS]
             for index in free[:1]:
                 yield index, self._for_all_blocks(index, now)
                 for node in missing:
                     wait = self._waits.for_share(node, index)
                     if now < wait.ends_at and any(node in self._arbitration.missing_claimants(x, now) for x in free):
                         yield index, wait
+
+    def _inquired_blocks(self) -> dict[ScopeNumber, list[BlockIndex]]:
+        """Return the blocks that some node tries to claim. A wait can keep such a claim from succeeding."""
+        found: dict[ScopeNumber, list[BlockIndex]] = {}
+        for index, block in self._table.known.items():
+            if block.state in (BlockState.TENTATIVE, BlockState.CLAIMING) and not self._leases.has_block(index):
+                for scope in self._leases.plan.scopes_in(index):
+                    found.setdefault(scope, []).append(index)
+        return found
 
     def _for_all_blocks(self, index: BlockIndex, now: float) -> Wait:
         return self._unless_demoted(self._waits.for_own_share(index, now))
