@@ -249,3 +249,14 @@ def test_a_range_that_is_moved_during_a_wait_is_reported_with_that_wait(lived_in
         texts = {x["name"]: x["text"] for x in lived_in.servers[number].ask("status")["problems"]}
         assert "4 free addresses for another" in texts["clients-unanswered"]
         assert "withheld for another" in texts["takeover-pending"]
+
+
+@pytest.mark.parametrize(
+    "setting",
+    ["dhcp.next-server", "options.tftp-server-name", '[[class]]\nname = "pxe"\nvendor-class = "PXE"\noptions.66'],
+)
+def test_a_boot_server_inside_a_range_is_not_leased(lived_in: LivedInLan, setting: str) -> None:
+    server = min(free_at_home(lived_in))
+    lived_in.servers[0].ask("config-apply", toml=f'{setting} = "{server}"', merge=True)
+    fill(lived_in)
+    assert free_at_home(lived_in) == [server]

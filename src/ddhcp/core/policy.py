@@ -132,6 +132,7 @@ class Policy:
     ``serves_options6``: DHCPv6 clients get options also on a link without an IPv6 subnet.
     ``followed6``: the subnets ``::/64``. A node adds one to ``subnets6`` for each prefix that they follow.
     ``accepted_servers``: the IPv4 addresses and DUIDs of foreign servers that are meant to serve the same clients.
+    ``tftp_server``: the global option 66. An address there is not leased.
     ``hosts``: the indices of ``reservations``; built anew unless the given table is of that very tuple.
     """
 
@@ -160,6 +161,7 @@ class Policy:
     serves_options6: bool = False
     followed6: tuple[Subnet6, ...] = ()
     accepted_servers: tuple[int | bytes, ...] = ()
+    tftp_server: bytes = b""
     slots: SlotPlan | None = field(init=False, repr=False, compare=False)
 
     def __post_init__(self) -> None:

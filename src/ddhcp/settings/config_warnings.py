@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from ipaddress import IPv4Address, IPv6Address, ip_address
 
-from ..core.clients.subnets.boot_server import literal_address, needs_boot_server
+from ..core.clients.subnets.boot_server import needs_boot_server
+from ..core.definitions.profile import literal_address
 from ..dhcp.constants import OPT_DNS, OPT_TFTP_SERVER
 from . import dhcp, names
 from .families import is_inside

@@ -12,7 +12,7 @@ from ..core import policy as core
 from ..core.errors import ConfigError
 from ..core.ipv6.prefix import ANY_LINK, Prefix, Range6
 from ..core.pool import Pool
-from ..dhcp.constants import OPT_DOMAIN_NAME, OPT_SERVER_ID
+from ..dhcp.constants import OPT_DOMAIN_NAME, OPT_SERVER_ID, OPT_TFTP_SERVER
 from ..primitives.identifiers import Address
 from . import dhcp, names, options6
 from .addresses import AddressRange
@@ -152,6 +152,7 @@ def _read(settings: Settings) -> _Result:
             rapid_commit=settings[dhcp.RAPID_COMMIT],
             trusts_option_82=settings[dhcp.TRUST_OPTION_82],
             accepted_servers=tuple(x if isinstance(x, bytes) else int(x) for x in settings[dhcp.ACCEPTED_SERVERS]),
+            tftp_server=bytes(settings[dhcp.GLOBAL_OPTIONS].get(OPT_TFTP_SERVER, b"")),
             subnet_selection=settings[dhcp.SUBNET_SELECTION],
             leasequery_sources=_networks(settings[dhcp.LEASEQUERY_SOURCES]),
             conflicts=core.Conflicts(

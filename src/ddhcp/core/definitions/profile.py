@@ -5,6 +5,7 @@ from __future__ import annotations
 import enum
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from ipaddress import IPv4Address
 from typing import Final
 
 from ..errors import ConfigError
@@ -84,3 +85,11 @@ class Profile:
             raise ConfigError(f"boot server name is longer than {_SERVER_NAME_MAX} bytes")
         if self.v6only_wait_s is not None and not 0 <= self.v6only_wait_s <= 0xFFFFFFFF:
             raise ConfigError(f"IPv6-only wait {self.v6only_wait_s} s does not fit option 108")
+
+
+def literal_address(name: bytes) -> int:
+    """Return the IPv4 address that a server's name spells out, else 0."""
+    try:
+        return int(IPv4Address(name.strip(b" \0").decode()))
+    except ValueError:
+        return 0

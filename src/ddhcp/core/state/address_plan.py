@@ -7,10 +7,11 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from typing import Final
 
-from ...dhcp.constants import OPT_ROUTER
+from ...dhcp.constants import OPT_ROUTER, OPT_TFTP_SERVER
 from ...primitives.identifiers import HOME_SCOPE, Address, BlockIndex, ScopeNumber
 from ..address_set import AddressSet, Span, addresses_between
 from ..compat.older_versions import plan_digest
+from ..definitions.profile import literal_address
 from ..host_table import is_edge
 from ..ipv6.binding import NOWHERE, Binding6
 from ..ipv6.prefix import Prefix
@@ -352,10 +353,15 @@ def _routers(policy: Policy) -> Iterator[Address]:
 
 
 def _boot_servers(policy: Policy) -> Iterator[Address]:
-    """Return the boot servers (``next-server``) of all clients, subnets, classes and reservations."""
-    if policy.everyone.next_server:
-        yield Address(policy.everyone.next_server)
+    """Return the boot servers of all clients, subnets, classes and reservations, in whichever field they are named."""
+    profiles = [policy.everyone]
     for group in (policy.subnets, policy.classes, policy.hosts.special):
-        for each in group:
-            if each.profile.next_server:
-                yield Address(each.profile.next_server)
+        profiles += [each.profile for each in group]
+    names = {policy.tftp_server}
+    for profile in profiles:
+        names.update((profile.server_name or b"", profile.options.get(OPT_TFTP_SERVER, b"")))
+        if profile.next_server:
+            yield Address(profile.next_server)
+    for name in names:
+        if address := literal_address(name):
+            yield Address(address)

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from ipaddress import IPv4Address
 
 from ....dhcp import constants as c
+from ...definitions.profile import literal_address
 
 
 def default_boot_server(boot_file: bytes, server_name: bytes, options: Mapping[int, bytes], own: int) -> int:
@@ -21,11 +21,3 @@ def needs_boot_server(boot_file: bytes, options: Mapping[int, bytes]) -> bool:
     """Return whether a client gets a boot file that is not a URL."""
     name = boot_file or options.get(c.OPT_BOOT_FILE, b"")
     return bool(name) and b"://" not in name
-
-
-def literal_address(name: bytes) -> int:
-    """Return the IPv4 address that a server's name spells out, else 0."""
-    try:
-        return int(IPv4Address(name.strip(b" \0").decode()))
-    except ValueError:
-        return 0
