@@ -84,6 +84,10 @@ def test_every_way_has_the_same_rules_for_a_reservation(attic, way):
                 reserve(attic, way, **fields)
 
 
+def test_networks_with_a_subnet_limit_new_devices_without_a_warning(attic):
+    assert "warning" not in attic.ctl("config", "set", f"new-device-subnets=192.168.0.0/16,{HOME}0/24,{PREFIX}/48")
+
+
 def test_a_global_range_moves_that_of_its_subnet(network, attic):
     assert f"subnet {GUESTS}0/24" in attic.ctl("config", "set", f"ranges={GUESTS}200-{GUESTS}209")
     network.pass_time(30)
@@ -116,6 +120,7 @@ def test_a_global_range_moves_that_of_its_subnet(network, attic):
         ("dhcp.lease-time = 12", "dhcp.lease-time: with leases of 12 seconds"),
         (f'reservation = [{{ mac = "{MAC}", lease-time = 5 }}]', f"reservation {MAC}: lease-time: "),
         ('dhcp.ranges = "192.168.1.20-192.168.1.29"', "has no effect"),
+        ('alerts.new-device-subnets = "10.9.0.0/24"', "10.9.0.0/24 contains no subnet"),
     ],
 )
 def test_the_preview_warns_of_a_harmful_edit_once(attic, tmp_path, text, warning):

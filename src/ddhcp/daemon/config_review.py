@@ -106,13 +106,23 @@ def _about_subnets(settings: Settings, config: NodeConfig, site: Site) -> Iterat
     reach = node.subnets.reach
     tables = {str(each.get(dhcp.SUBNET_NETWORK)): each for each in settings.all_of(dhcp.SUBNET)}
     addresses = {name: AddressSet([(x, x) for x in _ip_addresses(each)]) for name, each in site.servers.items()}
-    for subnet in reach.subnets():
+    subnets = reach.subnets()
+    yield from _about_new_devices(settings, subnets, site)
+    for subnet in subnets:
         if subnet.key is None or not (site.links6 if subnet.is_ipv6 else site.links):
             continue
         if subnet.is_served:
             yield from _about_options(subnet, reach.told(subnet), site.servers)
         if site.servers and subnet.network in tables:
             yield from _about_servers(settings, tables[subnet.network], addresses)
+
+
+def _about_new_devices(settings: Settings, subnets: Sequence[SubnetReach], site: Site) -> Iterator[Problem]:
+    for network in settings[schema.NEW_DEVICE_SUBNETS]:
+        knows_links = site.links if network.version == 4 else site.links6  # a link can imply a subnet
+        if knows_links and not any(ip_network(each.network).overlaps(network) for each in subnets):
+            reason = f"{network} contains no subnet, and so no new device; choose from `ddhcpctl subnets`"
+            yield Problem(reason, schema.NEW_DEVICE_SUBNETS.place)
 
 
 def _about_options(subnet: SubnetReach, told: Told, servers: Servers) -> Iterator[Problem]:
