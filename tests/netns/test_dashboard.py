@@ -232,6 +232,7 @@ def test_only_evidence_for_every_subnet_is_called_redundant(site: Site, page: Pa
     page.route("**/api/v1/status", lambda route: route.fulfill(json=status))
     for subnets, states, unreplicated, headline, detail in (
         ({}, ["up", "up"], 0, "Redundant", "In every subnet"),
+        ({"redundant": 0}, ["up"], 0, "Nothing to lease", "No subnet has a range or a reserved address"),
         ({"unproven": 1}, ["up"], 0, "Unproven", "1 of 3 subnets has no evidence"),
         ({"single": 2}, ["up"], 0, "Not redundant", "2 of 4 subnets have only one server"),
         ({"none": 1}, ["up"], 0, "Not redundant", "has no server"),

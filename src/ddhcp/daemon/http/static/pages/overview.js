@@ -28,7 +28,7 @@ function verdict({ data, error }) {
   const up = peers.filter((peer) => peer.state === "up");
   const total = redundant + unproven + single + none;
   const some = (number, what) => `${count(number)} of ${plural(total, "subnet")} ${number === 1 ? "has" : "have"} ${what}.`;
-  if (!total) return [null, "No subnets", "There are no addresses to lease."];
+  if (!total) return [null, "Nothing to lease", "No subnet has a range or a reserved address."];
   if (none) return ["failing", "Not redundant", some(none, "no server")];
   if (data.replicas === 0) return ["warning", "Not redundant", "Replication is turned off (swarm.replicas)."];
   if (up.length && !unreplicated && !peers.some((peer) => peer.partner) && redundant < total) {
