@@ -1,5 +1,6 @@
 """A DHCP server outside the swarm that wins devices is named in the status, and nothing else is."""
 
+import contextlib
 import random
 import re
 from ipaddress import IPv4Address
@@ -10,12 +11,12 @@ from ddhcp.core import NodeConfig, Pool
 from ddhcp.core import events as e
 from ddhcp.core.membership.foreign_servers import MAX_SERVERS, MAX_WINS, WIN_LASTS_S
 from ddhcp.daemon.alerts.episodes import Episodes
-from ddhcp.daemon.api.rivals import rival_problems
 from ddhcp.dhcp import constants as c
 from ddhcp.dhcp6 import constants as c6
 from support.dhcp6 import NA, ia
 from support.lived_in.network import ANNEX, GUESTS, HOME, Device, newcomer
 from support.lived_in.virtual import lived_in
+from support.managed_lan6 import Server
 from support.segment import say
 from support.virtual_lan import VirtualLan, mac
 from support.virtual_swarm import VirtualSwarm
@@ -167,10 +168,35 @@ def test_a_day_of_the_lived_in_network_raises_no_finding(lived_in):
 
 
 class Mesh(VirtualSwarm):
-    """Two nodes share one address, and the third has its own."""
+    """Nodes with clients of their own. ``hosts``: the last byte of each node's address on its client link."""
+
+    def __init__(self, hosts, directory, resources):
+        self.servers = {}
+        self._hosts = hosts
+        self._directory = directory
+        self._resources = resources
+        super().__init__(len(hosts), NodeConfig(Pool(0x0A000000, 20, 32), lease_time_s=3600, heartbeat_s=60))
+
+    def time(self):
+        return self.now
+
+    def _boot(self, number, *, has_carrier=True):
+        directory = self._directory / f"{self.now:.0f}"
+        directory.mkdir(exist_ok=True)
+        self.servers[number] = Server(self, number, directory, self._resources)
+        super()._boot(number, has_carrier=has_carrier)
+
+    def _perform(self, number, effect):
+        super()._perform(number, effect)
+        self.servers[number].on_effect(effect)
+
+    def run_for(self, seconds):
+        for server in self.servers.values():
+            server.api.cluster.run(self.now)
+        super().run_for(seconds)
 
     def client_link(self, number):
-        return e.ClientLink("client0", 0x0A000001 + max(0, number - 1), 20, mac(0xFF00 + number))
+        return e.ClientLink("client0", 0x0A000000 + self._hosts[number], 20, mac(0xFF00 + number))
 
     def ask(self, nodes, message):
         self.answers.clear()
@@ -180,9 +206,17 @@ class Mesh(VirtualSwarm):
         return self.answers[0].message if self.answers else None
 
 
+@pytest.fixture
+def mesh(hosts, tmp_path):
+    with contextlib.ExitStack() as resources:
+        yield Mesh(hosts, tmp_path, resources)
+
+
 @pytest.mark.slow
-def test_a_day_of_roaming_in_a_mesh_raises_no_finding():
-    mesh = Mesh(3, NodeConfig(Pool(0x0A000000, 20, 32), lease_time_s=3600, heartbeat_s=60))
+@pytest.mark.parametrize(("hosts", "expected"), [((1, 1, 1), set()), ((1, 1, 2), {"subnet-not-redundant"})])
+def test_a_day_of_roaming_in_a_mesh_raises_no_false_finding(mesh, expected):
+    """A node with an address of its own is a failover partner, and so should hear the clients of the others."""
+    found = set()
     rng = random.Random(1)
     leases = 0
     for step in range(DAY_S // 300):
@@ -196,6 +230,8 @@ def test_a_day_of_roaming_in_a_mesh_raises_no_finding():
             reply = mesh.ask(heard_by, say(c.REQUEST, client, xid=step, o50=offer.yiaddr, o54=offer.server_identifier))
             leases += reply is not None and reply.message_type == c.ACK
         mesh.run_for(11)
-        assert not [problem for node in mesh.nodes for problem in rival_problems(node, mesh.now)], step
+        found |= {each["name"] for server in mesh.servers.values() for each in server.ask("status")["problems"]}
+        assert found <= expected, step
         assert all(node.service.view(mesh.now).is_ok for node in mesh.nodes), step
     assert leases > 150
+    assert found == expected
