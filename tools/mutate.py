@@ -52,7 +52,7 @@ PARTS = {
     "holds": Part(
         "core/authority/waits.py core/authority/losses.py core/state/terms.py core/state/ledger.py "
         "core/state/failover_times.py",
-        "core/failover/test_holds.py core/failover/test_*waits.py",
+        "core/failover/test_rules_of_*.py",
     ),
 }
 
