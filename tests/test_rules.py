@@ -25,11 +25,12 @@ def sources() -> dict[str, str]:
             continue
         text = path.read_text()
         lines = text.splitlines()
+        marks = "".join(f"{line}\n" for line in lines if line.startswith("pytestmark"))
         for node in ast.walk(ast.parse(text)):
             if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef) and node.name.startswith("test_"):
                 first = min(each.lineno for each in (node, *node.decorator_list))
                 source = "\n".join(lines[first - 1 : node.end_lineno])
-                found[node.name] = found.get(node.name, "") + source
+                found[node.name] = found.get(node.name, "") + marks + source
     return found
 
 
@@ -69,7 +70,7 @@ def test_the_source_cites_no_rule_numbers() -> None:
 def test_each_promise_has_quick_tests() -> None:
     rows = re.findall(r"^\| (?!promise|---).+", RULES.partition("## Promises of durability")[2], re.MULTILINE)
     named = [re.findall(r"`(test_\w+)`", row) for row in rows]
-    quick = {name for name, source in sources().items() if "@pytest.mark.slow" not in source}
+    quick = {name for name, source in sources().items() if "pytest.mark.slow" not in source}
     assert len(rows) > 40
     assert all(named)
     assert set().union(*named) - quick == set()

@@ -17,7 +17,7 @@ from ddhcp.core.effects import SaveLease, SaveNode
 from ddhcp.core.records import StoredLease, StoredNode
 from ddhcp.ctl.join_token import dashboard_token
 from ddhcp.ctl.main import main as ddhcpctl
-from ddhcp.daemon.alerts import saved_state
+from ddhcp.daemon.alerts import known_devices, saved_state
 from ddhcp.daemon.api import registered_addresses
 from ddhcp.daemon.names.ddns.journal import Journal
 from ddhcp.daemon.names.ddns.records import Registration
@@ -207,6 +207,7 @@ def test_the_files_beside_the_store_are_private(tmp_path: Path) -> None:
     ConfigFile(state / "store").save(EMPTY)
     Journal(state / "journal").load()
     saved_state.save(state / "alerts", {})
+    known_devices.save(state / "devices", {}, [])
     registered_addresses._rewrite(state / "registered", [], 0.0)
     assert mode(state) == 0o700
     assert [path.name for path in state.iterdir() if mode(path) != 0o600] == []

@@ -43,7 +43,7 @@ def end(granted_at: float, lease_s: int):
 def filled(target, **fields):
     for name, value in fields.items():
         assert hasattr(target, name), name
-        setattr(target, name, value)
+        setattr(target, name, value.copy() if isinstance(value, set) else value)  # the core adds witnesses in place
     return target
 
 

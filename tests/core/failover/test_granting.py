@@ -9,6 +9,8 @@ import pytest
 from ddhcp.core import effects as f
 from ddhcp.core.bindings.client_request import Applicant, ClientRequest
 from ddhcp.core.policy import AddressRange, Limits, Policy, Reservation
+from ddhcp.core.state.ledger_encoding import read_ledger
+from ddhcp.core.state.terms import LONGEST
 from ddhcp.dhcp import Message, keys
 from ddhcp.dhcp import constants as c
 from ddhcp.swarm import command_of
@@ -91,6 +93,19 @@ def test_a_replica_confirms_a_record_only_after_the_commit() -> None:
     after_row = effects[effects.index(only(f.SaveLease, effects)[-1]) :]
     segments = [each for each in only(f.SendUnicast, after_row) if command_of(each.data) == wire.SYNC]
     assert {(each.durable, each.binding) for each in segments} == {(True, None)}
+
+
+@pytest.mark.parametrize("server", [0, 1], ids=["sender", "receiver"])
+def test_new_terms_are_stored_before_they_are_sent_or_confirmed(server: int) -> None:
+    lan, _ = with_client()
+    effects = recorded(lan, server)
+    lan.set_lease_time(2 * LEASE_S, [0])
+    lan.run_for(1)
+    segment = next(each for each in only(f.SendUnicast, effects) if command_of(each.data) == wire.SYNC)
+    node = only(f.SaveNode, effects[: effects.index(segment)])[-1].node
+    ledger = read_ledger(node.ledger, node.address, lan.now)
+    assert {row.terms.seconds[LONGEST] for row in (ledger.own, *ledger.rows.values())} == {LEASE_S, 2 * LEASE_S}
+    assert (segment.durable, segment.binding) == (True, None)
 
 
 def test_a_server_hands_over_only_after_it_has_stored_that_it_resigns() -> None:

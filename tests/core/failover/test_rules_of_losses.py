@@ -500,7 +500,7 @@ def test_a_stand_in_leaves_with_the_last_shared_block():
 
 
 @pytest.mark.parametrize(("now", "lost_at"), [(NOW + 50, EARLIER), (NOW - 50, EARLIER - 50)])
-def test_a_restart_keeps_the_ledger_and_no_loss_gets_younger(now, lost_at):
+def test_a_restart_keeps_the_ledger_and_puts_no_loss_into_the_future(now, lost_at):
     node = tables()
     partner_row(node, A, loss=COVERED)
     filled(node.ledger, agreed={LONGEST: 60}, reserved_at={ADDRESS: EARLIER}, hosts_edited_at=EARLIER)
@@ -539,6 +539,7 @@ def test_an_upgrade_derives_a_loss_from_the_end_of_its_wait(gone_at, known_until
     node = tables()
     stored = StoredPeer(A, bytes(8), known_until, **fields)
     node.losses.restore_older_loss(filled(node.peers.pin(B), gone_at=gone_at), stored, NOW)  # no partner
+    assert node.ledger.rows == {}
     for now in (NOW, NOW + 1000):
         node.losses.restore_older_loss(partner(node, A, gone_at=gone_at), stored, now)
     assert [(verdict(x.loss), x.is_partner) for x in node.ledger.rows.values()] == (

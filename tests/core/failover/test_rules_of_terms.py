@@ -4,7 +4,8 @@ from math import inf
 
 import pytest
 
-from ddhcp.core.policy import ClientClass, Network, Policy, Profile, Subnet
+from ddhcp.core.ipv6.prefix import Prefix
+from ddhcp.core.policy import ClientClass, Network, Policy, Profile, Subnet, Subnet6
 from ddhcp.core.records import StoredLease
 from ddhcp.core.state.failover_times import margin_s
 from ddhcp.core.state.ledger import NOTHING_MISSING, Loss
@@ -155,6 +156,12 @@ def test_each_subnet_has_its_own_terms():
     assert (node.times.agreed_s(LONGEST, ADDRESS), node.times.lead_s) == (30, 20)
 
 
+def test_an_ipv6_subnet_is_named_by_its_prefix():
+    subnet = Subnet6(Prefix(0x20010DB8 << 96, 64), profile=Profile(lease_time_s=60))
+    node = tables(policy=Policy(subnets6=(subnet,)))
+    assert node.ledger.own.terms.seconds[key_of(LONGEST, subnet.network.first)] == 60
+
+
 def test_a_subnet_that_fills_the_home_prefix_replaces_its_terms():
     node = tables(policy=Policy(subnets=(Subnet(Network(HOME, 24), profile=Profile(lease_time_s=60)),)))
     assert node.ledger.own.terms.seconds[LONGEST] == 60
@@ -204,3 +211,6 @@ def test_the_term_of_a_binding_falls_only_to_what_a_partner_may_still_grant(peer
     lease = binding(address=address, term_s=7000, held_until=NOW)
     node.times.lower_term(lease, renewed_s, NOW)
     assert (lease.term_s, lease.is_unsaved()) == (term_s, term_s != 7000)
+    lease.held_until = NOW
+    node.times.lower_term(lease, renewed_s, NOW)
+    assert not lease.is_unsaved(), "the next renewal needs no write"
