@@ -108,6 +108,16 @@ def test_new_terms_are_stored_before_they_are_sent_or_confirmed(server: int) -> 
     assert (segment.durable, segment.binding) == (True, None)
 
 
+def test_a_loss_is_stored_although_no_partner_is_left_to_be_told() -> None:
+    lan, _ = with_client()
+    lan.kill(1)
+    declared_at = lan.now
+    lan.declare_down(1, at=0)
+    node = lan.disks[0].node
+    (row,) = read_ledger(node.ledger, node.address, node.ledger_at).rows.values()
+    assert row.lost_at() == pytest.approx(declared_at)
+
+
 def test_a_server_hands_over_only_after_it_has_stored_that_it_resigns() -> None:
     lan, _ = with_client()
     effects = recorded(lan, 0)
