@@ -9,6 +9,7 @@ import signal
 import subprocess
 import tempfile
 import time
+from collections import Counter
 from pathlib import Path
 
 from bench.loadgen import with_children
@@ -45,18 +46,34 @@ def sleeps(pid: int) -> dict[int, int]:
     return found
 
 
-def written_bytes(pid: int) -> int:
-    """Return what a daemon and its store writer have written to disk, in whole pages; see proc_pid_io(5)."""
-    lines = (line for each in with_children(pid) for line in Path(f"/proc/{each}/io").read_text().splitlines())
-    return sum(int(line.split()[1]) for line in lines if line.startswith("write_bytes:"))
+def writes(pid: int) -> Counter[tuple[Path, str]]:
+    """Return the counters of proc_pid_io(5) for a daemon's processes and threads, by directory and name."""
+    found: Counter[tuple[Path, str]] = Counter()
+    for process in (Path(f"/proc/{each}") for each in with_children(pid)):
+        for task in (process, *(process / "task").iterdir()):
+            with contextlib.suppress(OSError):  # the thread has ended
+                for name, count in (line.split(":") for line in (task / "io").read_text().splitlines()):
+                    found[task, name] = int(count)
+    return found
+
+
+def disk_bytes(counters: Counter[tuple[Path, str]]) -> int:
+    """Return the bytes that were written, less those of the threads that wrote nothing to a disk.
+
+    ``write_bytes`` itself is too high: it counts the whole folio of the page cache, such as 64 kB for 4 kB.
+    """
+    written = {task: count for (task, name), count in counters.items() if name == "wchar"}
+    threads = {task for task in written if task.parent.name == "task"}
+    elsewhere = sum(written[task] for task in threads if not counters[task, "write_bytes"])
+    return max(0, sum(written[task] for task in written.keys() - threads) - elsewhere)
 
 
 def report(title: str, pid: int, seconds: int) -> None:
     """Watch a daemon, and print its wake-ups by thread, and its writes."""
-    sleeps_before, bytes_before = sleeps(pid), written_bytes(pid)
+    sleeps_before, writes_before = sleeps(pid), writes(pid)
     time.sleep(seconds)
     rates = {thread: (count - sleeps_before.get(thread, 0)) / seconds for thread, count in sleeps(pid).items()}
-    size = written_bytes(pid) - bytes_before
+    size = disk_bytes(writes(pid) - writes_before)
     print(title)
     for thread, rate in sorted(rates.items()):
         print(f"{rate:6.2f}  {'event loop' if thread == pid else f'thread {thread}'}")
@@ -89,7 +106,7 @@ def main() -> None:
         lan.lease(new_clients(CLIENTS), timeout_s=90)
         time.sleep(SETTLE_S)
         pid = mesh.nodes[0].process.pid
-        if not written_bytes(pid):
+        if not writes(pid)[Path(f"/proc/{pid}"), "write_bytes"]:
             parser.error(f"writes to {directory} are not counted; set TMPDIR to a directory on a disk")
         report("with a live partner", pid, seconds)
         mesh.nodes[1].stop(signal.SIGKILL)
