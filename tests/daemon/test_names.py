@@ -332,6 +332,8 @@ def test_the_file_follows_the_leases(
     daemon: Daemon, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, make_file: Callable[..., NameService]
 ) -> None:
     monkeypatch.setattr("ddhcp.daemon.names.service.INTERVAL_S", 0.05)
+    monkeypatch.setattr("ddhcp.daemon.names.collector.SCAN_INTERVAL_S", 600)
+    monkeypatch.setattr(PeerPoller, "next_round_at", lambda _: math.inf)
     path = tmp_path / "hosts"
     written = threading.Event()
     rename = os.replace
@@ -349,6 +351,7 @@ def test_the_file_follows_the_leases(
     assert path.stat().st_mode & 0o777 == 0o644
     written.clear()
     daemon.request_queue.call_soon(lambda: daemon.lease(7, b"Printer"))
+    daemon.request_queue.call_soon(lambda: names.run(daemon.now))
     assert written.wait(TIMEOUT_S)
     assert path.read_text().splitlines()[1].endswith("\tprinter.mesh.example printer")
     names.close()
@@ -389,6 +392,30 @@ def test_idle_names_wake_the_event_loop_once_per_scan(
     daemon.wait(600)
     names.publish()
     assert call.call_count == 1
+    daemon.wait(600)
+    names.run(daemon.now)  # a round of polling brings the scan along
+    names.publish()
+    assert call.call_count == 1
+
+
+def test_a_scan_does_not_undo_a_later_lease(
+    daemon: Daemon, tmp_path: Path, make_file: Callable[..., NameService], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("ddhcp.daemon.names.collector.SCAN_INTERVAL_S", 600)
+    names = make_file()
+    names.publish()
+    take_changed = daemon.leases.take_changed
+
+    def after_a_scan_and_a_lease() -> object:
+        names.run(daemon.now)
+        daemon.lease(2, b"late")
+        return take_changed()
+
+    monkeypatch.setattr(daemon.leases, "take_changed", after_a_scan_and_a_lease)
+    daemon.lease(1, b"printer")
+    for _ in range(2):
+        names.publish()
+        assert " late\n" in (tmp_path / "hosts").read_text()
 
 
 def test_an_unwritable_hosts_file_is_logged_once(
@@ -425,7 +452,25 @@ def test_reservations_have_names_without_a_lease_and_nodes_keep_theirs(
 # -- exchange between nodes -----------------------------------------------------------------------------------
 
 
-@pytest.mark.slow
+def test_the_event_loop_polls_a_peer_every_three_seconds(
+    daemon: Daemon, tmp_path: Path, make_file: Callable[..., NameService], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    peer = SimpleNamespace(address=memo(b"").source, state="up", reads_memos=True, name="partner")
+    monkeypatch.setattr(type(daemon.node.inspect), "peers", lambda *_: [peer])
+    names = make_file()
+    assert names.deadline() == math.inf
+    names.publish()
+    for label in ("laptop", "renamed"):
+        names.run(daemon.now)
+        request = messages.decode(daemon.sent.pop().data, 0)
+        reply = messages.NamesReply(request.number, 0, (NamedLease(0x0A000009, label, PRINTER, expires_at=99),))
+        daemon.exchange.receive(memo(messages.encode(reply, 0)), daemon.now)
+        names.publish()
+        assert (tmp_path / "hosts").read_text().endswith(f" {label}\n")
+        assert names.deadline() == daemon.now + 3
+        daemon.now += 3
+
+
 def test_a_peer_fetches_all_pages_although_every_other_message_is_lost(daemon: Daemon) -> None:
     names = {f"{number}".ljust(63, "x") for number in range(15)}
     for number, name in enumerate(names, 1):
@@ -436,13 +481,20 @@ def test_a_peer_fetches_all_pages_although_every_other_message_is_lost(daemon: D
         reply = messages.decode(daemon.sent[-1].data, 0)
         assert isinstance(reply, messages.NamesReply)
         if len(daemon.sent) % 2 == 0:
-            poller.receive(peer, reply)
+            poller.receive(peer, reply, daemon.now)
+
+    def poll() -> dict[bytes, list[NamedLease]]:
+        listings = poller.poll([b"peer"], [], daemon.now)
+        while poller.deadline() < math.inf:
+            daemon.now = poller.deadline()
+            poller.run(daemon.now)
+        return listings.unwrapped()
 
     poller = PeerPoller(send)
-    assert sorted(lease.label for lease in poller.poll([b"peer"], [])[b"peer"]) == sorted(names)
+    assert sorted(lease.label for lease in poll()[b"peer"]) == sorted(names)
     assert max(len(sent.data) for sent in daemon.sent) <= MAX_MEMO_BYTES
     daemon.shares_leases = False
-    assert poller.poll([b"peer"], []) == {b"peer": []}
+    assert poll() == {b"peer": []}
 
 
 def test_requests_are_authenticated_and_rate_limited(daemon: Daemon) -> None:

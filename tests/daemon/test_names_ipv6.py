@@ -167,8 +167,9 @@ def test_a_peer_fetches_all_pages_but_version_0_3_gets_no_ipv6() -> None:
     lan = Lan6(1)
     expected = {called(lan, label, kinds=(c.OPT_IA_NA,)).boot()[0]: label for label in (f"{n:x<60}" for n in range(20))}
     names = Names(lan, 0)
-    poller = PeerPoller(lambda peer, request: poller.receive(peer, names.answer(request)))
-    assert {str(ip_address(each.address)): each.label for each in poller.poll([b"p"], [])[b"p"]} == expected
+    poller = PeerPoller(lambda peer, request: poller.receive(peer, names.answer(request), 0))
+    listings = poller.poll([b"p"], [], 0).unwrapped()
+    assert {str(ip_address(each.address)): each.label for each in listings[b"p"]} == expected
     reply = names.answer(messages.NamesRequest(1, 0))
     assert (reply.leases, names.answer(messages.NamesRequest(2, reply.cursor))) == ((), messages.NamesReply(2, 0))
 

@@ -533,6 +533,8 @@ class Loop:
             deadlines.append(self._routes.deadline())
         if self._hooks is not None:
             deadlines.append(self._hooks.deadline())
+        if self._names is not None:
+            deadlines.append(self._names.deadline())
         if self._alerts is not None:
             deadlines.append(self._alerts.deadline())
         if self._new_devices is not None:
@@ -560,6 +562,8 @@ class Loop:
             self._guard.run(self._routes.run, now)
         if self._hooks is not None:
             self._guard.run(self._hooks.kill_overdue, now)
+        if self._names is not None:
+            self._guard.run(self._names.run, now)
         if self._new_devices is not None:
             self._guard.run(self._new_devices.run, now)
         if self._alerts is not None:

@@ -24,7 +24,7 @@ from .domains import Domains
 from .exchange import NameExchange
 from .first_use import FirstUseTimes
 from .hosts_file import static_names
-from .leases import NamedLease
+from .leases import NamedLease, Page
 from .messages import Presence, PresenceQuery, Ranking
 from .table import Name, NameTable, Refusal
 
@@ -49,7 +49,7 @@ class LoopCall(Protocol):
 
 
 class NameCollector:
-    """Feeds the host name table from all sources. One thread calls its methods.
+    """Feeds the host name table from all sources. One thread calls its methods, unless they say otherwise.
 
     Other threads append to ``peer_listings``, ``peer_rankings`` and ``presences``, set ``default_domain``, and read
     ``rankings`` and ``domains``. ``first_use_path``: where first-use times are persisted, if anywhere.
@@ -79,6 +79,7 @@ class NameCollector:
         self._table = NameTable(self._first_use)
         self._asked: dict[int, tuple[float, int]] = {}  # by address: the last presence query, unanswered ones
         self.awaits_presence = False  # some holder of a contested name has never been probed
+        self._begun_scan: deque[tuple[list[PeerView], list[Page]]] = deque(maxlen=1)
         self._scan_at = self._save_at = 0.0
         self._sweep_at: float | None = None
         self._configure(node.config)
@@ -90,11 +91,12 @@ class NameCollector:
             self._configure(config)
         if self.peer_listings:
             self._directory.set_remote(self.peer_listings.pop(), now)
-        if now >= self._scan_at:
+        if self._begun_scan or now >= self._scan_at:
             self._scan(now)
         has_more = self._leases.has_changes
         while has_more:
             leases, has_more = self._on_loop(self._leases.take_changed)
+            self._begun_scan.clear()  # or its older leases would undo these changes
             self._directory.update_local(leases)
         for address, lease in self._directory.take_changed().items():
             if lease is None or self.domains.is_retired(address):
@@ -117,6 +119,15 @@ class NameCollector:
         if time.monotonic() >= self._save_at:
             self.save()
         return changes
+
+    @property
+    def is_outdated(self) -> bool:
+        """Whether the node's leases or configuration have changed since :meth:`update`. Safe in any thread."""
+        return self._leases.has_changes or self._node.config is not self._config
+
+    def idle_s(self, now: float) -> float:
+        """Return for how long only news can give :meth:`update` work. Holders of contested names need probes."""
+        return 0.0 if self._table.has_rivals else min(SCAN_INTERVAL_S, self._scan_at - now)
 
     @property
     def names(self) -> Mapping[int, Name]:
@@ -149,6 +160,7 @@ class NameCollector:
         is_one_link = len({each.interface for each in policy.subnets6 if each.is_followed}) == 1
         self._directory.set_reservations(policy.reservations, prefixes if is_one_link else ())
         self._reserved_labels = {host_label(host.hostname) for host in config.policy.reservations}
+        self._begun_scan.clear()
         self._scan_at = 0.0
 
     def _ask_presence(self, now: float) -> None:
@@ -168,9 +180,17 @@ class NameCollector:
             self._asked[query.address] = (now, unanswered)
             self._on_loop(partial(self._exchange.ask_presence, query, self._directory.reporter(query.address), now))
 
+    def begin_scan(self, now: float) -> None:
+        """Read the first leases of a scan that is due soon, while the event loop is awake anyway. Runs on the loop."""
+        if now + SCAN_INTERVAL_S > self._scan_at:
+            self._begun_scan.append(self._first_pages(now))
+
+    def _first_pages(self, now: float) -> tuple[list[PeerView], list[Page]]:
+        return self._node.inspect.peers(now), self._leases.pages(0)
+
     def _scan(self, now: float) -> None:
         started_at = time.monotonic()
-        peers, pages = self._on_loop(lambda: (self._node.inspect.peers(now), self._leases.pages(0)))
+        peers, pages = self._begun_scan.pop() if self._begun_scan else self._on_loop(partial(self._first_pages, now))
         self._protect_names(peers)
         while cursor := pages[-1].cursor:
             pages += self._on_loop(partial(self._leases.pages, cursor))

@@ -1,22 +1,23 @@
-"""Fetch the leases with host names of every peer. Blocks, so it runs in a thread of its own."""
+"""Fetch the leases with host names of every peer. Runs on the event loop."""
 
 from __future__ import annotations
 
-import contextlib
-import time
-from collections.abc import Callable, Sequence
-from queue import Empty, Full, Queue
+import math
+from collections import deque
+from collections.abc import Callable, Iterable
 
 from ...primitives.identifiers import NodeIdentity
-from ..cluster.requests import END, Requests
+from ..cluster.requests import BURST, END, Requests
+from ..runtime.deferred import Deferred
 from .leases import FIRST_IPV6, NamedLease
 from .messages import RANKINGS_PER_MEMO, Message, NamesReply, NamesRequest, Ranking
 from .table import MAX_NAMES
 
-MIN_INTERVAL_S = 3.0  # between rounds
+MIN_INTERVAL_S = 3.0  # between the starts of two rounds
 MEMOS_PER_S = 5  # on average: a larger swarm is polled less often
 MAX_SKIPPED_ROUNDS = 20  # for a peer that never answers, such as one of an older version
-_MAX_QUEUED = 256  # replies; a lost one is requested again
+
+Listings = dict[NodeIdentity, list[NamedLease]]
 
 
 class PeerPoller:
@@ -27,42 +28,59 @@ class PeerPoller:
 
     def __init__(self, send: Callable[[NodeIdentity, Message], None]) -> None:
         self._send = send
-        self._replies: Queue[tuple[NodeIdentity, NamesReply]] = Queue(_MAX_QUEUED)
+        self._requests: Requests[NamesReply] = Requests()
+        self._unsent: deque[tuple[NodeIdentity, list[Ranking]]] = deque()
         self._round = 0
+        self._began_at = -MIN_INTERVAL_S
         self._sent = 0
         self._backoff: dict[NodeIdentity, tuple[int, int]] = {}  # by peer: consecutive failures, next round to try
 
-    @property
-    def interval_s(self) -> float:
-        """The seconds to wait before polling the peers for host names again."""
-        return max(MIN_INTERVAL_S, self._sent / MEMOS_PER_S)
+    def next_round_at(self) -> float:
+        """Return when to call :meth:`poll` again; infinity during a round."""
+        if self.deadline() < math.inf:
+            return math.inf
+        return self._began_at + max(MIN_INTERVAL_S, self._sent / MEMOS_PER_S)
 
-    def receive(self, source: NodeIdentity, reply: NamesReply) -> None:
-        """Accept a peer's host name reply from any thread, without blocking."""
-        with contextlib.suppress(Full):
-            self._replies.put_nowait((source, reply))
+    def deadline(self) -> float:
+        """Return when :meth:`run` is due; infinity between rounds."""
+        return self._began_at if self._unsent else self._requests.deadline()
 
-    def poll(self, peers: Sequence[NodeIdentity], rankings: list[Ranking]) -> dict[NodeIdentity, list[NamedLease]]:
+    def run(self, now: float) -> None:
+        """Send the messages of the current round that are due."""
+        self._requests.run(now)
+        for _ in range(min(BURST, len(self._unsent))):
+            self._send_counted(*self._unsent.popleft())
+
+    def receive(self, source: NodeIdentity, reply: NamesReply, now: float) -> None:
+        """Accept a peer's host name reply."""
+        self._requests.handle_reply(source, reply.number, reply, now)
+
+    def poll(self, reachable: Iterable[NodeIdentity], rankings: list[Ranking], now: float) -> Deferred[Listings]:
         """Fetch each peer's leases with host names, and send it the winners of name conflicts (``rankings``)."""
         self._round += 1
+        self._began_at = now
         self._sent = 0
+        peers = list(reachable)  # if this raises, the next round is not due at once
         self._backoff = {peer: self._backoff[peer] for peer in peers if peer in self._backoff}
         due = [peer for peer in peers if self._round >= self._backoff.get(peer, (0, 0))[1]]
-        listings = self._fetch(due)
-        for peer in due:
+        return self._fetch(due, now).map(lambda listings: self._finish(due, listings, rankings))
+
+    def _finish(self, asked: list[NodeIdentity], listings: Listings, rankings: list[Ranking]) -> Listings:
+        memos: list[list[Ranking]] = []
+        for is_ipv6 in (False, True):
+            alike = [each for each in rankings if (each.address >= FIRST_IPV6) == is_ipv6]
+            memos += [alike[start : start + RANKINGS_PER_MEMO] for start in range(0, len(alike), RANKINGS_PER_MEMO)]
+        for peer in asked:
             failures, _ = self._backoff.pop(peer, (0, 0))
-            if peer not in listings:
+            if peer in listings:
+                self._unsent.extend((peer, memo) for memo in memos)
+            else:
                 self._backoff[peer] = (failures + 1, self._round + min(failures, MAX_SKIPPED_ROUNDS))
-                continue
-            for is_ipv6 in (False, True):
-                alike = [each for each in rankings if (each.address >= FIRST_IPV6) == is_ipv6]
-                for start in range(0, len(alike), RANKINGS_PER_MEMO):
-                    self._send_counted(peer, alike[start : start + RANKINGS_PER_MEMO])
         return listings
 
-    def _fetch(self, peers: list[NodeIdentity]) -> dict[NodeIdentity, list[NamedLease]]:
+    def _fetch(self, peers: list[NodeIdentity], now: float) -> Deferred[Listings]:
         """Return the leases of those peers that sent all their pages."""
-        listings: dict[NodeIdentity, list[NamedLease]] = {peer: [] for peer in peers}
+        listings: Listings = {peer: [] for peer in peers}
         capacity = MAX_NAMES
 
         def request(peer: NodeIdentity, number: int, cursor: int) -> None:
@@ -76,16 +94,9 @@ class PeerPoller:
             capacity = max(0, capacity - len(reply.leases))
             return reply.cursor
 
-        requests: Requests[NamesReply] = Requests()
-        result = requests.fetch_all(peers, request, accept, time.monotonic())
-        while not isinstance(incomplete := result.unwrapped(), set):
-            try:
-                source, reply = self._replies.get(timeout=max(0.0, requests.deadline() - time.monotonic()))
-            except Empty:
-                requests.run(time.monotonic())
-            else:
-                requests.handle_reply(source, reply.number, reply, time.monotonic())
-        return {peer: leases for peer, leases in listings.items() if peer not in incomplete}
+        self._requests = Requests()  # without the remains of a round that an exception has cut short
+        incomplete = self._requests.fetch_all(peers, request, accept, now)
+        return incomplete.map(lambda silent: {peer: leases for peer, leases in listings.items() if peer not in silent})
 
     def _send_counted(self, peer: NodeIdentity, message: Message) -> None:
         self._sent += 1

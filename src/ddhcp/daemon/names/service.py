@@ -1,4 +1,7 @@
-"""Run name collection, peer polling, DNS updates and answers in one thread each, so that none delays DHCP."""
+"""Run name collection, DNS updates and answers in one thread each, so that none delays DHCP.
+
+The event loop polls the peers, since each call from a thread to the loop costs several wake-ups.
+"""
 
 from __future__ import annotations
 
@@ -6,8 +9,9 @@ import logging
 import math
 import threading
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import replace
+from functools import partial
 from ipaddress import ip_address
 from pathlib import Path
 from queue import Empty, Queue
@@ -28,12 +32,13 @@ from .ddns.records import Registration
 from .exchange import NameExchange, Report
 from .hosts_file import HostsFile
 from .leases import is_stand_in
-from .messages import Message, NamesReply, Presence
-from .poller import PeerPoller
+from .messages import NamesReply, Presence
+from .poller import Listings, PeerPoller
 from .table import Name, Refusal
 
 INTERVAL_S = 1.0  # changes within this time are published together
 MAX_INTERVAL_S = 10.0  # however long publishing takes
+ROUND_SLACK_S = 0.1  # a scan waits this long for the end of a round of polling, to share its wake-up
 DISCOVERY_S = 15.0  # after the start, for peers to be discovered and polled
 STARTUP_INTERVAL_S = 0.5
 FIRST_PROBES_S = 6.0  # for which the first publication waits for the probes of contested names
@@ -73,13 +78,13 @@ class NameService:
         self._collector = NameCollector(
             node, exchange, self._on_loop, default_domain=config.domain, first_use_path=first_use
         )
-        self._poller = PeerPoller(self._send)
+        self._poller = PeerPoller(lambda peer, message: exchange.send(peer, message, clock()))
         self._applied: NamesConfig | None = None  # what the outputs were built from; None before the first names
         self._hosts_file: HostsFile | None = None
         self._reconciler: Reconciler | None = None
         self._ddns_error: str | None = None
         self._answers = None
-        steps = {"names": self.publish, "names-poll": self._poll, "ddns": self._update_dns}
+        steps = {"names": self._publish_and_wait, "ddns": self._update_dns}
         if config.listen:
             from .answers.service import DnsAnswers  # lazy, to save memory
 
@@ -92,6 +97,7 @@ class NameService:
             for name, step in steps.items()
         }
         self._stopping = threading.Event()
+        self._news = threading.Event()
         self._are_leases_current = False
         self._publish_by = math.inf
         self._discovered_at = math.inf
@@ -118,6 +124,7 @@ class NameService:
         """Apply reloaded or shared settings."""
         self._config = self._config.with_policy(settings)
         self._collector.default_domain = self._config.domain
+        self._news.set()
 
     def start(self) -> None:
         """Start the threads that the current settings need, unless they run already."""
@@ -131,6 +138,7 @@ class NameService:
     def close(self) -> None:
         """Stop publishing host names. Hosts file and DNS records stay, since the leases outlive the daemon."""
         self._stopping.set()
+        self._news.set()
         if self._answers is not None:
             self._answers.server.wake()
         if self._has_ended("names"):  # the other threads hold nothing that is not yet persisted
@@ -143,15 +151,23 @@ class NameService:
             self._threads[name].join(STOP_TIMEOUT_S)
         return not self._threads[name].is_alive()
 
+    def _publish_and_wait(self) -> float:
+        """Publish, and wait for news. Returns the rest of the pause before the next call."""
+        self._news.clear()
+        resume_at = self.publish() + time.monotonic()
+        if self._applied is not None and self.error is None and not self._stopping.is_set():
+            self._news.wait(self._collector.idle_s(self._clock()) + ROUND_SLACK_S)
+        return max(0.0, resume_at - time.monotonic())
+
     def publish(self) -> float:
         """Pass changed host names to the outputs. Returns the pause before the next call."""
         started_at, polled_at, config, now = time.thread_time(), self._polled_at, self._config, self._clock()
         if not (config.has_output or self._reconciler):
             return INTERVAL_S
-        if not self._are_leases_current:
-            if not self._on_loop(self._exchange.leases.are_current):
+        if self._publish_by == math.inf:
+            if not self._on_loop(self._check_leases):
                 return STARTUP_INTERVAL_S
-            self._are_leases_current, self._publish_by = True, now + FIRST_PROBES_S
+            self._publish_by = now + FIRST_PROBES_S
         changes: Mapping[int, Name | None] = self._collector.update(now)
         if self._applied is None:
             # Probe results are not persisted: without them, a name would briefly return to a holder that has left.
@@ -196,15 +212,43 @@ class NameService:
         if self._reconciler is not None:
             self._reconciler.publish(changes, is_complete=is_complete)
 
-    def _poll(self) -> float:
+    def _check_leases(self) -> bool:
+        """Runs on the event loop, which would sleep through a change of :meth:`deadline` by another thread."""
+        self._are_leases_current = self._exchange.leases.are_current()
+        return self._are_leases_current
+
+    def deadline(self) -> float:
+        """Return when the event loop must call :meth:`run`, infinity if never."""
         if not (self._are_leases_current and self._config.has_output):
-            return STARTUP_INTERVAL_S
-        now = self._clock()
-        peers = self._on_loop(lambda: self._node.inspect.peers(now))
-        reachable = [peer.address for peer in peers if peer.reads_memos and peer.state == "up"]
-        self._collector.peer_listings.append(self._poller.poll(reachable, self._collector.rankings))
-        self._polled_at = now
-        return self._poller.interval_s
+            return math.inf
+        if self._collector.is_outdated and not self._news.is_set():
+            return 0.0
+        survey_at = self._answers.survey_at if self._answers is not None else math.inf
+        return min(self._poller.deadline(), self._poller.next_round_at(), survey_at)
+
+    def run(self, now: float) -> None:
+        """Have local changes published, and poll the peers for names. Runs on the event loop."""
+        if now < self.deadline():
+            return
+        if self._collector.is_outdated:
+            self._news.set()
+        self._poller.run(now)
+        is_new_round = now >= self._poller.next_round_at()
+        if is_new_round:
+            self._poller.poll(self._reachable(now), self._collector.rankings, now).map(partial(self._on_polled, now))
+        if self._answers is not None and (is_new_round or now >= self._answers.survey_at):  # to share a wake-up
+            self._answers.survey(now)
+
+    def _reachable(self, now: float) -> Iterator[NodeIdentity]:
+        for peer in self._node.inspect.peers(now):
+            if peer.reads_memos and peer.state == "up":
+                yield peer.address
+
+    def _on_polled(self, began_at: float, listings: Listings) -> None:
+        self._collector.peer_listings.append(listings)
+        self._polled_at = began_at
+        self._collector.begin_scan(self._clock())
+        self._news.set()
 
     def _update_dns(self) -> float:
         if (reconciler := self._reconciler) is None:
@@ -244,18 +288,17 @@ class NameService:
             raise result
         return result
 
-    def _send(self, peer: NodeIdentity, message: Message) -> None:
-        self._on_loop(lambda: self._exchange.send(peer, message, self._clock()))
-
     def _on_message(self, source: NodeIdentity, message: Report) -> None:
         if isinstance(message, NamesReply):
-            self._poller.receive(source, message)
-        elif isinstance(message, Presence):
+            self._poller.receive(source, message, self._clock())
+            return
+        if isinstance(message, Presence):
             self._collector.presences.append(message)
         elif isinstance(message, list):
             self._collector.peer_rankings.append(message)
         elif self._answers is not None:
             self._answers.receive(source, message)
+        self._news.set()
 
     def _warn(self, about_listening: str) -> None:
         self.log(logging.WARNING, "config-warning", warning=f"names.listen: {about_listening}")

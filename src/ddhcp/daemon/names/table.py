@@ -184,6 +184,11 @@ class NameTable:
             candidate.renewed_at_s = max(candidate.renewed_at_s, ranking.renewed_at_s)
             self._dirty_labels.add(lease.label)
 
+    @property
+    def has_rivals(self) -> bool:
+        """Whether several clients ask for one name."""
+        return any(self._rivals.values())
+
     def presence_queries(self, now: float) -> Iterator[tuple[PresenceQuery, Presence | None]]:
         """Yield what to ask about the holder of each contested name and its absent seniors, with the last result."""
         for rivals in (each for domains in self._rivals.values() for each in domains):

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
-from ipaddress import ip_address
+from ipaddress import IPv4Network, IPv6Network, ip_address
 
 from ....core import Node
 from ...links.interfaces import interface_with_address
@@ -18,7 +19,7 @@ from .responder import respond
 from .server import DnsServer
 from .zones import Zones
 
-REFRESH_S = 3.0  # interfaces and peers change without notice
+REFRESH_S = 3.0  # networks and peers change without notice
 SERVER_NAME_INTERVAL_S = 60.0  # between requests to one peer
 FIRST_REQUESTS = 3  # sent sooner, while the peer has not replied; older versions never do
 
@@ -36,11 +37,14 @@ class DnsAnswers:
         self._node = node
         self._exchange = exchange
         self._on_loop = on_loop
-        self._peer_names: dict[bytes, ServerName] = {}  # this and the next are used on the event loop only
+        self._peer_names: dict[bytes, ServerName] = {}  # the event loop replaces this and the next as a whole
+        self._networks: list[IPv4Network | IPv6Network] = []
         self._requests: dict[bytes, tuple[int, float]] = {}  # by peer: how many were sent, and when the last
         self._sources: object = None  # of the current zones
-        self._refresh_at = 0.0
+        self.survey_at = math.inf
         exchange.dns_addresses = [ip_address(host) for host, _ in listen]
+        self._own = exchange.server_name()
+        self._domains: Domains | None = None  # at the latest survey that :meth:`publish` asked for
         self.server.further = self._ipv6_addresses()
         self.server.follow_further()
 
@@ -64,24 +68,28 @@ class DnsAnswers:
     def receive(self, peer: bytes, name: ServerName) -> None:
         """Accept a peer's own name. Runs on the event loop."""
         if peer in self._requests:
-            self._peer_names[peer] = name
+            self._peer_names = self._peer_names | {peer: name}
 
     def publish(self, changes: Mapping[int, Name | None], domains: Domains, now: float, *, is_complete: bool) -> None:
         """Apply changed host names. ``is_complete``: the peers have been polled."""
         self._zones.publish(changes)
-        if now >= self._refresh_at or changes:
-            if (further := self._ipv6_addresses()) != self.server.further:
-                self.server.further = further
-                self.server.wake()
-            own = self._exchange.server_name()
-            networks, peers = self._on_loop(lambda: (served_networks(self._node, own), self._poll_peers(now)))
-            if (sources := (domains, networks, own, peers)) != self._sources:
-                self._zones.authority, self._sources = authority(*sources), sources
-            self._refresh_at = now + REFRESH_S
+        if (further := self._ipv6_addresses()) != self.server.further:
+            self.server.further = further
+            self.server.wake()
+        before, self._own = self._own, self._exchange.server_name()
+        if self._own != before or domains is not self._domains:
+            self._on_loop(partial(self.survey, now))
+            self._domains = domains
+        sources = (domains, self._networks, self._own, dict(sorted(self._peer_names.items())))
+        if sources != self._sources:
+            self._zones.authority = authority(*sources)
+        self._sources = sources
         self._zones.is_complete = is_complete
 
-    def _poll_peers(self, now: float) -> dict[bytes, ServerName]:
-        """Request the names that are due, and return those of all known peers, reachable or not."""
+    def survey(self, now: float) -> None:
+        """Read the served networks, and request the peers' names that are due. Runs on the event loop."""
+        self.survey_at = now + REFRESH_S
+        self._networks = served_networks(self._node, self._own)
         peers = self._node.inspect.peers(now)
         self._requests = {x.address: self._requests[x.address] for x in peers if x.address in self._requests}
         self._peer_names = {peer: name for peer, name in self._peer_names.items() if peer in self._requests}
@@ -90,4 +98,3 @@ class DnsAnswers:
             if (peer not in self._peer_names and count < FIRST_REQUESTS) or now >= sent_at + SERVER_NAME_INTERVAL_S:
                 self._requests[peer] = (count + 1, now)
                 self._exchange.send(peer, ServerRequest(), now)
-        return dict(sorted(self._peer_names.items()))
