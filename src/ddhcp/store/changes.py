@@ -66,11 +66,13 @@ def pack(effects: Iterable[StoreEffect]) -> bytes:
     for effect in effects:
         if isinstance(effect, SaveLease):
             row = effect.lease
-            # StoredLease's arguments, spelt out for the compiled event loop. ``ipv6`` follows from ``relay_info``.
+            # StoredLease's arguments, spelt out for the compiled event loop. Then ``relay_info``, which the
+            # constructor would decode, although the writer has no use for ``ipv6``.
             leases += (
                 row.address, row.identity, row.chaddr, row.state, row.expires_at, row.hostname, row.granted_s,
                 row.held_until, 0, row.generation, row.allocator, row.term_s, row.is_pending, row.has_agreed,
-                row.relay_info, row.fqdn_flags, row.released_at, None, row.stamp, row.peer_stamps,
+                b"", row.fqdn_flags, row.released_at, None, row.stamp, row.peer_stamps,
+                row.relay_info,
             )  # fmt: skip
         else:
             others.append(_flatten(effect))
@@ -109,9 +111,11 @@ def _flatten(effect: StoreEffect) -> tuple[object, ...]:
 def unpack(data: bytes) -> list[StoreEffect]:
     """Deserialize a batch of lease store changes; saved leases come first."""
     leases, others = marshal.loads(data)
-    effects: list[StoreEffect] = [
-        SaveLease(StoredLease(*leases[at : at + _LEASE_VALUES])) for at in range(0, len(leases), _LEASE_VALUES)
-    ]
+    effects: list[StoreEffect] = []
+    for at in range(0, len(leases), _LEASE_VALUES + 1):
+        lease = StoredLease(*leases[at : at + _LEASE_VALUES])
+        lease.relay_info = leases[at + _LEASE_VALUES]
+        effects.append(SaveLease(lease))
     for tag, *values in others:
         if tag == "block":
             effects.append(SaveBlock(StoredBlock(*values)))

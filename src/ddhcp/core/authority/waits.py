@@ -268,7 +268,8 @@ class Waits(Component):
 
     def for_own_addresses(self, replicas: ReplicaSet) -> Wait:
         """Return the wait for the addresses that this node allocates in a block."""
-        return self.for_recovery(replicas, SELF).or_longer(self.for_missed_leases(replicas.index))
+        wait = self.for_recovery(replicas, SELF)
+        return wait.or_longer(self.for_missed_leases(replicas.index)) if self._partners.was_replaced else wait
 
     def for_missed_leases(self, index: BlockIndex) -> Wait:
         """Return the wait for what a partner has leased in this node's place, without hearing it (Rank)."""

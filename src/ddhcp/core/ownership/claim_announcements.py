@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterable, Sequence
-from typing import Final, NamedTuple
+from typing import Final
 
 from ...primitives.identifiers import BlockIndex
 from ...swarm import HEARD_CLAIM_SIZE, MAX_EXTENSION_TARGET, HeardClaim, Hearsay
@@ -54,13 +54,16 @@ CLAIMS_PER_MESSAGE = MAX_EXTENSION_TARGET // HEARD_CLAIM_SIZE  # in one HEARSAY
 _AT_ONCE: Final = 1 << 62  # greater than the number of any multicast
 
 
-class _Extension(NamedTuple):
+class _Extension:
     """An extension of a block claim's expiry from ``before``, to be undone if claim multicast ``number`` fails."""
 
-    block: Block
-    number: int
-    before: float
-    sent_at: float
+    __slots__ = ("before", "block", "number", "sent_at")
+
+    def __init__(self, block: Block, number: int, before: float, sent_at: float) -> None:
+        self.block = block
+        self.number = number
+        self.before = before
+        self.sent_at = sent_at
 
 
 def send_claims(context: Context, peer: Peer, claims: Iterable[HeardClaim]) -> None:
@@ -205,8 +208,9 @@ class Announcer(Component):
 
     def _note_extension(self, latest: _Extension) -> None:
         index, since = latest.block.index, latest.sent_at - 2 * SLOW_DISK_S
-        earlier = self._extensions.get(index, ())
-        self._extensions[index] = [*(x for x in earlier if x.block is latest.block and x.sent_at >= since), latest]
+        kept = [x for x in self._extensions.get(index, []) if x.block is latest.block and x.sent_at >= since]
+        kept.append(latest)
+        self._extensions[index] = kept
 
     def _send(self, claims: Sequence[tuple[BlockIndex, int]], now: float, *, durable: bool = True) -> None:
         """Multicast (address block index, timeout in s) pairs in as many packets as needed.

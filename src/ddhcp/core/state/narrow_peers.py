@@ -7,7 +7,7 @@ have one low half, the peer takes them for the same. This node then serves only 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import Any
+from typing import Any, Final
 
 from ...primitives.identifiers import LOW_HALF, Address, BlockIndex
 from ...swarm import without_high_halves
@@ -18,6 +18,8 @@ from .blocks import BlockTable
 from .context import Context
 from .peers import Peers
 from .replica_sets import ReplicaSets
+
+_FEW_PEERS: Final = 2  # looking at so many takes less time than translating a slot
 
 
 class NarrowPeers:
@@ -32,9 +34,10 @@ class NarrowPeers:
 
     def are_present(self, now: float) -> bool:
         """Return whether such a peer may be running. A partner counts until it is upgraded or retired."""
-        silence_s = self._context.silence_s
         for peer in self._peers:
-            if has_narrow_slots(peer) and (peer.partner_address or Peers.active_until(peer, silence_s) > now):
+            if not has_narrow_slots(peer):
+                continue
+            if peer.partner_address or Peers.active_until(peer, self._context.silence_s) > now:
                 return True
         return False
 
@@ -67,7 +70,7 @@ class NarrowPeers:
 
     def is_left_to_them(self, index: BlockIndex, now: float) -> bool:
         """Return whether this node must stay out of a block, because such a peer could not learn of its leases."""
-        if index <= LOW_HALF:
+        if index <= LOW_HALF or (len(self._peers) <= _FEW_PEERS and not self.are_present(now)):
             return False
         first = self._context.pool.first_address(index)
         return self.widen(Address(first & LOW_HALF)) != first and self.are_present(now)

@@ -71,11 +71,16 @@ class Slots:
 
     def receive(self, descriptor: int) -> list[tuple[int, int, int]]:
         """Receive up to ``count`` messages, and return (control size, flags, length) for each. Raises OSError."""
+        return list(_RECEIVED.iter_unpack(self._headers[: self._used])) if self.read(descriptor) else []
+
+    def read(self, descriptor: int) -> int:
+        """Receive up to ``count`` messages, and return their number. Raises OSError."""
         if self._used:  # the kernel has overwritten the sizes of names and control data
             self._headers[: self._used] = self._pristine[: self._used]
             self._used = 0
-        self._used = mmsg.receive(descriptor, self._address, self.count) * _MESSAGE_SIZE
-        return list(_RECEIVED.iter_unpack(self._headers[: self._used])) if self._used else []
+        count = mmsg.receive(descriptor, self._address, self.count)
+        self._used = count * _MESSAGE_SIZE
+        return count
 
     def datagram(self, index: int, length: int) -> bytes:
         """Return the first ``length`` bytes of a received message."""

@@ -42,7 +42,7 @@ class FrameSources:
         slots = self._slots
         for _ in range(MAX_REMEMBERED // _BATCH):
             try:
-                count = len(slots.receive(self._descriptor))
+                count = slots.read(self._descriptor)
             except OSError:  # the interface went down, which netlink reports too
                 return
             if not count:

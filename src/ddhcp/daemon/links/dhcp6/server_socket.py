@@ -28,6 +28,8 @@ _ANY: Final = bytes(16)
 _AF_INET6: Final = socket.htons(socket.AF_INET6)  # only the family of a sockaddr is in host byte order
 # struct sockaddr_in6. The interface to which the socket is bound gives a link-local address its scope.
 _NAME: Final = struct.Struct("!HH4x16s4x")
+_pack_name: Final = _NAME.pack  # compiled code would look up these two for each datagram
+_number: Final = int.from_bytes
 _SENT_CONTROL_BYTES: Final = socket.CMSG_SPACE(20)
 _PACKET_INFO: Final = struct.Struct(f"@{HEADER.size}s16si")  # the header and in6_pktinfo: own address, interface
 _PACKET_INFO_HEADER: Final = HEADER.pack(_PACKET_INFO.size, int(socket.IPPROTO_IPV6), socket.IPV6_PKTINFO)
@@ -87,7 +89,7 @@ class ServerSocket:
             else:
                 data = slots.datagram(index, length)
                 _, port, source = sources[index]
-                late_s, mac, sender = 0.0, b"", int.from_bytes(source, "big")
+                late_s, mac, sender = 0.0, b"", _number(source, "big")
                 header, to = infos[index]
                 if control_size < _RECEIVED_BYTES or header != _PACKET_INFO_HEADER:
                     to = _ANY
@@ -123,7 +125,7 @@ class ServerSocket:
         if source != self._source:
             self._replies.set_control(_PACKET_INFO.pack(_PACKET_INFO_HEADER, source, self.interface.index))
             self._source = source
-        self._replies.add(effect.payload, _NAME.pack(_AF_INET6, effect.port, effect.address.to_bytes(16, "big")))
+        self._replies.add(effect.payload, _pack_name(_AF_INET6, effect.port, effect.address.to_bytes(16, "big")))
 
     def flush(self) -> list[OSError]:
         """Send the queued messages, and return one error per lost message."""
