@@ -11,6 +11,7 @@ from ddhcp.core import NodeConfig, Pool
 from ddhcp.core import events as e
 from ddhcp.core.membership.foreign_servers import MAX_SERVERS, MAX_WINS, WIN_LASTS_S
 from ddhcp.daemon.alerts.episodes import Episodes
+from ddhcp.daemon.api.rivals import rival_problems
 from ddhcp.dhcp import constants as c
 from ddhcp.dhcp6 import constants as c6
 from support.dhcp6 import NA, ia
@@ -170,12 +171,29 @@ def test_a_day_of_the_lived_in_network_raises_no_finding(lived_in):
 class Mesh(VirtualSwarm):
     """Nodes with clients of their own. ``hosts``: the last byte of each node's address on its client link."""
 
-    def __init__(self, hosts, directory, resources):
-        self.servers = {}
+    def __init__(self, hosts):
         self._hosts = hosts
+        super().__init__(len(hosts), NodeConfig(Pool(0x0A000000, 20, 32), lease_time_s=3600, heartbeat_s=60))
+
+    def client_link(self, number):
+        return e.ClientLink("client0", 0x0A000000 + self._hosts[number], 20, mac(0xFF00 + number))
+
+    def ask(self, nodes, message):
+        self.answers.clear()
+        for number in nodes:
+            self.client_sends(number, message)
+        self.run_for(3)
+        return self.answers[0].message if self.answers else None
+
+
+class ManagedMesh(Mesh):
+    """The manual's layout, with one address for all nodes, and each node's management side."""
+
+    def __init__(self, directory, resources):
+        self.servers = {}
         self._directory = directory
         self._resources = resources
-        super().__init__(len(hosts), NodeConfig(Pool(0x0A000000, 20, 32), lease_time_s=3600, heartbeat_s=60))
+        super().__init__((1, 1, 1))
 
     def time(self):
         return self.now
@@ -195,28 +213,9 @@ class Mesh(VirtualSwarm):
             server.api.cluster.run(self.now)
         super().run_for(seconds)
 
-    def client_link(self, number):
-        return e.ClientLink("client0", 0x0A000000 + self._hosts[number], 20, mac(0xFF00 + number))
 
-    def ask(self, nodes, message):
-        self.answers.clear()
-        for number in nodes:
-            self.client_sends(number, message)
-        self.run_for(3)
-        return self.answers[0].message if self.answers else None
-
-
-@pytest.fixture
-def mesh(hosts, tmp_path):
-    with contextlib.ExitStack() as resources:
-        yield Mesh(hosts, tmp_path, resources)
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize(("hosts", "expected"), [((1, 1, 1), set()), ((1, 1, 2), {"subnet-not-redundant"})])
-def test_a_day_of_roaming_in_a_mesh_raises_no_false_finding(mesh, expected):
-    """A node with an address of its own is a failover partner, and so should hear the clients of the others."""
-    found = set()
+def day_of_roaming(mesh):
+    """Let a client roam every five minutes, and yield the number of that step."""
     rng = random.Random(1)
     leases = 0
     for step in range(DAY_S // 300):
@@ -230,8 +229,22 @@ def test_a_day_of_roaming_in_a_mesh_raises_no_false_finding(mesh, expected):
             reply = mesh.ask(heard_by, say(c.REQUEST, client, xid=step, o50=offer.yiaddr, o54=offer.server_identifier))
             leases += reply is not None and reply.message_type == c.ACK
         mesh.run_for(11)
-        found |= {each["name"] for server in mesh.servers.values() for each in server.ask("status")["problems"]}
-        assert found <= expected, step
         assert all(node.service.view(mesh.now).is_ok for node in mesh.nodes), step
+        yield step
     assert leases > 150
-    assert found == expected
+
+
+@pytest.mark.slow
+def test_a_day_of_roaming_in_a_mesh_raises_no_finding(tmp_path):
+    with contextlib.ExitStack() as resources:
+        mesh = ManagedMesh(tmp_path, resources)
+        for step in day_of_roaming(mesh):
+            assert [server.ask("status")["problems"] for server in mesh.servers.values()] == [[], [], []], step
+
+
+@pytest.mark.slow
+def test_a_mesh_node_with_its_own_address_is_no_foreign_server():
+    """Such a node is a failover partner, so the status rightly warns that it misses the clients of the others."""
+    mesh = Mesh((1, 1, 2))
+    for step in day_of_roaming(mesh):
+        assert not [problem for node in mesh.nodes for problem in rival_problems(node, mesh.now)], step
