@@ -398,6 +398,18 @@ def test_idle_names_wake_the_event_loop_once_per_scan(
     assert call.call_count == 1
 
 
+def test_the_pause_after_an_update_delays_no_scan(
+    daemon: Daemon, make_file: Callable[..., NameService], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("ddhcp.daemon.names.collector.IDLE_FACTOR", 0)
+    monkeypatch.setattr(daemon.leases, "pages", pages := Mock(wraps=daemon.leases.pages))
+    names = make_file()
+    names.publish()
+    daemon.now += 2.5
+    names.publish()
+    assert pages.call_count == 2
+
+
 def test_a_scan_does_not_undo_a_later_lease(
     daemon: Daemon, tmp_path: Path, make_file: Callable[..., NameService], monkeypatch: pytest.MonkeyPatch
 ) -> None:

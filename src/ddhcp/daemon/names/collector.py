@@ -28,7 +28,8 @@ from .leases import NamedLease, Page
 from .messages import Presence, PresenceQuery, Ranking
 from .table import Name, NameTable, Refusal
 
-SCAN_INTERVAL_S = 3.0  # at least; replicas change without notice
+SCAN_INTERVAL_S = 3.0  # longer for a large table; replicas change without notice
+SCAN_AHEAD_S = 1.0  # an update includes a scan that would come due in the pause after that update
 IDLE_FACTOR = 50  # pause after a scan or a save, relative to its duration
 MAX_QUEUED_RANKINGS = 4096  # messages; peers repeat them in every round
 MAX_QUERIES = 16  # about the presence of clients, per update
@@ -91,7 +92,7 @@ class NameCollector:
             self._configure(config)
         if self.peer_listings:
             self._directory.set_remote(self.peer_listings.pop(), now)
-        if self._begun_scan or now >= self._scan_at:
+        if self._begun_scan or now + SCAN_AHEAD_S > self._scan_at:
             self._scan(now)
         has_more = self._leases.has_changes
         while has_more:
