@@ -5,7 +5,7 @@ import zlib
 import pytest
 
 from ddhcp.core import events as e
-from ddhcp.core.policy import ClientClass, Network, Policy, Profile, Reservation, Subnet
+from ddhcp.core.policy import AddressRange, ClientClass, Network, Policy, Profile, Reservation, Subnet
 from ddhcp.core.pool import Pool
 from ddhcp.core.state.ledger import MAX_ROWS
 from ddhcp.core.state.ledger_encoding import read_ledger, write_ledger
@@ -52,6 +52,24 @@ def test_a_new_disk_does_not_end_the_hold_for_leases_that_were_granted_alone(sur
     assert 0.8 * LEASE_S < min(waits_s) <= max(waits_s) < LEASE_S
     lan.run_for(1.1 * LEASE_S)
     assert len(lan.arrive(RANGE_SIZE)) == RANGE_SIZE
+
+
+def test_merging_a_subnet_into_one_with_short_leases_does_not_shorten_the_hold(monkeypatch):
+    monkeypatch.setattr("support.virtual_lan.FIRST_SERVER", 0x0A000102)
+    ranges = (AddressRange(0x0A000181, 0x0A0001FE),)
+    guests = Subnet(Network(0x0A000000, 24), profile=Profile(lease_time_s=300))
+    home = Subnet(Network(0x0A000100, 24), ranges=ranges)
+    lan = VirtualLan(pool=Pool(0x0A000180, 25, 8), policy=Policy(subnets=(guests, home)))
+    lan.arrive(4)
+    lan.stop(0)
+    assert lan.renew(lan.arrive(60)) == {LEASE_S}
+    lan.kill(1)
+    lan.start(0)
+    lan.run_for(120)
+    lan.declare_down(1, at=0)
+    lan.reconfigure(policy=Policy(subnets=(Subnet(Network(0x0A000000, 23), ranges=ranges),)))
+    lan.run_for(700)
+    assert_no_duplicate(lan)
 
 
 def test_end_wait_ends_that_hold():

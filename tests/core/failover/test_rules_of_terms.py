@@ -33,8 +33,8 @@ from support.ledgers import (
 )
 
 GUESTS = 0x0A000100
-AT_HOME = key_of(LONGEST, HOME)
-AT_GUESTS = key_of(LONGEST, GUESTS)
+AT_HOME = key_of(LONGEST, HOME + 128)
+AT_GUESTS = key_of(LONGEST, GUESTS + 128)
 
 
 def test_the_stored_keys_keep_their_numbers():
@@ -159,7 +159,7 @@ def test_each_subnet_has_its_own_terms():
 def test_an_ipv6_subnet_is_named_by_its_prefix():
     subnet = Subnet6(Prefix(0x20010DB8 << 96, 64), profile=Profile(lease_time_s=60))
     node = tables(policy=Policy(subnets6=(subnet,)))
-    assert node.ledger.own.terms.seconds[key_of(LONGEST, subnet.network.first)] == 60
+    assert node.ledger.own.terms.seconds[key_of(LONGEST, subnet.network.first + (1 << 63))] == 60
 
 
 def test_a_subnet_that_fills_the_home_prefix_replaces_its_terms():

@@ -149,10 +149,17 @@ class FailoverTimes:
     # --- keys -------------------------------------------------------------------------------------
 
     def _key(self, kind: int, scope: ScopeNumber) -> int:
-        """Name a subnet by its first IPv4 or IPv6 address, which an edit does not renumber."""
+        """Name a subnet by its middle address. A widened one gets a new key, as it may cover other leases."""
+        first, last = self._span(scope)
+        return key_of(kind, (first + last + 1) // 2)
+
+    def _span(self, scope: ScopeNumber) -> tuple[int, int]:
         plan = self._leases.plan
         network6 = plan.network6_of(scope)
-        return key_of(kind, plan.network_of(scope).prefix if network6 is None else network6.first)
+        if network6 is not None:
+            return network6.first, network6.last
+        network = plan.network_of(scope)
+        return network.prefix, network.prefix + (1 << (32 - network.prefix_len)) - 1
 
     def _key_at(self, kind: int, address: Address) -> int:
         return self._key(kind, self._leases.plan.scope_at(address) or HOME_SCOPE)
@@ -166,6 +173,7 @@ class FailoverTimes:
         plan = self._leases.plan
         # A subnet may begin where the home prefix does. Of those with addresses, the longest term comes last.
         found = sorted((plan.size_of(x) > 0, term_s, x) for x, term_s in zip(plan.scope_numbers, terms, strict=True))
-        seconds = {self._key(kind, scope): term_s for _, term_s, scope in found}
+        by_first = {self._span(scope)[0]: (self._key(kind, scope), term_s) for _, term_s, scope in found}
+        seconds = dict(by_first.values())
         seconds[kind] = max(seconds.values())
         return seconds

@@ -19,7 +19,7 @@ Seconds = dict[int, int]  # by key
 
 
 def key_of(kind: int, subnet: int) -> int:
-    """Return the key of a term in the subnet with that first address."""
+    """Return the key of a term in the subnet with that middle address."""
     return (subnet + 1) * _KINDS + kind
 
 
