@@ -87,7 +87,7 @@ NOT_RUN = {
     "docker logs ddhcp": ENGINE,
     "docker exec ddhcp ddhcp init": ENGINE,
     "docker exec ddhcp ddhcpctl status": ENGINE,
-    "(umask 077; docker exec ddhcp ddhcp backup - > /root/ddhcp.backup)": ENGINE,
+    "(umask 077; docker exec ddhcp ddhcp backup - > /root/ddhcp.new && mv /root/ddhcp.new /root/ddhcp.backup)": ENGINE,
     "docker compose -f compose.lan.yaml run --rm -v /root/ddhcp.backup:/backup:ro ddhcp init --from /backup": ENGINE,
     "docker compose -f compose.yaml up --detach --build": ENGINE,
     "ddhcp init --from ddhcp.toml": "it needs another fresh install; tests/netns/test_backup.py runs it",
