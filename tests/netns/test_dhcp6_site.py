@@ -81,7 +81,7 @@ def test_real_clients_follow_a_prefix_change_while_one_server_is_dead(site: Site
         interfaces = json.dumps(["eth7" if server else "lan0"])
         file.write_text(
             f'client-interfaces = {interfaces}\nipv6-only-interfaces = {interfaces}\nswarm.key-file = "{key}"\n'
-            f'names.file = "{tmp_path}/hosts{server}"\n{own}'
+            f'names.file = "{tmp_path}/hosts{server}"\nswarm.may-differ = ["subnet ::/64"]\n{own}'
         )
         return site.mesh.start(server, "-F", str(file), "-t", "2", "--store", str(tmp_path / f"{server}.sqlite"))
 

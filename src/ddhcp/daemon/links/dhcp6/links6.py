@@ -44,7 +44,7 @@ _NO_PREFIX: Final = (
 )
 _NO_SUCH_INTERFACE: Final = (
     "the subnet ::/64 names it, but it is no client interface; if it has another name here, repeat that [[subnet]] "
-    "with that interface in this server's own file"
+    "with that interface in this server's own file, and list 'subnet ::/64' in swarm.may-differ"
 )
 _UDP_HEADER: Final = struct.Struct("!HHHxx")
 
