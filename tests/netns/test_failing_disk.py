@@ -183,7 +183,7 @@ def test_a_database_lost_at_runtime_is_recreated(site: Site, damage: Callable[[P
     damage(path)
     assert site.new.serve_all(PATIENCE_S * 2)
     assert site.logged("store-begun-anew")
-    wait_until(lambda: addresses(path) >= KNOWN // 2 + NEW // 2, PATIENCE_S, "all leases in the new file")
+    wait_until(lambda: addresses(path) > NEW, PATIENCE_S, "the earlier leases in the new file")
     site.tally.set_aside = 0
     assert site.has_all_leases()
 
