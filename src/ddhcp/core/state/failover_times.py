@@ -156,10 +156,7 @@ class FailoverTimes:
     def _span(self, scope: ScopeNumber) -> tuple[int, int]:
         plan = self._leases.plan
         network6 = plan.network6_of(scope)
-        if network6 is not None:
-            return network6.first, network6.last
-        network = plan.network_of(scope)
-        return network.prefix, network.prefix + (1 << (32 - network.prefix_len)) - 1
+        return plan.network_of(scope).span if network6 is None else (network6.first, network6.last)
 
     def _key_at(self, kind: int, address: Address) -> int:
         return self._key(kind, self._leases.plan.scope_at(address) or HOME_SCOPE)
