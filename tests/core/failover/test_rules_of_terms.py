@@ -37,6 +37,12 @@ AT_HOME = key_of(LONGEST, HOME + 128)
 AT_GUESTS = key_of(LONGEST, GUESTS + 128)
 
 
+def test_a_lowered_term_counts_for_an_unlisted_subnet_until_its_leases_end():
+    terms = Terms({LONGEST: 1000, AT_HOME: 1000})
+    terms.change({LONGEST: 60, AT_HOME: 60}, 0.0)
+    assert [terms.longest_s(AT_GUESTS, at) for at in (900.0, 1100.0)] == [1000, 60]
+
+
 def test_the_stored_keys_keep_their_numbers():
     assert [key_of(LONGEST, 0), key_of(DEFAULT, 0), key_of(DEFAULT, HOME)] == [4, 5, 0x28000005]
 

@@ -51,15 +51,19 @@ class Terms:
         """Return when the last lease under a term ends that was granted until an instant."""
         seconds = seconds_at(self.seconds, key)
         ends_at = granted_until + with_margin_s(seconds) if seconds else -math.inf
-        for each in [key] if key in self.seconds else [key, key % _KINDS]:
-            if (former := self.former.get(each)) is not None:
-                ends_at = max(ends_at, min(former[1], granted_until + with_margin_s(former[0])))
+        for former_s, last_end in self._former_of(key):
+            ends_at = max(ends_at, min(last_end, granted_until + with_margin_s(former_s)))
         return ends_at
 
     def longest_s(self, key: int, at: float) -> int:
         """Return the highest value of a term under which a lease can run at an instant."""
-        former_s, ends_at = self.former.get(key, (0, -math.inf))
-        return max(seconds_at(self.seconds, key), former_s if at < ends_at else 0)
+        running = [former_s for former_s, ends_at in self._former_of(key) if at < ends_at]
+        return max([seconds_at(self.seconds, key), *running])
+
+    def _former_of(self, key: int) -> list[tuple[int, float]]:
+        """Return the lowered values of a term. An unlisted subnet may have had the highest of that kind."""
+        keys = [key] if key in self.seconds else [key, key % _KINDS]
+        return [self.former[each] for each in keys if each in self.former]
 
     def change(self, seconds: Seconds, now: float) -> bool:
         """Replace the terms in use. Returns whether they differ."""
