@@ -1,6 +1,8 @@
 """A hold follows the stored terms of the lost server. No restart, join, edit or new disk shortens it."""
 
 import zlib
+from functools import partial
+from types import SimpleNamespace
 
 import pytest
 
@@ -9,6 +11,7 @@ from ddhcp.core.policy import AddressRange, ClientClass, Network, Policy, Profil
 from ddhcp.core.pool import Pool
 from ddhcp.core.state.ledger import MAX_ROWS
 from ddhcp.core.state.ledger_encoding import read_ledger, write_ledger
+from ddhcp.daemon.api.verdicts import retire_peer
 from ddhcp.daemon.api.waits import takeover_text
 from ddhcp.store.backup import rollback_rows
 from support.newcomers import NEW, after_service_alone, after_unheard_leases, perform, reserve
@@ -316,7 +319,31 @@ def test_the_advice_to_end_the_waits_names_every_lost_server():
     lan.kill(1)
     lan.start(0)
     perform(lan, 0, "retire join kill survivor-down restart")
-    assert "must hold for attic and for cellar" in takeover_text(lan.nodes[NEW].inspect.redundancy(lan.now))
+    assert "missing from attic, cellar" in takeover_text(lan.nodes[NEW].inspect.redundancy(lan.now))
+
+
+def test_after_a_restore_no_server_takes_the_contact_of_the_lost_ones_for_a_reason_to_end_its_waits():
+    lan = pair()
+    backup = lan.disks[0].copy()
+    lan.stopped.update((0, 1))
+    for row in list(rollback_rows(backup.start_event(), lan.now)):
+        backup.apply(row)
+    lan.restart(0, backup)
+    lan.run_for(30)
+    perform(lan, 0, "retire join")
+    for server in (0, NEW):
+        assert "If this server lists every device" in takeover_text(lan.nodes[server].inspect.redundancy(lan.now))
+
+
+def test_retire_on_a_replacement_says_that_the_survivor_may_shorten_its_wait():
+    lan = pair()
+    lan.kill(1)
+    lan.join()
+    evidence = SimpleNamespace(absentees=dict, latest={})
+    answer = retire_peer(lan.nodes[NEW], partial(lan.feed, NEW), {"node": "fe80::2"}, evidence, lan.now)
+    lan.run_for(10)
+    assert last_wait_s(lan, NEW) < LEAD_S + 20 < answer["waits"][0]["ends_s"]
+    assert "a shorter wait" in answer["takeover"]
 
 
 @pytest.mark.parametrize("then", [VirtualLan.join, lambda lan: reinstall(lan, 2)], ids=["join", "new-disk"])

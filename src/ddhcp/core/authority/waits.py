@@ -29,6 +29,8 @@ PARTNERS_FREE: Final = "partners-free"
 OWN_FREE: Final = "own-free"
 ENDED: Final = "ended"
 
+LISTS_ALL: Final = "this server lists every device that has a lease"
+
 
 class Reason:
     """One row of the table of waits. ``needless_if``: what an operator must know to end the wait with ``end-wait``."""
@@ -51,7 +53,7 @@ FORGOTTEN: Final = Reason(
     ALL_FREE,
     "this server has started with a damaged or empty store, and a partner may have leases",
     "110 s after the last sign of that partner",
-    "this server lists every device that has a lease",
+    LISTS_ALL,
 )
 UNREPLICATED: Final = Reason(
     "unreplicated", PARTNERS_FREE, "that server may have granted short leases without replicating them", "the lead time"
@@ -69,7 +71,7 @@ TAKEN_OVER: Final = Reason(
     OWN_FREE,
     "a partner that did not hear this server has taken over, and may have leased them",
     "a lease time after the last sign of that partner",
-    "that partner is off, and this server lists every device that has a lease",
+    f"that partner is off, and {LISTS_ALL}",
 )
 RENEWALS: Final = Reason(
     "renewals",
@@ -89,7 +91,7 @@ ON_LOST_STORE: Final = {
             SERVED_ALONE,
             "no-full-copy",
             "and no running server is sure to have all its leases",
-            "this server lists every device that has a lease",
+            LISTS_ALL,
         ),
     ]
 }
@@ -268,8 +270,7 @@ class Waits(Component):
 
     def for_own_addresses(self, replicas: ReplicaSet) -> Wait:
         """Return the wait for the addresses that this node allocates in a block."""
-        wait = self.for_recovery(replicas, SELF)
-        return wait.or_longer(self.for_missed_leases(replicas.index)) if self._partners.was_replaced else wait
+        return self.for_recovery(replicas, SELF).or_longer(self.for_missed_leases(replicas.index))
 
     def for_missed_leases(self, index: BlockIndex) -> Wait:
         """Return the wait for what a partner has leased in this node's place, without hearing it (Rank)."""

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 from ...console.durations import duration
 from ...core import Node, dotted
+from ...core.authority.waits import SERVED_ALONE
 from ...core.events import DeclarePeerDown, EndWaits, RetirePeer
 from ...core.inspection.redundancy import UNCONFIRMED
 from ...core.views import ReplicaPeerView
@@ -54,11 +55,16 @@ def retire_peer(
     peer = _silent(node, _find_peer(node, arguments, evidence, evidence.absentees(), now))
     feed(RetirePeer(peer.address))
     view = node.inspect.redundancy(now)
+    text = verdict_text(view)
+    if any(wait.others and wait.reason == SERVED_ALONE.name for wait in view.waits):
+        text = (
+            f"{text} First see `ddhcpctl status`: the partners may know within seconds that a shorter wait is enough."
+        )
     return {
         "name": peer.name or None,
         "address": address_text(peer.address),
         "waits": wait_rows(view),
-        "takeover": verdict_text(view),
+        "takeover": text,
     }
 
 

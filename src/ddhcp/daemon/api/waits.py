@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from ...console.durations import duration, is_endless
 from ...control_protocol import commands
-from ...core.authority.waits import ALL_FREE, ENDED, OWN_FREE, PARTNERS_FREE, REASONS
+from ...core.authority.waits import ALL_FREE, ENDED, LISTS_ALL, OWN_FREE, PARTNERS_FREE, REASONS
 from ...core.inspection.forecast import Forecast
 from ...core.inspection.redundancy import UNCONFIRMED
 from ...core.inspection.tables import Inspection
@@ -52,11 +52,13 @@ def describe_waits(waits: list[WaitView]) -> str:
     where = " on every running server" if waits[0].others else ""
     if not reason.needless_if:
         return text
-    # The command ends all waits, so a condition about a server must hold for every lost one.
+    # The command ends all waits. Contact with a partner proves nothing if that partner's store is lost too.
     lost = waits[0].lost if reason.addresses in (PARTNERS_FREE, ENDED) else ()
-    condition = "this server lists every device that has a lease" if "" in lost else reason.needless_if
-    whom = f" That condition must hold for {' and for '.join(lost)}." if lost and "" not in lost else ""
-    return f"{text} If {condition}, `{END_WAIT}`{where} frees them now.{whom}"
+    condition = LISTS_ALL if "" in lost or len(lost) > 1 else reason.needless_if
+    several = (
+        f" Leases may be missing from {listed([name or 'this server' for name in lost])}." if len(lost) > 1 else ""
+    )
+    return f"{text} If {condition}, `{END_WAIT}`{where} frees them now.{several}"
 
 
 def running_waits(inspect: Inspection, address: Address, now: float) -> list[str]:
