@@ -21,7 +21,7 @@ _read_header: Final = _HEADER.unpack_from
 _read_address: Final = _ADDRESS.unpack_from
 _read_prefix: Final = _PREFIX.unpack_from
 _write_header: Final = _HEADER.pack
-_write_address: Final = _ADDRESS.pack
+_write_address: Final = struct.Struct("!HH16sII").pack  # with the option's code and length
 _write_prefix: Final = _PREFIX.pack
 
 
@@ -74,7 +74,7 @@ class Ia:
         for lease in self.leases:
             address = lease.address.to_bytes(c.ADDRESS_SIZE, "big")
             if self.kind == c.OPT_IA_NA:
-                value += pack_option(c.OPT_IA_ADDRESS, _write_address(address, lease.preferred_s, lease.valid_s))
+                value += _write_address(c.OPT_IA_ADDRESS, _ADDRESS_SIZE, address, lease.preferred_s, lease.valid_s)
             else:
                 prefix = _write_prefix(lease.preferred_s, lease.valid_s, lease.length, address)
                 value += pack_option(c.OPT_IA_PREFIX, prefix)

@@ -190,7 +190,9 @@ class BlockClaimer(Component):
         yield from filter(self._is_new, table.free.sample(rng, count, share))
         drawn = table.free.sample(rng, count, blocks)  # at random, so that nodes seldom collide
         unused = [index for index in drawn if self._is_new(index)]
-        yield from (index for index in unused if self._placement.is_own_share(index, now))
+        for index in unused:  # mypyc would make a generator expression a list, and test all of them
+            if self._placement.is_own_share(index, now):
+                yield index
         yield from unused
         yield from islice(table.freed, MAX_CANDIDATES)
         yield from drawn

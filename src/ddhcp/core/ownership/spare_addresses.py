@@ -60,8 +60,9 @@ class SpareAddresses(Component):
             self._burst.add(arrived - self._arrived, now)
         self._arrived = arrived
         forecast = int(self._recent.value(now))
-        if self.is_lan_burst(now):
-            forecast = max(forecast, self._burst.expected(now))
+        expected = self._burst.expected(now)
+        if expected > forecast and self.is_lan():
+            forecast = expected
         block_size, share = self._context.pool.block_size, int(FORECAST_SHARE * self._leases.plan.size_of(self._scope))
         most = min(max(share, block_size), MAX_CLAIMING * block_size)
         return self._context.config.spare_leases + waiting + min(most, forecast)

@@ -224,14 +224,17 @@ class Associations(Component):
 
         Those in a retired subnet count while its prefix is valid, and only beside their successor.
         """
-        in_use = [number for number in transaction.client.subnets if not self._slots.subnets[number].is_retired]
-        others = [each.address for each in leases if self._slots.subnet_at(each.address) not in in_use]
-        for address in others:
-            lifetimes_s = self._prefixes.lifetimes_s(address, now)
-            is_valid = lifetimes_s is not None and lifetimes_s[1] > 0
-            if not is_valid or self._slots.subnet_at(address) not in transaction.client.subnets:
+        retired = 0
+        for each in leases:
+            number = self._slots.subnet_at(each.address)
+            if number is None or number not in transaction.client.subnets:
                 return False
-        return not others or len(others) < len(leases)
+            if self._slots.subnets[number].is_retired:
+                lifetimes_s = self._prefixes.lifetimes_s(each.address, now)
+                if lifetimes_s is None or lifetimes_s[1] <= 0:
+                    return False
+                retired += 1
+        return not retired or retired < len(leases)
 
     def is_partners_alone(self, named: IaLease) -> bool:
         """Return whether only a running partner leases an address or prefix, as while a renumbering spreads."""
