@@ -25,6 +25,7 @@ from ddhcp.console.errors import StartError
 from ddhcp.core import Node, NodeConfig, Pool
 from ddhcp.core import events as e
 from ddhcp.daemon.http.access import Access
+from ddhcp.daemon.http.connection import HEADER_TIMEOUT_S, Connection
 from ddhcp.daemon.http.connection_limits import MAX_CONNECTIONS
 from ddhcp.daemon.http.event_stream import MAX_STREAMS
 from ddhcp.daemon.http.listeners import BACKLOG
@@ -304,6 +305,42 @@ def test_an_incomplete_request_times_out(serve: Serve, monkeypatch: pytest.Monke
     server = serve()
     assert exchange(server, b"GET / HTTP/1.1\r\nHost: local") == b""
     assert exchange(server, b"") == b""
+
+
+def test_the_header_timeout_counts_from_the_last_response(server: HttpServer, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A reset of a connection in use can discard the response to a change that has been made."""
+    now = time.monotonic()
+    browser = http.client.HTTPConnection(*server.address, timeout=TIMEOUT_S)
+
+    def let_pass(seconds: float) -> None:
+        nonlocal now
+        ask(server, "/healthz")  # the server has handled all that was sent before
+        now += seconds
+        ask(server, "/healthz")  # its timers have run
+
+    with monkeypatch.context() as patch, contextlib.closing(browser):
+        patch.setattr("asyncio.BaseEventLoop.time", lambda loop: now)
+        for _ in range(4):
+            let_pass(HEADER_TIMEOUT_S / 2)
+            browser.request("GET", "/api/v1/status")
+            assert json.load(browser.getresponse())["api"] == 1
+        browser.sock.sendall(b"GET / HTTP/1.1\r\nHost: local")
+        let_pass(HEADER_TIMEOUT_S + 1)
+        with pytest.raises(ConnectionResetError):
+            browser.sock.recv(1)
+
+
+def test_a_body_does_not_wait_for_the_ack_of_its_headers(server: HttpServer, monkeypatch: pytest.MonkeyPatch) -> None:
+    no_delay = []
+    connection_made = Connection.connection_made
+
+    def note(connection: Connection, transport: Any) -> None:
+        connection_made(connection, transport)
+        no_delay.append(transport.get_extra_info("socket").getsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY))
+
+    monkeypatch.setattr(Connection, "connection_made", note)
+    ask(server, "/healthz")
+    assert no_delay == [1]
 
 
 def test_a_client_that_stops_reading_times_out(serve: Serve, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -91,10 +91,14 @@ def review(page, opener, values=None):
 
 def confirm(page):
     """Apply the change whose difference is shown. Returns the notice about it."""
-    expect(page.locator("#review, #change .error").filter(has_text=re.compile(r"\w"))).to_be_visible()
-    assert page.locator("#change .error").inner_text() == ""
-    page.locator("#change [type=submit]").click()
-    expect(page.locator("#change")).to_have_count(0)
+    form = page.locator("#change")
+    try:
+        expect(form.locator("#review, .error").filter(has_text=re.compile(r"\w"))).to_be_visible()
+        assert form.locator(".error").inner_text() == ""
+        form.locator("[type=submit]").click()
+        expect(form).to_have_count(0)
+    except AssertionError as failure:
+        raise AssertionError(f"the form shows {form.all_inner_texts()}") from failure
     return page.locator("#notice")
 
 

@@ -32,7 +32,7 @@ class Connection(H11Protocol, Evictable):
         super().__init__(config, server_state, {})
         self._on_close = on_close
         self._count_malformed = count_malformed
-        self._waiting_since: float | None = self.loop.time()
+        self._waiting_since = self.loop.time()
         self._stuck_since: float | None = None
         self._timer: asyncio.TimerHandle | None = None
 
@@ -55,11 +55,19 @@ class Connection(H11Protocol, Evictable):
         self._on_close(self)
         super().connection_lost(exc)
 
+    def on_response_complete(self) -> None:
+        self._waiting_since = self.loop.time()
+        super().on_response_complete()
+
+    @property
+    def _awaits_request(self) -> bool:
+        return self.cycle is None or self.cycle.response_complete
+
     def close_if_idle(self) -> bool:
         if self.transport is None and self.abort_handshake is not None:
             self.abort_handshake()
             return True
-        is_idle = self.transport is not None and (self.cycle is None or self.cycle.response_complete)
+        is_idle = self.transport is not None and self._awaits_request
         if is_idle:
             self.transport.abort()
         return is_idle
@@ -74,11 +82,7 @@ class Connection(H11Protocol, Evictable):
 
     def _check_timeouts(self) -> None:
         now = self.loop.time()
-        if self.cycle is not None and not self.cycle.response_complete:
-            self._waiting_since = None
-        elif self._waiting_since is None:
-            self._waiting_since = now
-        is_late = self._waiting_since is not None and now - self._waiting_since > HEADER_TIMEOUT_S
+        is_late = self._awaits_request and now - self._waiting_since > HEADER_TIMEOUT_S
         is_stuck = self._stuck_since is not None and now - self._stuck_since > SEND_TIMEOUT_S
         if is_late or is_stuck:
             # Reset the connection, or the kernel would keep megabytes of unsent data for minutes.

@@ -51,7 +51,9 @@ class TcpListener(Listener):
     def open(self) -> None:
         scope = getattr(self._address, "scope_id", None)
         sockaddr = (str(self._address), self._port) + ((0, socket.if_nametoindex(scope)) if scope else ())
-        self.socket = socket.socket(socket.AF_INET6 if self._address.version == 6 else socket.AF_INET)
+        family = socket.AF_INET6 if self._address.version == 6 else socket.AF_INET
+        # asyncio sets TCP_NODELAY only if the protocol is named. Otherwise a body waits for the ACK of its headers.
+        self.socket = socket.socket(family, socket.SOCK_STREAM, socket.IPPROTO_TCP)
         try:
             self.socket.setblocking(False)
             self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
