@@ -14,6 +14,8 @@ from pathlib import Path
 import pytest
 
 from ddhcp.core.effects import SaveLease
+from ddhcp.core.ipv6.binding import Binding6
+from ddhcp.core.pool import FIRST_SLOT
 from ddhcp.core.records import StoredLease
 from ddhcp.core.state.lease import LEASED
 from ddhcp.daemon.api.rows import lease_row
@@ -21,11 +23,13 @@ from ddhcp.daemon.cluster import messages
 from ddhcp.daemon.cluster.lease_details import FIELDS, lease_of
 from ddhcp.daemon.cluster.lease_responder import LeaseResponder
 from ddhcp.dhcp import keys
+from ddhcp.dhcp.keys import ia_identity
 from ddhcp.store.changes import pack, unpack
 from ddhcp.store.database import SqliteStore
 from ddhcp.store.lease_rows import COLUMNS
 from ddhcp.swarm import sync
 from ddhcp.swarm.wide import renumber
+from support.dhcp6 import PD
 from support.virtual_lan import LEASE_S, VirtualLan
 
 NAMES = [each.name for each in fields(StoredLease)]
@@ -51,7 +55,11 @@ def distinct_values(kind: type) -> dict[str, object]:
     return values
 
 
-BLANKS = {StoredLease: StoredLease(0, b"", b"", "", 0.0), sync.AddressRecord: sync.AddressRecord(0, 0, b"")}
+BLANKS = {
+    StoredLease: StoredLease(0, b"", b"", "", 0.0),
+    sync.AddressRecord: sync.AddressRecord(0, 0, b""),
+    Binding6: Binding6(),
+}
 SAMPLE = replace(StoredLease(**distinct_values(StoredLease)), state="leased", kept_s=0, identity=b"\0identifier")
 ROWS = [
     replace(SAMPLE, has_agreed=False),
@@ -106,6 +114,24 @@ def test_every_field_reaches_the_writer_and_returns_from_the_file(tmp_path: Path
     with contextlib.closing(SqliteStore(tmp_path / "store")) as store:
         store.commit(unpack(pack([SaveLease(replace(row, address=99)), SaveLease(row)])))
         assert differing(row, store.reread().leases[0]) == set()
+
+
+def test_every_field_of_a_binding_returns_from_the_file(tmp_path: Path) -> None:
+    binding = Binding6(**distinct_values(Binding6))
+    identity = ia_identity(PD, binding.iaid, binding.duid)
+    row = StoredLease(FIRST_SLOT, identity, bytes(16), "leased", 0.0, ipv6=binding)
+    with contextlib.closing(SqliteStore(tmp_path / "store")) as store:
+        store.commit(unpack(pack([SaveLease(row)])))
+        assert differing(binding, store.reread().leases[0].ipv6) == set()
+
+
+@pytest.mark.parametrize("kind", [StoredLease, Binding6])
+def test_equality_compares_every_field(kind: type) -> None:
+    """The other tests of stored leases rely on it."""
+    for name, value in distinct_values(kind).items():
+        changed = replace(BLANKS[kind])
+        setattr(changed, name, {"ipv6": Binding6(), "released_at": 1.0}.get(name, value))
+        assert changed != BLANKS[kind], name
 
 
 def test_every_field_of_a_record_is_encoded_and_renumbered() -> None:

@@ -8,6 +8,7 @@ import sqlite3
 import subprocess
 import sys
 import tempfile
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -80,7 +81,9 @@ _EFFECTS = (
 
 @given(st.lists(_EFFECTS, max_size=8, unique_by=key_of))
 def test_a_batch_round_trips_to_the_writer(effects: list[StoreEffect]) -> None:
-    assert sorted(unpack(pack(effects)), key=key_of) == sorted(effects, key=key_of)
+    # The writer leaves ``relay_info`` encoded. ``replace`` decodes it, as loading the row does.
+    received = [SaveLease(replace(x.lease)) if isinstance(x, SaveLease) else x for x in unpack(pack(effects))]
+    assert sorted(received, key=key_of) == sorted(effects, key=key_of)
 
 
 @pytest.mark.slow

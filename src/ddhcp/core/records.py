@@ -5,7 +5,7 @@ Times are on the core's monotonic clock; the store converts them to and from wal
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 
 from ..primitives.identifiers import NO_ADDRESS, NO_PEER, Address, BlockIndex, NodeIdentity
 from .ipv6.binding import Binding6, read_binding, read_relay_field
@@ -161,7 +161,7 @@ class StoredLease:
     relay_info: bytes
     fqdn_flags: int
     released_at: float | None
-    ipv6: Binding6 | None = field(compare=False)
+    ipv6: Binding6 | None
     stamp: int
     peer_stamps: bytes
 
