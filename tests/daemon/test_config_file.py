@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from ddhcp.daemon.shared_config import storage
-from ddhcp.daemon.shared_config.records import RecordMap, decode
+from ddhcp.daemon.shared_config.records import EMPTY, Record, RecordMap, decode
 from ddhcp.daemon.shared_config.storage import ConfigFile
 from support import releases
 
@@ -103,3 +103,38 @@ def test_the_appended_changes_are_limited(saved: Saved, monkeypatch: pytest.Monk
     stream = zlib.decompressobj()
     stream.decompress(saved.path.read_bytes())
     assert (stream.unused_data, saved.restart()) == (b"", saved.states[-1])
+
+
+def test_removed_values_count_towards_the_appended_bytes(saved: Saved, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(storage, "MAX_APPENDED_BYTES", 300)
+    saved.change("1" * 100)
+    saved.change(None)
+    assert set(decode(saved.path.read_bytes())) == set(saved.states[-1].records.values())
+
+
+def test_the_file_has_no_more_records_than_a_start_accepts(saved: Saved, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(storage, "MAX_RECORDS", len(saved.states[-1].records))
+    saved.change("4")
+    assert set(decode(saved.path.read_bytes())) == set(saved.states[-1].records.values())
+
+
+def test_a_stop_after_a_refused_change_keeps_the_earlier_ones(saved: Saved) -> None:
+    aside = saved.path.rename(saved.path.with_name("aside"))
+    saved.path.mkdir()
+    with pytest.raises(IsADirectoryError):
+        saved.change("refused")
+    saved.path.rmdir()
+    aside.rename(saved.path)
+    saved.file.close()
+    assert saved.restart() == saved.states[-1]
+
+
+@pytest.mark.parametrize(("edited_at", "version"), [(1000, 1000), (0, 1)])
+def test_a_version_that_no_edit_could_outrank_is_lowered(tmp_path: Path, edited_at: int, version: int) -> None:
+    file = ConfigFile(tmp_path / "store")
+    file.save(RecordMap({"a": Record("a", "1", 1 << 50, "00" * 8, "", edited_at)}))
+    assert file.load().records["a"].version == version
+
+
+def test_without_a_store_there_is_nothing_to_read() -> None:
+    assert ConfigFile(None).peek() == EMPTY

@@ -5,6 +5,9 @@ from __future__ import annotations
 import contextlib
 import select
 from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
 
 from ddhcp.core.effects import ForgetLease, SavePast, SaveReplicaSet, SendMulticast
 from ddhcp.core.records import StoredMember, StoredPast, StoredReplicaSet
@@ -52,6 +55,22 @@ def test_a_retry_that_succeeds_does_not_release_the_replies_of_the_next_batch(tm
         assert done == [([ForgetLease(1)], []), ([ForgetLease(2)], [REPLY])]
         assert committer.is_clean
         assert set(writer.waits_s) == {0}, "the event loop never blocks"
+
+
+def test_only_commits_that_write_rows_are_timed(tmp_path: Path) -> None:
+    writer = ScriptedWriter(WRITTEN, WRITTEN._replace(seconds=2.0), WRITTEN._replace(error="disk full"))
+    with contextlib.closing(Committer(SqliteStore(tmp_path / "store"), writer)) as committer:
+        for rows in ([], [ForgetLease(1)], [ForgetLease(2)]):
+            committer.put(rows, [REPLY])
+            committer.take_done()
+        assert committer.durations.sum_s == 2.0
+
+
+def test_a_nearly_full_disk_is_not_spent_on_preallocation(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("os.fstatvfs", lambda descriptor: SimpleNamespace(f_bavail=1024, f_frsize=4096))
+    with contextlib.closing(SqliteStore(tmp_path / "store")) as store:
+        store.commit([ForgetLease(1)])
+        assert (tmp_path / "store-wal").stat().st_size < 1 << 20
 
 
 def test_a_stop_submits_the_batch_behind_a_running_commit_and_waits_a_bounded_time(tmp_path: Path) -> None:
