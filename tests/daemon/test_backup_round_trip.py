@@ -53,13 +53,14 @@ def saved(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
     monkeypatch.setattr(shutil, "chown", Mock())
     monkeypatch.setattr(backup, "candidate_interfaces", list)
     monkeypatch.setattr(restore, "adapted", lambda text, *_: text)
-    for name in ("read_link", "_require_no_other_server", "provide_unit"):
+    for name in ("require_no_other_server", "provide_unit"):
         monkeypatch.setattr(restore, name, Mock(return_value=False))
     lines = ["swarm.wait-for-policy = true", f'{schema.CLIENT_INTERFACES.key} = ["lo"]']
     for suffix, content in SECRETS.items():
         instance.write_file(OLD.file(suffix), content)
         lines.append(f'{backup_file.SECRETS[suffix].key} = "{OLD.file(suffix)}"')
     OLD.config.write_text("\n".join(lines))
+    OLD.file("replaced-keys").write_text("0badc0de\n")
     OLD.store.parent.mkdir()
     with contextlib.closing(SqliteStore(OLD.store)) as store:
         store.commit([SaveNode(StoredNode(bytes(16), bytes(8), 1))])
@@ -80,6 +81,7 @@ def test_a_restore_is_whole_private_and_on_disk_before_the_server_can_start(
         assert disk.after_power_cut(path) == path.read_bytes()
         assert not path.stat().st_mode & 0o027
     assert {suffix: NEW.file(suffix).read_bytes() for suffix in SECRETS} == SECRETS
+    assert NEW.file("replaced-keys").read_text() == "0badc0de\n"
     assert b"revoked" not in files_in(NEW.store.parent).values()
     assert ConfigFile(NEW.store).load().values == SHARED.values
     stored = load_store(NEW.store)

@@ -95,6 +95,7 @@ def test_tokens_are_compared_without_being_revealed(lan):
     assert not said(lan)
     tokens[1][0] = "SECRET-3"
     assert "http.token-file differs: 2 tokens at attic; 2 tokens at cellar, but not the same." in said(lan)
+    assert "ddhcp rotate-key" in said(lan)
     assert "SECRET" not in json.dumps([x.report for x in lan.servers[0].api.cluster.evidence.reports.values()])
 
     tokens[1][0] = "SECRET-2"

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import json
+import urllib.request
+from contextlib import closing
 from functools import partial
 from ipaddress import IPv4Address
 from pathlib import Path
@@ -33,6 +36,14 @@ def refusal(host: Host, arguments: object) -> str:
 
 def waits(host: Host) -> set[str]:
     return {each["reason"] for each in host.json("ddhcpctl status")["redundancy"]["waits"]}
+
+
+def dashboard_export(dashboard: str) -> str:
+    """Return what the button "Download backup" saves."""
+    address, _, token = dashboard.partition("#token=")
+    request = urllib.request.Request(f"{address}api/v1/config", headers={"Authorization": f"Bearer {token}"})
+    with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=TIMEOUT_S) as reply:
+        return json.load(reply)["toml"]
 
 
 def test_a_lost_pair_is_restored_on_other_hardware(switch: Switch, tmp_path: Path) -> None:
@@ -69,6 +80,7 @@ def test_a_lost_pair_is_restored_on_other_hardware(switch: Switch, tmp_path: Pat
     assert restored["dashboard"] == original["dashboard"].replace(FIRST, "192.168.1.4")
     assert restored["join_token"] == original["join_token"]
     assert "lost-store" in waits(spare)
+    assert "answers on eth0: 192.168.1.4" in refusal(switch.host("twin", "192.168.1.5"), backup)
     assert switch.lease([printer, *residents])
     assert [each.address for each in residents] == addresses
     assert not any(map(has_lost_lease, residents))
@@ -87,11 +99,13 @@ def test_an_export_is_restored_with_or_without_the_old_settings(switch: Switch, 
     host.run(f"ddhcpctl deny {blocked.mac.hex(':')}; cp -a /etc/ddhcp {tmp_path}/etc")
     assert switch.lease(residents)
     text = host.run("ddhcpctl config show").stdout
+    downloaded = tmp_path / "ddhcp-2026-01-31.toml"
+    downloaded.write_text(dashboard_export(original["dashboard"]))
     export = tmp_path / "export.txt"
     export.write_text(text, encoding="utf-8-sig", newline="\r\n")
     assert "config apply" in refusal(host, export)
 
-    for has_settings in (False, True):
+    for has_settings, file in ((False, downloaded), (True, export)):
         host.close()
         host = switch.host(f"new{has_settings}", FIRST)
         wrong = tmp_path / "wrong.toml"
@@ -100,7 +114,7 @@ def test_an_export_is_restored_with_or_without_the_old_settings(switch: Switch, 
             assert "wrong.toml" in refusal(host, wrong)
         if has_settings:
             host.run(f"cp -a {tmp_path}/etc /etc/ddhcp")
-        restored = host.json(f"ddhcp init --from {export}")
+        restored = host.json(f"ddhcp init --from {file}")
         assert (restored["join_token"] == original["join_token"]) == has_settings
         assert waits(host) == {"forgotten"}
         host.run("ddhcpctl end-wait")
@@ -108,3 +122,25 @@ def test_an_export_is_restored_with_or_without_the_old_settings(switch: Switch, 
         assert not any(map(has_lost_lease, residents))
         assert {each.option(c.OPT_DNS) for each in residents} == {"192.168.1.54"}
         assert not switch.lease([blocked], UNANSWERED_S)
+
+
+def test_a_restore_looks_for_other_servers_wherever_it_will_serve(switch: Switch, tmp_path: Path) -> None:
+    export, backup = tmp_path / "export.toml", tmp_path / "backup"
+    export.write_text('[[subnet]]\nnetwork = "192.168.1.0/24"\n[[subnet]]\nnetwork = "10.9.0.0/24"\n')
+    with closing(Switch(tmp_path, "switch1", "10.9.0.1")) as vlan:
+        waiting = vlan.host("attic", "10.9.0.2")
+        waiting.run(f"ddhcp init --from {export}; ddhcp backup {backup}; cp -a /etc/ddhcp {tmp_path}/etc")
+        waiting.run("ip link delete eth0")
+        switch.plug_in(waiting, FIRST)
+        host = vlan.host("cellar", "10.9.0.3")
+        switch.add_interface(host, "eth1", SECOND)
+        assert f"answers on eth1: {FIRST}" in refusal(host, backup)
+        host.run(f"cp -a {tmp_path}/etc /etc/ddhcp")
+        assert f"answers on eth1: {FIRST}" in refusal(host, export)
+        host.run("rm -r /etc/ddhcp")
+        assert f"answers on eth1: {FIRST}" in refusal(host, f"{export} -c eth0 -c eth1")
+
+        waiting.close()
+        warnings = host.json(f"ddhcp init --from {export} -c eth0")["warnings"]
+        assert list(host.json("ddhcpctl status")["client_interfaces"]) == ["eth0"]
+        assert "leaves out eth1" in warnings[0]

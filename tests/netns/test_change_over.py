@@ -88,6 +88,16 @@ def test_a_running_network_moves_to_a_pair_and_no_device_changes_its_address(swi
     assert RELAYED in second.run("ddhcpctl leases --json").stdout
 
 
+def test_dnsmasq_s_own_machine_stays_the_router_even_if_it_does_not_forward(first: Host) -> None:
+    first.run("echo 0 >/proc/sys/net/ipv4/ip_forward; sed -i /router/d /etc/dnsmasq.conf; cp /etc/dnsmasq.conf /run")
+    router = f'routers = ["{FIRST}"]'
+    assert router in first.run("cd /etc; ddhcp-import -n dnsmasq.conf").stdout
+    assert router not in first.run("ddhcp-import -n /run/dnsmasq.conf").stdout
+    first.run(f"{STOP}; cd /run; dnsmasq --conf-file=/run/dnsmasq.conf")
+    assert router in first.run("ddhcp-import -n /run/dnsmasq.conf").stdout
+    assert router not in first.run("ddhcp-import -n /etc/dnsmasq.conf").stdout
+
+
 def test_a_failure_leaves_nothing_behind(switch: Switch, first: Host) -> None:
     refused = first.run(f"{INIT} --yes", status=2).stderr
     assert "has port 67 on eth0" in refused

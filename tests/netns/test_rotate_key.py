@@ -18,6 +18,12 @@ pytestmark = [pytest.mark.netns, pytest.mark.slow]
 PERSONAL = "a-personal-token-0123456789"
 KILL = "pid=$(cat /run/ddhcp/lan/ddhcp.pid); kill -KILL $pid; flock /var/lib/ddhcp/lan/leases.sqlite.lock true"
 START = "until ddhcp -d -F /etc/ddhcp/lan.toml; do sleep 0.2; done"
+KILLED_FINISH = """
+former=/var/lib/ddhcp/lan/leases.sqlite.former-key; cp $former /run/before
+ddhcp rotate-key --finish &
+while cmp -s $former /run/before; do sleep 0.05; done  # until this server signs with the new key
+kill -KILL $! || true
+"""
 
 
 def answer_to(token: str, server: str) -> int:
@@ -50,15 +56,22 @@ def test_an_interrupted_rotation_drops_nothing_and_revokes_the_old_secrets(switc
     # A mount point cannot be replaced, so this run ends between the token and the key.
     first.run("mount --bind /etc/ddhcp/lan.key /etc/ddhcp/lan.key; ddhcp rotate-key", status=2)
     first.run("umount /etc/ddhcp/lan.key")
+    first.run(f"ddhcp rotate-key; ddhcp rotate-key {old['join_token']}")  # an unfinished one can be taken back
     new = first.json("ddhcp rotate-key")
     serve(4)
     first.run(f"{KILL}; {START}")
     assert new["join_token"] in first.run("ddhcp rotate-key").stdout
     serve(8)
+    printed = first.run("ddhcp init").stdout
+    assert "ddhcp join" not in printed
     second.run("ddhcp rotate-key")  # the operator forgets the token
     assert "different keys" in first.run("ddhcp rotate-key --finish", status=2).stderr
     second.run("ddhcp rotate-key -", given=f"{new['join_token']}\r\n")
+    second.run(KILLED_FINISH)
+    serve(10)
     second.run("ddhcp rotate-key --finish; ddhcp rotate-key --finish")
+    for host, flag in ((first, ""), (second, "--force")):
+        assert "was replaced" in host.run(f"ddhcp rotate-key {flag} {old['join_token']}", status=2).stderr
     serve(12)
     assert not any(map(has_lost_lease, leased))
 

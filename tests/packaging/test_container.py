@@ -159,7 +159,7 @@ def test_variables_set_up_a_pair_that_is_rotated_recreated_and_restored(switch: 
     first.run(destroy)
     assert switch.lease(clients)
     second.run(destroy)
-    from_the_manual(first, "init --from")
+    assert "Service    the container" in from_the_manual(first, "init --from")
     bring_up(first, "")
     assert switch.lease(clients)
     assert not any(map(has_lost_lease, clients))

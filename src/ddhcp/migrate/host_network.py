@@ -10,7 +10,7 @@ from ipaddress import IPv4Address, IPv4Interface, IPv4Network, IPv6Interface, IP
 from pathlib import Path
 
 from ..core.events import Surroundings
-from ..core.policy import Policy
+from ..core.policy import Network
 from ..daemon.links.auto_interfaces import further_ipv4_interfaces
 from ..daemon.links.host_network import detect_network_defaults
 from ..daemon.links.interfaces import get_interface
@@ -44,7 +44,7 @@ class HostNetwork:
         self.stated6: set[str] = set()  # the interfaces for which the operator has given an IPv6 address
         self.mtus: dict[str, int] = {}
         self.surroundings: dict[str, Surroundings] = {}  # by local interface
-        self.further_interfaces: Callable[[Policy, Sequence[str]], list[str]] = lambda policy, listed: []
+        self.further_interfaces: Callable[[Sequence[Network], Sequence[str]], list[str]] = lambda *_: []
 
     def add6(self, address: IPv6Interface) -> None:
         """Record an IPv6 address of the DHCP server being imported. Its zone, if any, names the interface."""
@@ -55,6 +55,10 @@ class HostNetwork:
         """Record an interface address of the DHCP server being imported; ``name`` is "" if its interface is unknown."""
         self._missing_roles.pop(address.ip, None)
         self._all.insert(0, (name, address))
+
+    def adopt_local_addresses(self) -> None:
+        """Record that the imported server runs here, so clients get these addresses whatever this machine provides."""
+        self._missing_roles.clear()
 
     def network_of(self, *addresses: IPv4Address) -> IPv4Network | None:
         """Return the attached network that contains all the addresses."""

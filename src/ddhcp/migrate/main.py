@@ -23,6 +23,7 @@ from ..settings import Settings, load, parse, schema
 from ..settings.families import networks4, networks6
 from .capture.comparison import compare
 from .capture.formats import is_capture
+from .dnsmasq.running import is_read_by_running_dnsmasq
 from .host_network import HostNetwork, local_host_network
 from .ipv6.following import with_leased_prefixes
 from .ipv6.leases import report as report_leases6
@@ -175,6 +176,8 @@ def _run(given: argparse.Namespace, progress: output.Progress) -> int:
 
 def _host_network(given: argparse.Namespace) -> HostNetwork:
     host_network = local_host_network()
+    if is_read_by_running_dnsmasq(list(map(Path, given.files))):
+        host_network.adopt_local_addresses()
     for address in given.address:
         if isinstance(address, IPv6Interface):
             host_network.add6(address)

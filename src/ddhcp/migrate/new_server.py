@@ -20,7 +20,8 @@ class NewServer:
         self._host_network = host_network
         listed = wanted or (settings[schema.CLIENT_INTERFACES] if settings.is_given(schema.CLIENT_INTERFACES) else ())
         is_automatic = settings[schema.AUTO_INTERFACES] or not settings.is_given(schema.AUTO_INTERFACES)
-        further = host_network.further_interfaces(policy, listed) if is_automatic and listed else []
+        networks = [subnet.network for subnet in policy.subnets]
+        further = host_network.further_interfaces(networks, listed) if is_automatic and listed else []
         ipv6_only = settings[schema.IPV6_ONLY_INTERFACES]
         self.interfaces = [name for name in dict.fromkeys((*listed, *further)) if name not in ipv6_only]
         self.further = [name for name in self.interfaces if name not in listed]

@@ -35,7 +35,8 @@ EXPECTED: Final[dict[Setting[object], str]] = {
     "there",
     names.LISTEN: "The clients' names need DNS answers on each server; run `ddhcp init --answer-dns` there",
     names.DDNS_KEY_FILE: "Give each server the key for dynamic DNS",
-    schema.HTTP_TOKEN_FILE: "Copy the right token file to the other servers",
+    schema.HTTP_TOKEN_FILE: "During a key rotation, run `ddhcp rotate-key TOKEN` on the remaining servers. Otherwise "
+    "copy the right token file to the other servers",
     schema.HTTP_READ_TOKEN_FILE: "Copy the right token file to the other servers",
     schema.HTTP_CERT_FILE: "A dashboard without TLS exposes the tokens; run `ddhcp init --tls` there",
 }

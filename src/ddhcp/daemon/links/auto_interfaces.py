@@ -9,6 +9,7 @@ import logging
 import math
 from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass, field
+from functools import partial
 from ipaddress import IPv4Address
 from typing import Any, Final, Protocol
 
@@ -84,11 +85,12 @@ class AutoInterfaces:
         """Return the interfaces to serve besides the ``listed`` ones, and whether each gets DHCPv4. Raises OSError."""
         policy, before, self._candidates = self._node.config.policy, self._candidates, {}
         found, to_ask = {}, []
-        for interface, subnets in _attached(policy, listed, before):
+        networks = [subnet.network for subnet in policy.subnets]
+        for interface, subnets in _attached(networks, partial(_subnet6_at, policy), listed, before):
             name, is_clear = interface.name, False
             if subnets[4] and not self._is_ipv6_only(name):
                 candidate = self._candidates[name] = before.get(name) or _Candidate()
-                self._judge(name, candidate, [policy.subnets[each].network for each in subnets[4]], now)
+                self._judge(name, candidate, [networks[each] for each in subnets[4]], now)
                 is_clear = candidate.is_clear
                 if self._is_due(candidate, interface, now):
                     to_ask.append(interface)
@@ -149,27 +151,29 @@ class AutoInterfaces:
         return any(lease.address in network for found in firsts for lease in found)
 
 
-def further_ipv4_interfaces(policy: Policy, listed: Sequence[str]) -> list[str]:
+def further_ipv4_interfaces(networks: Sequence[Network], listed: Sequence[str]) -> list[str]:
     """Return the interfaces that ``auto-interfaces`` adds to the ``listed`` ones for DHCPv4. Raises OSError."""
-    return [interface.name for interface, subnets in _attached(policy, listed, ()) if subnets[4]]
+    return [interface.name for interface, _ in _attached(networks, lambda address: None, listed, ())]
 
 
 def _named(server: IPv4Address) -> str:
     return "a program on this machine" if str(server) == THIS_MACHINE else str(server)
 
 
-def _attached(policy: Policy, listed: Sequence[str], known: Collection[str]) -> Iterator[tuple[Interface, Subnets]]:
+def _subnet6_at(policy: Policy, address: int) -> int | None:
+    """Leave out a followed prefix, which is a subnet only because its interface is served."""
+    found = None if policy.slots is None else policy.slots.subnet_at(address)
+    return None if found is None or policy.subnets6[found].is_followed else found
+
+
+def _attached(
+    networks: Sequence[Network], subnet6_at: Callable[[int], int | None], listed: Sequence[str], known: Collection[str]
+) -> Iterator[tuple[Interface, Subnets]]:
     """Yield each further Ethernet interface with the subnets that no earlier one has.
 
     One interface serves a subnet, or clients would get two replies. The device of a virtual address comes last.
     """
-
-    def subnet6_at(address: int) -> int | None:
-        """Leave out a followed prefix, which is a subnet only because its interface is served."""
-        found = None if policy.slots is None else policy.slots.subnet_at(address)
-        return None if found is None or policy.subnets6[found].is_followed else found
-
-    subnet_at = finder([subnet.network for subnet in policy.subnets])
+    subnet_at = finder(networks)
     by_name: dict[str, Subnets] = {}
     for name, address in host_addresses():
         number = int(address.ip)

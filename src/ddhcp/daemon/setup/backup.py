@@ -65,6 +65,8 @@ def _copy_settings(instance: Instance, settings: Settings, directory: Path) -> N
         if (path := settings[setting]) is not None:
             content = signing_secret(Path(path)) + b"\n" if setting is schema.KEY_FILE else Path(path).read_bytes()
             (directory / f"secret.{suffix}").write_bytes(content)
+    if (replaced := instance.file(backup_file.REPLACED_KEYS)).exists():
+        shutil.copyfile(replaced, directory / f"secret.{backup_file.REPLACED_KEYS}")
 
 
 def _copy_store(store: Path, copy: Path) -> None:

@@ -40,6 +40,8 @@ SECRETS = {
     "notify": schema.ALERT_URL_FILE,
     "tsig": names.DDNS_KEY_FILE,
 }
+REPLACED_KEYS = "replaced-keys"  # the IDs of the keys that rotations have replaced, one on each line
+FILES = (*SECRETS, REPLACED_KEYS)
 # Not the lock, nor what was set aside, nor the former key of a rotation.
 BESIDE_STORE = r"\.(?!lock$)[a-z]+"
 _MANIFEST = "manifest.json"

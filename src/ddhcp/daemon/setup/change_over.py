@@ -30,8 +30,9 @@ from .dialogue import Dialogue
 from .host import Link, candidate_interfaces, read_link
 from .instance import Instance, provide_unit, run, write_file
 from .old_files import OldFiles
-from .old_server import Unit, signs_elsewhere, signs_here, units_reading
+from .old_server import Unit, signs_here, units_reading
 from .predecessor import find_predecessor
+from .server_search import answering_servers
 
 if TYPE_CHECKING:
     from ...control_protocol import replies
@@ -237,8 +238,7 @@ class ChangeOver:
         self._await_none(lambda: signs_here(self._interfaces) or self._signs_elsewhere())
 
     def _signs_elsewhere(self) -> list[str]:
-        self._dialogue.say(f"Looking for DHCP servers on {', '.join(each.name for each in self._interfaces)} ...")
-        return signs_elsewhere(self._interfaces)
+        return [f"{server} answers on {name}" for name, server in answering_servers(self._interfaces, self._dialogue)]
 
     def _await_none(self, find_signs: Callable[[], list[str]]) -> None:
         """Return when there is no sign of another DHCP server, or the operator accepts the signs."""

@@ -27,7 +27,6 @@ from ...settings.value_types import toml
 from ..api.findings import FAILING
 from ..api.subnet_redundancy import UNREADY
 from ..links.interfaces import get_interface, interface_with_address
-from ..links.other_servers import find_dhcp_servers
 from ..process.swarm_keys import signing_secret
 from ..shared_config import document
 from . import first_policy, notify, summary, switches
@@ -48,8 +47,9 @@ from .instance import Instance, provide_unit, write_file
 from .partners import Partners
 from .policy_questions import choose_policy
 from .predecessor import Predecessor, find_predecessor
-from .restore import find_backup, find_export, mark_leases_lost, restore_backup
+from .restore import find_backup, find_export, mark_leases_lost, require_no_other_server, restore_backup
 from .rotation import Rotation
+from .server_search import other_server_problem, served_interfaces
 
 if TYPE_CHECKING:
     from ...control_protocol import replies
@@ -132,6 +132,8 @@ class _Setup:
             self._dialogue.warn(text)
         if status["health"] != FAILING and summary.lacks_policy(status):
             self._dialogue.warn("a further client interface has no subnet, and is not served; see ddhcpctl status")
+        if is_rotating := summary.is_rotating(status):
+            self._dialogue.warn("no server can join until the key is rotated; for the next step, run: ddhcp rotate-key")
         result = summary.collect(instance, settings, link, status, has_unit=has_unit)
         result["check"] = self._check() if result["serving"] else None
         result["missing"] = self._partners.missing()
@@ -139,7 +141,7 @@ class _Setup:
         if self._options.json:
             print(json.dumps(result | {"warnings": self._dialogue.warnings}, indent=2))
         else:
-            print(summary.text(result, with_join_command=not self._is_join))
+            print(summary.text(result, with_join_command=not (self._is_join or is_rotating)))
         return 0 if result["serving"] else 1
 
     def _start(self, before_start: Callable[[], None] = lambda: None) -> tuple[bool, replies.Status]:
@@ -213,9 +215,9 @@ class _Setup:
             )
             self._dialogue.confirm("Begin with a new one?")
             self._links = self._choose_links(None)
-            write_file(
-                instance.unfinished, choose_policy(options, self._dialogue, self._links, Predecessor())[0].encode()
-            )
+            policy, _ = choose_policy(options, self._dialogue, self._links, Predecessor())
+            self._look_for_other_servers(settings, policy)
+            write_file(instance.unfinished, policy.encode())
             return has_unit
         wanted = {names.DOMAIN.key: domain, schema.HISTORY.key: getattr(options, "history", None)}
         if shared := {key: value for key, value in wanted.items() if value}:
@@ -279,7 +281,10 @@ class _Setup:
         local |= switches.wanted_settings(
             options, instance, link, settings, answers_dns=has_domain or options.answer_dns
         )
+        if self._export is not None:
+            local |= self._export.own_settings(settings, dialogue)
         self._warn_about_links()
+        self._look_for_other_servers(parse(_as_file(local), str(instance.config)), policy)
 
         has_unit = provide_unit(dialogue.warn)  # first, because the files belong to the unit's group
         switches.provide_certificate(instance, link, local)
@@ -372,23 +377,25 @@ class _Setup:
         return values | {key: value for key, value in chosen.items() if value}
 
     def _warn_about_links(self) -> None:
-        dialogue, interfaces = self._dialogue, [link.interface for link in self._links]
         for link in self._links:
             if has_dynamic_address(link.interface):
                 where = f"{link.address.ip} on {link.interface.name}"
-                dialogue.warn(f"{where} seems to come from DHCP. A server needs a static address.")
+                self._dialogue.warn(f"{where} seems to come from DHCP. A server needs a static address.")
+
+    def _look_for_other_servers(self, local: Settings, policy: str) -> None:
         if self._is_join:  # the other servers of the swarm would answer
             return
         if self._change_over is not None:  # it looks later, when the old server should have stopped
             return
-        dialogue.say(f"Looking for other DHCP servers on {', '.join(each.name for each in interfaces)} ...")
-        found = {name: servers for name, servers in find_dhcp_servers(interfaces).items() if servers}
-        for name, servers in found.items():
+        dialogue = self._dialogue
+        shared = document.read(policy, "the shared configuration", lambda values: True).values  # validated before
+        if self._export is not None:
+            require_no_other_server(local, shared, dialogue, is_accepted=self._options.yes)
+        elif problem := other_server_problem(served_interfaces(local, shared), dialogue):
             dialogue.warn(
-                f"another DHCP server answers on {name}: {', '.join(map(str, servers))}. Switch it off, or both may "
-                "lease the same address. If it is ddhcp, run `ddhcp init` there, and here the command that it prints."
+                f"{problem}. Switch it off, or both may lease the same address. If it is ddhcp, run `ddhcp init` "
+                "there, and here the command that it prints."
             )
-        if found:
             dialogue.confirm("Start anyway?")
 
     def _write_secrets(self, local: Mapping[str, object], secret: bytes | None) -> None:

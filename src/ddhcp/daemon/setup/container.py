@@ -17,9 +17,10 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import NoReturn
 
 from ...console.errors import StartError
-from ..links.other_servers import find_dhcp_servers
+from .dialogue import Dialogue
 from .host import read_link
 from .instance import Instance, write_file
+from .server_search import other_server_problem
 
 RETRY_S = 5.0  # before a failed set-up ends the container, since Podman restarts it without a pause
 _FIRST_SERVER = {"DDHCP_RANGE": "--range", "DDHCP_ROUTER": "--router", "DDHCP_DNS": "--dns"}
@@ -98,11 +99,8 @@ def _words(variables: Mapping[str, str], name: str) -> list[str]:
     return variables.get(name, "").replace(",", " ").split()
 
 
-def _require_no_other_server(interfaces: list[str]) -> None:
+def _require_no_other_server(names: list[str]) -> None:
     """Nobody would read a warning. A first server whose volume is lost would lease its partner's addresses again."""
-    for name, servers in find_dhcp_servers([read_link(each).interface for each in interfaces]).items():
-        if servers:
-            raise StartError(
-                f"another DHCP server answers on {name}: {', '.join(map(str, servers))}; switch it off, or set "
-                "DDHCP_JOIN if it is ddhcp"
-            )
+    interfaces = [read_link(name).interface for name in names]
+    if problem := other_server_problem(interfaces, Dialogue(is_interactive=False)):
+        raise StartError(f"{problem}; switch it off, or set DDHCP_JOIN if it is ddhcp")

@@ -30,6 +30,11 @@ def names_addresses(policy: Mapping[str, str]) -> bool:
     return any(key in scalars or key.startswith(f"{dhcp.SUBNET.name} ") for key in policy)
 
 
+def ipv4_subnets(policy: Mapping[str, str]) -> list[IPv4Network]:
+    """Return the networks of the IPv4 subnets among the entries of a shared configuration."""
+    return [IPv4Network(key.split()[1]) for key in policy if key.startswith(f"{dhcp.SUBNET.name} ") and ":" not in key]
+
+
 def default_range(network: IPv4Network, leased: Sequence[int] = ()) -> AddressRange:
     """Leave room for static addresses at both ends of the network, but include the ``leased`` ones."""
     size = network.num_addresses

@@ -10,8 +10,7 @@ from pathlib import Path
 
 from ...console.errors import StartError
 from ..links.client_link import ClientSockets
-from ..links.interfaces import Interface, interface_with_address
-from ..links.other_servers import find_dhcp_servers
+from ..links.interfaces import Interface
 from ..process.service_user import SYSTEMD
 from .instance import run
 
@@ -64,16 +63,6 @@ def units_reading(paths: Sequence[Path]) -> list[Unit]:
 
 def _is(state: str, unit: str) -> bool:
     return run("systemctl", f"is-{state}", unit).returncode == 0
-
-
-def signs_elsewhere(interfaces: Sequence[Interface]) -> list[str]:
-    """Name each DHCP server of another machine that answers on these interfaces. Takes some seconds."""
-    return [
-        f"{server} answers on {name}"
-        for name, servers in find_dhcp_servers(interfaces).items()
-        for server in servers
-        if interface_with_address(server.packed) is None
-    ]
 
 
 def signs_here(interfaces: Sequence[Interface]) -> list[str]:

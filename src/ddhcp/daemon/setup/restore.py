@@ -12,30 +12,29 @@ import shutil
 import tempfile
 import time
 from collections.abc import Iterator, Mapping, Sequence
-from ipaddress import ip_network
 from pathlib import Path
 
 from ...console.durations import duration
 from ...console.errors import StartError
 from ...core.state.lease import LEASED
 from ...ctl.formatting import safe
-from ...settings import dhcp, parse, schema
+from ...settings import Settings, dhcp, parse, schema
 from ...settings.toml_syntax import decode
 from ...store.backup import mark_restored
 from ...store.location import move_store
 from ...system.durable_files import rename
 from ..api.health import counted, listed
-from ..links.other_servers import find_dhcp_servers
 from ..shared_config import document
 from ..shared_config.entries import DENY, RESERVATION
 from ..shared_config.records import EMPTY
 from ..shared_config.storage import ConfigFile
 from . import backup_file, first_policy
 from .dialogue import Dialogue
-from .host import Link, read_link
+from .host import Link
 from .instance import Instance, provide_unit, write_file
 from .old_files import is_own_configuration
 from .restored_settings import adapted
+from .server_search import other_server_problem, served_interfaces
 
 _POLICY_FLAGS = ("range", "router", "dns", "lease_time", "ipv6", "domain", "address")
 _SUBNET = f"{dhcp.SUBNET.name} "
@@ -60,7 +59,7 @@ def find_export(options: argparse.Namespace) -> Export | None:
     if not is_own_configuration(paths[0]) and b"[[subnet]]" not in paths[0].read_bytes():
         return None
     _require_no_policy_flags(options)
-    return Export(paths[0])
+    return Export(paths[0], options)
 
 
 def _require_no_policy_flags(options: argparse.Namespace) -> None:
@@ -78,8 +77,9 @@ def _contents(policy: Mapping[str, str]) -> str:
 class Export:
     """A file of the dashboard or of ``ddhcpctl config show``. Raises :class:`StartError` unless it is valid."""
 
-    def __init__(self, path: Path) -> None:
+    def __init__(self, path: Path, options: argparse.Namespace) -> None:
         self._path = path
+        self._options = options
         parse(path.read_bytes(), str(path))  # explains a wrong encoding
         self._text = decode(path.read_bytes())
         found = document.read(self._text, str(path), lambda active: bool(document.read(document.write(active), "")))
@@ -94,7 +94,7 @@ class Export:
 
     def policy_for(self, links: Sequence[Link], dialogue: Dialogue) -> str:
         """Return the policy as TOML. Raises :class:`StartError` if it is that of another network."""
-        subnets = [ip_network(key.split()[1]) for key in self._values if key.startswith(_SUBNET) and ":" not in key]
+        subnets = first_policy.ipv4_subnets(self._values)
         is_global = dhcp.RANGES.key in self._values or schema.NETWORK_SETTING.key in self._values
         if not is_global and not any(link.address.ip in subnet for link in links for subnet in subnets):
             raise StartError(
@@ -104,13 +104,27 @@ class Export:
         dialogue.say(f"Restoring {_contents(self._values)}. The file has no leases.")
         return self._text
 
+    def own_settings(self, local: Settings, dialogue: Dialogue) -> dict[str, object]:
+        """Return the values that keep a new server to the interfaces of ``-c``. The file does not name any."""
+        named = self._options.client_interface
+        left_out = [each.name for each in served_interfaces(local, self._values) if named and each.name not in named]
+        if not left_out:
+            return {}
+        dialogue.warn(
+            f"-c leaves out {listed(left_out)}, where this machine has an address in a restored subnet. To serve all "
+            f"such interfaces, set {schema.AUTO_INTERFACES.key} = true in {local.file}, and reload."
+        )
+        return {schema.AUTO_INTERFACES.key: False}
+
     def add_to(self, instance: Instance, links: Sequence[Link], dialogue: Dialogue) -> None:
         """Leave the policy for a server that has its own file, and nothing else. Raises :class:`StartError`."""
         if first_policy.names_addresses(ConfigFile(instance.store).load().values):
             raise StartError(
                 "this server has a shared configuration; to replace it: ddhcpctl config apply --prune FILE"
             )
-        write_file(instance.unfinished, self.policy_for(links, dialogue).encode())
+        policy = self.policy_for(links, dialogue)
+        require_no_other_server(instance.settings(), self._values, dialogue, is_accepted=self._options.yes)
+        write_file(instance.unfinished, policy.encode())
         mark_leases_lost(instance)
 
 
@@ -137,14 +151,13 @@ def restore_backup(path: Path, options: argparse.Namespace, instance: Instance, 
         stored = mark_restored(store)
         age = duration(max(1, int(time.time()) - manifest.created_at))
         leases = counted(sum(lease.state == LEASED.value for lease in stored.leases), "lease")
-        contents = _contents(ConfigFile(store).load().values)
-        dialogue.say(f"Restoring {safe(manifest.server)} as it was {age} ago: {contents}, {leases}.")
-        link = read_link(parse(text, str(path))[schema.CLIENT_INTERFACES][0])
-        _require_no_other_server(link, dialogue, is_accepted=options.yes)
+        policy = ConfigFile(store).load().values
+        dialogue.say(f"Restoring {safe(manifest.server)} as it was {age} ago: {_contents(policy)}, {leases}.")
+        require_no_other_server(parse(text, str(path)), policy, dialogue, is_accepted=options.yes)
         has_unit = provide_unit(dialogue.warn)  # first, because the files belong to the unit's group
         with _undone_on_failure(instance, has_unit=has_unit):
             write_file(pending, text)
-            for suffix in backup_file.SECRETS:
+            for suffix in backup_file.FILES:
                 if (secret := directory / f"secret.{suffix}").exists():
                     write_file(instance.file(suffix), secret.read_bytes())
             shutil.rmtree(instance.store.parent, ignore_errors=True)
@@ -162,15 +175,13 @@ def restore_backup(path: Path, options: argparse.Namespace, instance: Instance, 
         )
 
 
-def _require_no_other_server(link: Link, dialogue: Dialogue, *, is_accepted: bool) -> None:
-    """That server may be the original, a stand-in, or a partner whose key was rotated since."""
-    dialogue.say(f"Looking for other DHCP servers on {link.interface.name} ...")
-    if not (servers := find_dhcp_servers([link.interface]).get(link.interface.name)):
+def require_no_other_server(
+    local: Settings, policy: Mapping[str, str], dialogue: Dialogue, *, is_accepted: bool
+) -> None:
+    """Raise :class:`StartError` if a server answers: the original, a stand-in, or a partner with a newer key."""
+    if not (problem := other_server_problem(served_interfaces(local, policy), dialogue)):
         return
-    problem = (
-        f"another DHCP server answers: {', '.join(map(str, servers))}. If it is ddhcp, it has newer data, so use "
-        "`ddhcp join`. Otherwise switch it off"
-    )
+    problem += ". If it is ddhcp, it has newer data, so use `ddhcp join`. Otherwise switch it off"
     if not is_accepted and not dialogue.is_interactive:
         raise StartError(f"{problem}, or add --yes. Nothing was changed")
     dialogue.warn(f"{problem}.")
@@ -179,7 +190,7 @@ def _require_no_other_server(link: Link, dialogue: Dialogue, *, is_accepted: boo
 
 @contextlib.contextmanager
 def _undone_on_failure(instance: Instance, *, has_unit: bool) -> Iterator[None]:
-    files = [instance.file(suffix) for suffix in ("toml", "restoring", *backup_file.SECRETS)]
+    files = [instance.file(suffix) for suffix in ("toml", "restoring", *backup_file.FILES)]
     before = {path: path.read_bytes() for path in files if path.exists()}
     try:
         yield

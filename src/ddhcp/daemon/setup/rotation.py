@@ -22,8 +22,9 @@ from ..api.health import counted, listed
 from ..http.tokens import read_tokens
 from ..process.former_key import FormerKey
 from ..process.swarm_keys import key_files, signing_secret
+from .backup_file import REPLACED_KEYS
 from .dialogue import Dialogue
-from .instance import Instance
+from .instance import Instance, write_file
 
 IN_FLIGHT_S = 1.0  # for messages that were signed with the former key to arrive
 _OBSTACLES = {
@@ -48,6 +49,7 @@ class Rotation:
             raise StartError(f"{key_path} holds several keys; on every server, remove all but the last, and reload")
         self._key_file = key_file.resolve()
         self._staged = self._key_file.with_name(f".{self._key_file.name}.next")
+        self._replaced = instance.file(REPLACED_KEYS)
         named = (settings[schema.HTTP_TOKEN_FILE], settings[schema.HTTP_READ_TOKEN_FILE])
         self._token_files = [Path(each).resolve() for each in named if each]
         self._command = "ddhcp rotate-key" + ("" if instance.name == "lan" else f" --instance {instance.name}")
@@ -58,6 +60,8 @@ class Rotation:
         given = join_token.read(options.token, options.token_file) if options.token or options.token_file else None
         if options.finish and given is not None:
             raise StartError("--finish takes no token; first give the token to every server")
+        if given is not None:
+            self._refuse_replaced(Key.derive(given))
         if options.finish:
             self._finish()
         elif options.force:
@@ -66,6 +70,26 @@ class Rotation:
             self._begin(given)
         self._report(is_finished=options.finish or options.force, is_first=given is None)
         return 0
+
+    def _replaced_ids(self) -> list[str]:
+        return decode(self._replaced.read_bytes()).split() if self._replaced.exists() else []
+
+    def _established_key(self) -> Key:
+        """Return the key from before an unfinished rotation, or else that of the key file."""
+        former = FormerKey(self._instance.store).read()
+        return Key.derive(signing_secret(self._key_file)) if former is None else former[0]
+
+    def _refuse_replaced(self, key: Key) -> None:
+        """An old command from the shell's history would give a leaked key and its dashboard token their power back."""
+        if key.key_id.hex() in self._replaced_ids() and key != self._established_key():
+            raise StartError(
+                f"key {key.key_id.hex()} was replaced earlier, so nothing was changed; use the token that "
+                f"`{self._command}` printed last"
+            )
+
+    def _note_replaced(self) -> None:
+        ids = dict.fromkeys((*self._replaced_ids(), self._established_key().key_id.hex()))
+        write_file(self._replaced, "".join(f"{each}\n" for each in ids).encode())
 
     def _ask(self, step: str) -> KeyRotated:
         return self._instance.daemon.ask(commands.ROTATE_KEY, step=step)
@@ -94,6 +118,7 @@ class Rotation:
 
     def _install(self, secret: bytes) -> None:
         """Replace the tokens and then the key, so that a server with the new key never accepts the old token."""
+        self._note_replaced()
         if self._staged.exists():  # an interrupted run may have written this key's token
             self._replace_token(signing_secret(self._staged), signing_secret(self._key_file))
         _write_like(self._key_file, self._staged, secret + b"\n")

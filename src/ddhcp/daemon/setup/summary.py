@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import textwrap
 from ipaddress import ip_address
 from pathlib import Path
@@ -27,11 +28,17 @@ if TYPE_CHECKING:
     from ...control_protocol import replies
 
 _COLUMNS = 79
+_IN_CONTAINER = "DDHCP_CONTAINER"  # a variable that the image sets
 
 
 def lacks_policy(status: replies.Status) -> bool:
     """Return whether a daemon's status says that it waits for its policy."""
     return any(problem["name"] == "policy-missing" for problem in status["problems"])
+
+
+def is_rotating(status: replies.Status) -> bool:
+    """Return whether a daemon's status says that it has a new key, and may still sign with the former one."""
+    return any(problem["name"] == "rotation-unfinished" for problem in status["problems"])
 
 
 def held_back(status: replies.Status) -> list[str]:
@@ -130,6 +137,8 @@ def text(result: Object, *, with_join_command: bool) -> str:
     lines.append(f"           of this server alone: {result['config']}")
     if result["unit"]:
         lines.append(f"Service    {result['unit']}, starts at boot")
+    elif _IN_CONTAINER in os.environ:
+        lines.append("Service    the container; after a restore, start it with `compose up`")
     else:
         lines.append(f"Service    none; to start at boot, run: ddhcp -d -F {result['config']}")
     if result["check"]:

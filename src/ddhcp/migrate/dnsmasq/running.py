@@ -1,0 +1,28 @@
+"""Tell the files of this machine's dnsmasq from copies. The files do not say which address dnsmasq gives as its own."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import re
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+
+_DEFAULT_FILES = {
+    "dnsmasq": ("/etc/dnsmasq.conf", "/etc/dnsmasq.d"),
+    "pihole-FTL": ("/etc/pihole", "/etc/dnsmasq.d"),
+}
+_NAMED_FILE = re.compile(r"\0(?:--conf-file=|-C\0?)([^\0]*)")
+
+
+def is_read_by_running_dnsmasq(files: Sequence[Path]) -> bool:
+    """Return whether a dnsmasq runs on this machine with one of these files."""
+    return any(Path(os.path.abspath(file)).is_relative_to(each) for each in _files_in_use() for file in files)
+
+
+def _files_in_use() -> Iterator[str]:
+    for process in Path("/proc").glob("[0-9]*"):
+        with contextlib.suppress(OSError):  # the process has ended
+            command = os.fsdecode((process / "cmdline").read_bytes())
+            if defaults := _DEFAULT_FILES.get(os.path.basename(command.partition("\0")[0])):
+                yield from filter(os.path.isabs, _NAMED_FILE.findall(command) or defaults)
