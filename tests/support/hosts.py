@@ -114,6 +114,8 @@ class Switch:
         self._ports += 1
         port = f"{self._name}p{self._ports}"
         run("ip", "link", "add", port, "type", "veth", "peer", "name", name, "netns", str(host.pid))
+        # Chromium fails its waiting requests when an address of its namespace goes, as a port's would with the host.
+        run("ip", "link", "set", port, "addrgenmode", "none")
         run("ip", "link", "set", port, "master", self._name, "up")
         host.run(
             f"echo 0 >/proc/sys/net/ipv6/conf/{name}/accept_dad; ip address add {address}/24 dev {name};"
