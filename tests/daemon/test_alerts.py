@@ -23,7 +23,7 @@ class Site:
     """A pair whose servers both send to two destinations, of which those in ``broken`` fail."""
 
     def __init__(self, directory):
-        self.lan, self.directory = VirtualLan(lease_time_s=900, heartbeat_s=5), directory
+        self.lan, self.directory = VirtualLan(lease_time_s=900, heartbeat_s=5, name="dhcp"), directory
         self.lan.arrive(4)
         self.hosts, self.broken, self.inbox = {}, set(), {PHONE: [], MAIL: []}
         self.urls = directory / "urls"
@@ -94,11 +94,14 @@ def test_a_short_restart_sends_nothing(site, how):
     assert site.wait(200) == []
 
 
-def test_a_retired_partner_is_not_reported_as_back(site):
+@pytest.mark.parametrize("ends_wait", [False, True])
+def test_a_retired_partner_is_not_reported_as_back(site, ends_wait):
     site.end(1)
     assert site.wait(200) == ["Server unreachable"]
     survivor = site.hosts[0]
     survivor.ask("retire", node=survivor.ask("peers")["peers"][0]["address"])
+    if ends_wait:
+        survivor.ask("end-wait")
     assert site.wait(60) == ["Server retired"]
     problems = {each["name"]: each["text"] for each in survivor.ask("status")["problems"]}
     assert "there is no failover" in problems["no-peers"]

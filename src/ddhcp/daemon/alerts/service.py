@@ -18,7 +18,6 @@ from ..api.arguments import RequestError
 from ..api.findings import FINDINGS
 from ..api.health import Problem, finding
 from ..api.redundancy import label
-from ..api.subnets import node_name
 from ..hooks import Hooks
 from ..logs.event_log import EventLog
 from ..runtime.deferred import Deferred
@@ -170,6 +169,13 @@ class Alerts:
         peers = self._node.inspect.known_peers(now)
         return impact_of(found, [label(peer) for peer in peers if peer.is_partner and peer.is_running])
 
+    def _retired(self, alerts: Sequence[Alert], now: float) -> set[str]:
+        """Return the subjects that are no peers since a retirement. A retired server's name goes when its wait ends."""
+        inspect = self._node.inspect
+        if not inspect.retired():
+            return set()
+        return {each.subject for each in alerts} - {label(peer) for peer in inspect.known_peers(now)}
+
     def _send(self, found: list[Problem], now: float) -> None:
         if self._is_sending:
             return
@@ -180,8 +186,7 @@ class Alerts:
             if due := outbox.due(now):
                 batches[destination] = due
                 flapping = {each.name for each in due if outbox.messages_left(each.name, now) == 1}
-                retired = {node_name(self._node, each) for each in self._node.inspect.retired()}
-                message = compose(self._node.config.name, due, flapping, retired)
+                message = compose(self._node.config.name, due, flapping, self._retired(due, now))
                 impact = "" if all(each.name == NEW_DEVICE for each in due) else self._impact(found, now)
                 jobs.append((destination.url, framed(message, self._dashboard(), impact)))
 
