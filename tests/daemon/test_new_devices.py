@@ -7,7 +7,7 @@ import pytest
 from ddhcp.core import effects as f
 from ddhcp.daemon.alerts import new_devices, service
 from ddhcp.daemon.alerts.episodes import NEW_DEVICE, Alert
-from ddhcp.daemon.alerts.known_devices import KNOWN_FOR_S
+from ddhcp.daemon.alerts.known_devices import KNOWN_FOR_S, Sighting, save
 from ddhcp.daemon.alerts.messages import compose
 from ddhcp.daemon.alerts.outbox import MAX_DEVICES, Outbox
 from ddhcp.dhcp import constants as c
@@ -169,6 +169,20 @@ def test_an_absent_device_is_remembered_for_a_time_also_for_a_replaced_partner(s
     site.restart(0, 1)
     site.residents.move_in([visitor, *site.residents.asleep])
     assert site.wait() == notices
+
+
+def test_a_replacement_still_knows_its_partners_devices_when_that_has_died(site, monkeypatch):
+    monkeypatch.setattr(new_devices, "DEVICES_PER_PAGE", 10)
+    ages_s = {newcomer(1): KNOWN_FOR_S - 3600, newcomer(2): KNOWN_FOR_S - 10}
+    sightings = {each.mac.hex(":").upper(): Sighting(0, int(site.time() - age_s)) for each, age_s in ages_s.items()}
+    save(site.directory / "devices0", sightings, [])
+    site.restart(0, 1)
+    assert site.wait() == []
+    site.lan.stopped.add(0)
+    site.restart(1)
+    site.residents.move_in(ages_s)
+    assert site.wait() == ["New device"]
+    assert "newcomer2" in site.inbox[0].body
 
 
 def test_a_flood_of_devices_displaces_no_finding():

@@ -6,12 +6,16 @@ has heard it ask for offers, which excludes imports, synchronisation and the ren
 Partners hear the same devices. Each tells the others which devices it is about to announce, and which of theirs are no
 news. A server leaves a device to a partner with a lower identity only while that partner lists the device. So a dead or
 older partner, or one without alerts, loses no notice.
+
+After each start, a server copies the devices that its partners know, one page with each report.
 """
 
 from __future__ import annotations
 
+import heapq
 import math
 import time
+from collections import OrderedDict
 from collections.abc import Callable, Sequence
 from functools import partial
 from ipaddress import IPv4Network, IPv6Network, ip_network
@@ -21,13 +25,16 @@ from typing import Any, Final
 from ...control_protocol.vendors import vendor_of
 from ...core import Node, dotted
 from ...core.effects import SaveLease, StoreEffect
+from ...core.inspection.reach import MAX_SERVERS
 from ...core.pool import FIRST_SLOT
 from ...core.records import StoredLease
 from ...core.state.decision_log import DISCOVERED_WITHIN_S, MAX_NAME_BYTES
+from ...core.state.limits import remember
+from ...primitives.identifiers import NodeIdentity
 from ...settings import Settings, schema
 from ..api.rows import ETHERNET_SIZE, holder_text, mac_text
 from ..cluster.evidence import Evidence
-from ..cluster.reports import DeviceNews
+from ..cluster.reports import NO_DEVICE_NEWS, DeviceNews, DevicePage, KnownDevice, age
 from ..runtime.deferred import Deferred
 from . import known_devices
 from .known_devices import KNOWN_FOR_S, RESOLUTION_S, KnownDevices, NewDevice
@@ -39,6 +46,7 @@ GATHER_S: Final = 30.0  # without a further device; partners exchange their repo
 LONGEST_GATHERING_S: Final = 300.0
 NEWS_FOR_S: Final = 900.0  # a partner may still announce a device whose lease alone has arrived here
 SAVE_EVERY_S: Final = 600.0  # unless the waiting devices have changed
+DEVICES_PER_PAGE: Final = 2000
 LEASES_PER_STEP: Final = 500  # read in one iteration of the event loop
 
 
@@ -73,7 +81,9 @@ class NewDevices:
         self._look_at = clock()
         self._read_at = clock()
         self._save_at = clock()
+        self._wanted_after: OrderedDict[NodeIdentity, list[str]] = OrderedDict()  # by partner; empty once all is copied
         evidence.device_news = self._news
+        evidence.on_device_news = self._copy
 
     def configure(self, settings: Settings) -> None:
         """Apply the settings. A server whose notices would reach nobody leaves them to its partners."""
@@ -187,11 +197,32 @@ class NewDevices:
             del self._waiting[each]
             self._known.note_announced(each.id, time.time())
 
-    def _news(self) -> DeviceNews:
+    def _news(self, partner: NodeIdentity) -> DeviceNews:
         waiting = {each.id for each in self._waiting}
         asked = {device for each in self._evidence.latest.values() for device in each.report.device_news.waiting}
         before = time.time() - NEWS_FOR_S
-        return DeviceNews(list(waiting), [each for each in asked - waiting if self._known.was_known(each, before)])
+        known = [each for each in asked - waiting if self._known.was_known(each, before)]
+        latest = self._evidence.latest.get(partner)
+        told = NO_DEVICE_NEWS if latest is None else latest.report.device_news
+        pages = [self._page(after, waiting) for after in told.wanted_after[:1]]
+        return DeviceNews(list(waiting), known, self._wanted_from(partner), pages)
+
+    def _wanted_from(self, partner: NodeIdentity) -> list[str]:
+        return self._wanted_after.get(partner, [""]) if self._is_on else []
+
+    def _page(self, after: str, waiting: set[str]) -> DevicePage:
+        """Leave out the waiting devices, or the partner might report that they are no news."""
+        sightings = self._known.sightings
+        devices = heapq.nsmallest(DEVICES_PER_PAGE, (x for x in sightings if x > after and x not in waiting))
+        return DevicePage(after, [KnownDevice(each, age(sightings[each].last_at, time.time())) for each in devices])
+
+    def _copy(self, partner: NodeIdentity, news: DeviceNews) -> None:
+        for page in news.pages:
+            if page.after in self._wanted_from(partner):
+                for each in page.devices:
+                    self._known.note(each.id, time.time() - each.age / 1000)
+                remember(self._wanted_after, partner, [each.id for each in page.devices[-1:]], MAX_SERVERS)
+                self._save_at = self._clock()
 
     def _save_due_at(self) -> float:
         return self._save_at if self._path is not None and self._known.is_unsaved and not self._is_saving else math.inf

@@ -88,7 +88,8 @@ class Evidence:
         self.settings: Callable[[], list[LocalSetting]] = list  # those that partners compare
         self.examine: Callable[[Examination], Deferred[Results]] = lambda _: settled(Results({}, {}))
         self.problems: Callable[[], list[Complaint]] = list
-        self.device_news: Callable[[], DeviceNews] = lambda: NO_DEVICE_NEWS
+        self.device_news: Callable[[NodeIdentity], DeviceNews] = lambda _: NO_DEVICE_NEWS  # for a partner
+        self.on_device_news: Callable[[NodeIdentity, DeviceNews], None] = lambda *_: None
         self.reports: dict[NodeIdentity, Dated] = {}
         self.checked: dict[NodeIdentity, Dated] = {}
         self.latest: OrderedDict[NodeIdentity, Dated] = OrderedDict()
@@ -130,6 +131,7 @@ class Evidence:
                 self.reports = reports
                 for peer in found:
                     remember(self.latest, peer, reports[peer], MAX_SERVERS)
+                    self.on_device_news(peer, reports[peer].report.device_news)
                 self._node.inspect.waits.note_told({peer: _waits_end_at(reports[peer]) for peer in found})
             for identity, absentee in self.absentees().items():
                 self._node.inspect.introduce(identity, absentee.name)
@@ -219,7 +221,7 @@ class Evidence:
     def _device_news_for(self, peer: NodeIdentity, now: float) -> DeviceNews:
         """Name devices only to a partner, which hears the same clients anyway."""
         is_partner = any(x.address == peer and x.is_partner for x in self._node.inspect.known_peers(now))
-        return self.device_news() if is_partner else NO_DEVICE_NEWS
+        return self.device_news(peer) if is_partner else NO_DEVICE_NEWS
 
     def _used(self) -> list[SubnetReach]:
         return [subnet for subnet in self._node.subnets.reach.subnets() if subnet.key is not None]

@@ -70,11 +70,27 @@ class LocalSetting(NamedTuple):
     is_shared: bool = False  # the sender follows the shared configuration
 
 
+class KnownDevice(NamedTuple):
+    """A device, and the age of its last lease."""
+
+    id: str
+    age: int
+
+
+class DevicePage(NamedTuple):
+    """The next devices that the sender knows, in the order of their identifiers. An empty page is the last."""
+
+    after: str
+    devices: list[KnownDevice]
+
+
 class DeviceNews(NamedTuple):
     """What partners tell each other so that one of them announces a new device."""
 
     waiting: list[str]  # the devices that the sender is about to announce
     known: list[str]  # of those that wait at its partners, the ones that need no notice
+    wanted_after: list[str] = []  # noqa: RUF012 - the page that the sender wants next, if any
+    pages: list[DevicePage] = []  # noqa: RUF012 - the page that the receiver wants, if any
 
 
 NO_DEVICE_NEWS: Final = DeviceNews([], [])
