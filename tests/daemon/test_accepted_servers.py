@@ -56,6 +56,19 @@ def test_it_may_serve_the_devices_without_a_reservation(lived_in):
     assert not refused(lived_in)
 
 
+def test_explain_names_it_for_a_client_that_has_not_moved_to_its_reserved_address(lived_in):
+    replace_subnets(lived_in, "reservations-only = true")
+    accept(lived_in, SERVER)
+    guest = newcomer(1)
+    assert lived_in.residents.boot(guest, attempts=1) is None
+    lived_in.servers[0].ctl("reserve", guest.mac.hex(":"), f"{HOME}122")
+    assert replies(lived_in, guest, f"{HOME}50") == {None}
+    text = " ".join(lived_in.servers[0].ctl("explain", guest.mac.hex(":")).split())
+    assert f"an accepted server ({SERVER})" in text
+    assert "it uses another server's address" in text
+    assert "free address" not in text
+
+
 def test_wrong_networks_and_own_addresses_still_get_a_nak(lived_in):
     accept(lived_in, SERVER)
     leased = lived_in.residents.addresses["tv"]

@@ -5,6 +5,7 @@ import json
 import pytest
 
 from ddhcp.core.inspection.service import REFUSED_WITHIN_S
+from ddhcp.dhcp import constants as c
 from support.lived_in.network import FREE_AT_HOME, GUESTS, newcomer, shared_configuration
 from support.lived_in.virtual import lived_in
 
@@ -58,6 +59,32 @@ def test_a_denial_is_the_reason_also_where_a_reservation_is_needed(lived_in):
     lived_in.servers[0].ask("config-apply", toml=f'{closed}[[reservation]]\nmac = "{MAC}"\ndeny = true\n')
     assert lived_in.residents.boot(VISITOR, attempts=1) is None
     assert reasons(lived_in) == [["denied-host"], ["denied-host"]]
+
+
+def test_a_reserved_address_that_another_client_holds_is_the_reason_where_no_range_stands_in(lived_in):
+    address = lived_in.residents.boot(newcomer(2, GUESTS))
+    edit(lived_in, GUEST_RANGE, "reservations-only = true")
+    answer = lived_in.servers[0].ask("reserve-host", mac=MAC, address=address, force=True)
+    assert "no dynamic address" in answer["warning"]
+    for _ in range(4):
+        assert lived_in.residents.boot(VISITOR, attempts=1) is None
+        lived_in.pass_time(4)
+    for server in lived_in.servers:
+        problems = " ".join(each["text"] for each in server.ask("status")["problems"])
+        for output in (server.ctl("refused"), server.ctl("explain", MAC), problems):
+            text = " ".join(output.split())
+            assert "reserved address is held by another client" in text
+            assert "free address" not in text
+
+
+def test_a_denied_device_and_one_that_gets_a_nak_are_listed_with_their_subnet(lived_in):
+    server = lived_in.servers[0]
+    server.ctl("deny", MAC)
+    assert lived_in.residents.boot(VISITOR, attempts=1) is None
+    roamer = newcomer(2, GUESTS)
+    request = lived_in.residents.message(roamer, c.REQUEST, requested=0x0A090909)
+    assert lived_in.deliver(roamer, request, c.BROADCAST_ADDRESS).message_type == c.NAK
+    assert [row["network"] for row in server.json("refused")["refused"]] == [f"{GUESTS}0/24"] * 2
 
 
 def test_only_the_device_that_finds_the_range_full_is_listed_and_for_an_hour(lived_in):

@@ -9,7 +9,7 @@ from typing import Final
 
 from ...dhcp import FqdnPolicy, Message, build_bootp_reply, build_reply, delivery, format_option
 from ...dhcp import constants as c
-from ...primitives.identifiers import NO_ADDRESS, Address
+from ...primitives.identifiers import NO_ADDRESS, Address, ScopeNumber
 from ..effects import Log, RunHook, SendDhcp
 from ..formatting import dotted_or_none, mac_text
 from ..policy import INFINITE_LEASE_S, Broadcast
@@ -125,6 +125,7 @@ class Exchange4(Exchange):
 
     def on_ignored(self, reason: str, address: Address, now: float) -> None:
         self._replies.ignore(self.request, self.link, reason, now, address)
+        self._replies.note_scope(self.chaddr, self.policy.scope)
 
 
 class Replies4(Component):
@@ -176,6 +177,7 @@ class Replies4(Component):
     def nak(self, exchange: Exchange4, text: bytes) -> None:
         """Send a DHCPNAK with ``text`` as option 56."""
         self._context.counters["dhcp.send_nak"] += 1
+        self.note_scope(exchange.chaddr, exchange.policy.scope)
         payload = build_reply(
             exchange.request, c.NAK, server_identifier=server_id(exchange.request, exchange.policy),
             text=text,
@@ -194,6 +196,10 @@ class Replies4(Component):
             logging.INFO, "client-ignored", mac=mac_text(request.chaddr), message=message, reason=reason, link=link,
             address=dotted_or_none(address), **_relayed(request),
         )  # fmt: skip
+
+    def note_scope(self, chaddr: bytes, scope: ScopeNumber) -> None:
+        """Add a client's scope to the refusal that was just recorded."""
+        self._decisions.note_scope(chaddr, self._leases.plan.address_in(scope))
 
     def log_waiting(self, exchange: Exchange4) -> None:
         """Log that a client waits for a free address."""

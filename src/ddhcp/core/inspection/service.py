@@ -26,10 +26,10 @@ MAX_LOOKUPS: Final = 32  # clients looked up in the lease table per list; each t
 
 _MAC_SIZE: Final = 6
 
-# Reasons for silence that lie with this node, and hit any client.
-_CANNOT_SERVE: Final = frozenset({"no-free-address", "too-many-waiting", "not-promised"})
+# Reasons for silence that lie with this node, not with the client.
+_CANNOT_SERVE: Final = frozenset({"no-free-address", "reservation-unavailable", "too-many-waiting", "not-promised"})
 # Reasons for silence towards another server's client. If that server does not answer, a DISCOVER follows.
-_LEFT_TO_OTHERS: Final = frozenset({"other-server-chosen", "not-ours"})
+LEFT_TO_OTHERS: Final = frozenset({"other-server-chosen", "not-ours"})
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,7 +72,7 @@ class ServiceView:
 
 
 def _is_refusal(decision: Decision) -> bool:
-    wants_address = decision.message in ("DISCOVER", "REQUEST", "BOOTP") and decision.reason not in _LEFT_TO_OTHERS
+    wants_address = decision.message in ("DISCOVER", "REQUEST", "BOOTP") and decision.reason not in LEFT_TO_OTHERS
     return wants_address and decision.outcome in ("ignored", "refused", "waiting")
 
 

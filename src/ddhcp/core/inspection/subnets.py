@@ -81,9 +81,15 @@ class SubnetInspection(Component):
         leases, plan = self._leases, self._leases.plan
         scope = plan.scope_at(wanted_in) if wanted_in else None
         if scope is not None:
-            return {plan.network_of(scope): leases.free_in_scope(scope)}
+            return {plan.network_of(scope): leases.free_in_scope(scope)} if plan.size_of(scope) else {}
         served = [x for x in sorted(self._policies.subnets.served()) if any(map(plan.size_of, plan.scopes_of(x)))]
         return {plan.network_of(x): sum(map(leases.free_in_scope, plan.scopes_of(x))) for x in served}
+
+    def has_ranges_beside(self, address: Address) -> bool:
+        """Return whether the subnet of an IPv4 address has dynamic addresses."""
+        plan = self._leases.plan
+        network = plan.network_at(address)
+        return network is not None and any(map(plan.size_of, plan.scopes_of(network)))
 
     def usage(self, now: float) -> list[SubnetUsage]:
         """Count the total, used and free addresses of each subnet."""

@@ -19,6 +19,7 @@ from ...core.authority.partners import STOPPED
 from ...core.authority.waits import ENDED, REASONS
 from ...core.inspection.forecast import Forecast
 from ...core.policy import Policy, Reservation
+from ...core.pool import FIRST_SLOT
 from ...core.state.address_plan import AddressPlan
 from ...core.views import ReplicaPeerView
 from ...primitives.identifiers import Address, ScopeNumber
@@ -148,13 +149,22 @@ def _reservations(node: Node, reserved: Mapping[Address, Reservation], now: floa
             continue
         names = [leased_text(inspect, address) for address in addresses]
         whose = "its host" if len(names) == 1 else "their hosts"
-        yield f"{listed(names)} cannot go to {whose} yet; dynamic addresses stand in meanwhile."
+        yield f"{listed(names)} cannot go to {whose} yet; {_substitutes(node, addresses)}."
         if not needs_release:
             yield from running_waits(inspect, max(addresses, key=lambda x: delayed[x].wait_s), now)
         yield advice(inspect, reduce(or_, (delayed[x] for x in addresses)), names, now)
     if delayed and len(reserved) > MAX_FORECASTS:
         rest = counted(len(reserved) - MAX_FORECASTS, "further reservation")
         yield f"The same may apply to {rest}; see `ddhcpctl explain ADDRESS`."
+
+
+def _substitutes(node: Node, reserved: list[Address]) -> str:
+    """Say what hosts get in place of their reserved addresses."""
+    if any(address >= FIRST_SLOT for address in reserved):
+        return "dynamic addresses stand in meanwhile, if the subnet has any"
+    if all(map(node.subnets.has_ranges_beside, reserved)):
+        return "dynamic addresses stand in meanwhile"
+    return "a reservations-only subnet has no dynamic address to offer meanwhile"
 
 
 def _new_ranges(node: Node, now: float) -> Iterator[str]:

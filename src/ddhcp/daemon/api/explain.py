@@ -9,6 +9,7 @@ from ...console.durations import duration, is_endless
 from ...core import Node, Pool, dotted
 from ...core.authority.states import NORMAL, NOT_STORED
 from ...core.bindings import lease_time
+from ...core.inspection.service import LEFT_TO_OTHERS
 from ...core.inspection.tables import Inspection
 from ...core.policy import Network
 from ...core.pool import FIRST_SLOT
@@ -39,6 +40,7 @@ OUTCOMES = {
 }
 _REASONS = {
     "no-free-address": "this server had no free address; the client gets an offer as soon as there is one",
+    "reservation-unavailable": "its reserved address is held by another client or withheld, and no range serves it",
     "who-uses-it": "another host may be using this client's address",
     "other-node": "the address is in another server's block",
     "other-server-chosen": "the client chose the offer of another server, so this server need not answer",
@@ -181,7 +183,10 @@ def explain_client(node: Node, pool: Pool, chaddr: bytes, now: float, row: Lease
         because += _describe_lease_and_location(known, inspect, now) + _describe_subnet(node, known.address, now)
     else:
         if_nowhere.append(f"This server has no lease of {mac_text(chaddr)}.")
-        if not is_denied:
+        accepted = [dotted(each) for each in node.config.policy.accepted_servers if isinstance(each, int)]
+        if accepted and decision is not None and decision.reason in LEFT_TO_OTHERS:
+            if_nowhere.append(f"Its address may be from an accepted server ({listed(accepted)}).")
+        elif not is_denied:
             wanted_in = next((each.wanted_in for each in reversed(decisions) if each.wanted_in), NO_ADDRESS)
             if_nowhere += _why_no_new_lease(inspect.totals(), node.subnets.free_for(wanted_in))
         if decision is None:

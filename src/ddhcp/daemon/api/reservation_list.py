@@ -12,6 +12,7 @@ from ...control_protocol.client_search import MAX_AMBIGUOUS_LISTED
 from ...control_protocol.ipv6_subjects import read_prefix
 from ...core import Node, dotted
 from ...core.host_table import CLIENT_ID, DUID
+from ...core.inspection.service import LEFT_TO_OTHERS
 from ...core.ipv6.prefix import Prefix
 from ...core.policy import Reservation
 from ...dhcp import keys
@@ -235,8 +236,11 @@ class ReservationList:
             return f"the address was unavailable at its last request ({unavailable['reason']})"
         if present is not None and present.state == "leased":
             return f"it has {dotted(present.address)}, and moves to the reserved address soon after its next renewal"
-        index = self._node.subnets.pool.index_of(address)
-        return "it has sent no request since" if inspect.block(index, now) is None else ""
+        latest = self._node.decisions.latest(chaddr)
+        if latest is not None and latest.reason in LEFT_TO_OTHERS and latest.address != address:
+            return "it uses another server's address, and is offered the reserved one when it starts over"
+        is_unclaimed = inspect.block_at(address, now) is None
+        return "it has sent no request since" if is_unclaimed and latest is None else ""
 
 
 def _label(host: Reservation) -> str | None:

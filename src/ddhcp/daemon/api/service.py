@@ -25,6 +25,8 @@ _OWNER_SILENT = "the server that owns the address does not answer. Check that se
 _RATE_LIMITED = "a rate limit drops the requests. Find the host that floods this server, or raise the [limits]"
 # Cause and cure, by the reason in the decision log.
 _SILENCES = {
+    "reservation-unavailable": "the reserved address is held by another client or withheld, and no range serves the "
+    "client. Free that address, or reserve another",
     "not-promised": "this server cannot commit to a lease. Check its disk and the server link",
     "owner-unknown": "no reachable server owns the requested address. Start its owner, or reconnect the client",
     "owner-silent": _OWNER_SILENT,

@@ -73,6 +73,8 @@ class Admission(Component):
                 self._relays.note_dropped(request.giaddr, link.name, reason, now)
         if policy is None:
             self._replies.ignore(request, link.name, reason, now)
+            if reason == "denied" and (networks := self._policies.subnets.networks(request, link, is_unicast)):
+                self._replies.note_scope(request.chaddr, networks[0])
             return None
         exchange = Exchange4(self._replies, request, policy, key, event.source, is_unicast)
         if reason:
@@ -91,7 +93,6 @@ class Admission(Component):
             self._decisions.note(exchange.chaddr, now, "REQUEST", "ignored", "not-ours", address)
             return
         exchange.on_ignored(reason, NO_ADDRESS, now)
-        self._decisions.note_scope(exchange.chaddr, self._leases.plan.address_in(exchange.policy.scope))
 
     def is_left_to_accepted_server(self, exchange: Exchange, address: Address, now: float) -> bool:
         """Return whether one of ``accepted-servers`` may have leased an address. Relays take it to any subnet."""

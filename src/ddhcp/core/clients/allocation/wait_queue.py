@@ -73,7 +73,9 @@ class WaitQueue(Component):
             self._demand.change(scope, 1)
         exchange.on_waiting(is_first)
         clients[exchange.key] = _Client(exchange, since, now + WAIT_LIFETIME_S)
-        self._decisions.note(exchange.chaddr, now, "DISCOVER", "waiting", "no-free-address")
+        needs_reserved = kind == _RESERVED and not self._leases.plan.size_of(scope)
+        reason = "reservation-unavailable" if needs_reserved else "no-free-address"
+        self._decisions.note(exchange.chaddr, now, "DISCOVER", "waiting", reason)
         self._decisions.note_scope(exchange.chaddr, self._leases.plan.address_in(scope))
         self._decisions.note_name(exchange.chaddr, exchange.name())
         self._borrow_at, self._borrow_every_s = now, BORROW_EVERY_S
