@@ -233,6 +233,15 @@ def test_a_moved_range_is_usable_at_the_printed_time(site, outage):
     assert len(site.arrive(40)) == 40
 
 
+def test_a_range_that_grows_into_the_blocks_of_a_stopped_partner_is_usable_at_the_printed_time(site):
+    site.arrive(80)
+    site.edit("set-subnet", network="10.0.0.0/24", ranges=["10.0.0.100-10.0.0.101"])
+    site.suffer("stopped")
+    site.follow(site.edit("set-subnet", network="10.0.0.0/24", ranges=["10.0.0.96-10.0.0.223"]))
+    site.run_for(10)
+    assert len(site.arrive(48)) == 48
+
+
 @pytest.mark.parametrize("outage", [*OUTAGES, "retired"])
 def test_a_raised_lease_time_applies_after_the_advised_command(site, outage):
     clients = site.arrive(2)

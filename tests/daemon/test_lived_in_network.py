@@ -233,7 +233,7 @@ def test_retire_and_peer_down_name_a_longer_wait_that_already_runs(lived_in: Liv
     survivor.json("end-wait")
     assert lived_in.residents.boot(newcomer(1))
     for answer in answers:
-        assert re.search(f"another 7d 03h in {HOME}0/24.*`ddhcpctl end-wait`.*takes over.*another 10m", answer)
+        assert re.search(f"another 7d 04h in {HOME}0/24.*`ddhcpctl end-wait`.*takes over.*another 10m", answer)
 
 
 def test_a_range_that_is_moved_during_a_wait_is_reported_with_that_wait(lived_in: LivedInLan) -> None:

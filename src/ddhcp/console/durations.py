@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import re
 import time
 
@@ -53,6 +54,12 @@ def duration(seconds: float | None) -> str:
         if left >= size:
             return f"{sign}{left // size}{unit} {left % size // smaller_size:02d}{smaller}"
     return f"{sign}{left}s"
+
+
+def at_most(seconds: float) -> str:
+    """Format the length of a wait, never too short: :func:`duration` drops what is below its second unit."""
+    step_s = 3600 if seconds > 86400 else 60 if seconds > 3600 else 1
+    return duration(math.ceil(seconds / step_s) * step_s)
 
 
 def date_and_time(at: float) -> str:

@@ -132,7 +132,7 @@ class WaitView:
     """Addresses that this node withholds for ``ends_s`` more seconds, by the name of the ``reason``.
 
     ``subnets``: where, in CIDR notation; empty for everywhere. ``others``: running partners that may wait too.
-    ``lost``: the names of all servers whose unknown leases may run, for this wait or another; "" for this one.
+    ``lost``: the names of all stores whose unknown leases may run, for any wait; "" for those of this server.
     """
 
     reason: str

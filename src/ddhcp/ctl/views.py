@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import math
 from collections.abc import Iterable, Iterator, Sequence
 from ipaddress import IPv4Network
 from typing import TYPE_CHECKING
 
-from ..console.durations import expiry
+from ..console.durations import at_most, expiry
 from ..control_protocol.client_ids import PREFIX, device_of
 from ..control_protocol.lease_counts import count_leases
 from .change_report import summary
@@ -173,7 +172,7 @@ def _startup_state(found: replies.Status) -> str:
     if not waits:
         return "learning existing claims" if found["learning"] else ""
     what = "learning existing claims" if waits["reason"] == "learning" else "claiming its first addresses"
-    return f"{what}, for another {duration(math.ceil(waits['seconds']))}"
+    return f"{what}, for another {at_most(waits['seconds'])}"
 
 
 def _software(found: replies.Status) -> str:

@@ -322,6 +322,18 @@ def test_the_advice_to_end_the_waits_names_every_lost_server():
     assert "missing from attic, cellar" in takeover_text(lan.nodes[NEW].inspect.redundancy(lan.now))
 
 
+def test_the_advice_to_end_the_waits_counts_the_former_store_of_a_server_that_is_lost_again():
+    lan = after_service_alone(0)
+    reinstall(lan, 1)
+    lan.stopped.update((0, 1))
+    lan.forget_absence(0)
+    lan.start(0)
+    lan.declare_down(1, at=0)
+    text = takeover_text(lan.nodes[0].inspect.redundancy(lan.now))
+    assert "If this server lists every device" in text
+    assert "former store" in text
+
+
 def test_after_a_restore_no_server_takes_the_contact_of_the_lost_ones_for_a_reason_to_end_its_waits():
     lan = pair()
     backup = lan.disks[0].copy()

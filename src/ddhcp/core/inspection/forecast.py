@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from ...dhcp import suboptions
 from ...dhcp.constants import RELAY_CIRCUIT_ID, RELAY_REMOTE_ID
 from ...primitives.identifiers import Address, BlockIndex, NodeIdentity
+from ..address_set import AddressSet
 from ..identity.peer import Peer
 from ..policy import Reservation
 from ..state.component import Component
@@ -85,10 +86,22 @@ class ForecastInspection(Component):
             return Forecast()
         return self._of_binding(lease, host, now, is_released_now=True)
 
-    def of_new_range(self, now: float) -> Forecast:
-        """Return when all addresses of a new range can be leased."""
-        missing = [peer.address for peer in self._missing_partners() if not self._partners.is_stopped(peer)]
+    def of_new_range(self, added: AddressSet, now: float) -> Forecast:
+        """Return when all addresses can be leased that an edit adds to the ranges."""
+        missing = [peer.address for peer in self._missing_partners() if self._may_allocate(peer, added)]
         return self._of_takeover(missing, None, now) if missing else Forecast()
+
+    def _may_allocate(self, peer: Peer, added: AddressSet) -> bool:
+        """Return whether a partner may have some of these addresses. A handover passes on only those in the ranges."""
+        if not self._partners.is_stopped(peer):
+            return True
+        pool = self._context.pool
+        for replicas in self._replica_sets.shared_with(peer.address):
+            first = pool.first_address(replicas.index)
+            is_near = added.overlaps(first, first + pool.block_size - 1)
+            if is_near and any(x in added for x in self._leases.unbound_at(replicas.index, peer.address)):
+                return True
+        return False
 
     def is_releasable(self, address: Address, now: float) -> bool:
         """Return whether the operator may end a binding: no client but its own can have the address."""

@@ -14,6 +14,7 @@ from ..identity.peer import address_text
 from ..state.blocks import BlockState
 from ..state.component import Component
 from ..state.lease import KEPT, SELF, Lease
+from ..state.ledger import Row
 from ..state.relation import is_listed
 from ..state.replica_sets import NOBODY, ReplicaSet
 from ..views import WaitView
@@ -138,7 +139,7 @@ class WaitInspection(Component):
     def _view(self, wait: Wait, subnets: set[str], now: float) -> WaitView:
         others = self._running_partners() if wait.reason.addresses in (PARTNERS_FREE, ENDED) else []
         rows = [row for row in self._times.rows_with_leases(None, now) if row.loss is not None]
-        lost = {"" if row.node == SELF else row.name or address_text(row.node) for row in rows}
+        lost = [_name_of(row) for row in rows]
         return WaitView(
             wait.reason.name, tuple(sorted(subnets)), wait.ends_at - now, tuple(others), tuple(sorted(lost))
         )
@@ -211,6 +212,14 @@ class WaitInspection(Component):
     def _unless_demoted(self, wait: Wait) -> Wait:
         """Hide the wait for a partner that has taken over, which has no end while that partner runs."""
         return Wait(TAKEN_OVER, -math.inf) if wait.reason is TAKEN_OVER and self._standing.state is DEMOTED else wait
+
+
+def _name_of(row: Row) -> str:
+    """Name a lost store, so that a server's former stores count beside its present one."""
+    if row.node == SELF:
+        return ""
+    name = row.name or address_text(row.node)
+    return f"{name}'s former store" if row.is_replaced else name
 
 
 def _is_over(lease: Lease, now: float) -> bool:

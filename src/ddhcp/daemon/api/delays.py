@@ -41,7 +41,7 @@ class Effects:
     ends_reservation: bool
     changes_prefix_length: bool
     raises_times: bool
-    adds_addresses: bool
+    added: AddressSet  # to the ranges
 
 
 def effects_of(before: AppliedConfig, after: AppliedConfig) -> Effects:
@@ -52,20 +52,20 @@ def effects_of(before: AppliedConfig, after: AppliedConfig) -> Effects:
     edited = {address: host for address, host in new.items() if old.get(address) is not host}
     reserved = {x: host for x, host in edited.items() if x not in old or old[x].fingerprint() != host.fingerprint()}
     raises_times = after.config.lead_time_s > before.config.lead_time_s
-    adds_addresses = False
+    added = AddressSet()
     # Most edits change one reservation, and need no address plans.
     if not after.policy.differs_only_in_plain_hosts(before.policy) or _bounds(before) != _bounds(after):
         old_terms = _terms(before)
         known_s = max(old_terms.values(), default=0)
         raises_times |= any(term_s > old_terms.get(subnet, known_s) for subnet, term_s in _terms(after).items())
         raises_times |= any(_outlasts(host, old.get(x), x, after) for x, host in edited.items())
-        adds_addresses = _adds_addresses(before.plan, after.plan)
+        added = _added(before.plan, after.plan)
     return Effects(
         reserved=reserved,
         ends_reservation=not old.keys() <= new.keys() or not old.keys().isdisjoint(reserved),
         changes_prefix_length=_changes_prefix_length(before.policy, after.policy),
         raises_times=raises_times,
-        adds_addresses=adds_addresses,
+        added=added,
     )
 
 
@@ -102,9 +102,10 @@ def _outlasts(host: Reservation, former: Reservation | None, address: Address, a
     return lease_s > max(former_s, _term_s(applied, scope))
 
 
-def _adds_addresses(before: AddressPlan, after: AddressPlan) -> bool:
+def _added(before: AddressPlan, after: AddressPlan) -> AddressSet:
     known = AddressSet(span for scope in before.scope_numbers for span in before.dynamic_spans(scope))
-    return any(known.gaps(*span) for scope in after.scope_numbers for span in after.dynamic_spans(scope))
+    spans = (span for scope in after.scope_numbers for span in after.dynamic_spans(scope))
+    return AddressSet(gap for span in spans for gap in known.gaps(*span))
 
 
 def _changes_prefix_length(before: Policy, after: Policy) -> bool:
@@ -117,8 +118,8 @@ def edit_warning(node: Node, effects: Effects, now: float) -> str:
     """Return the field ``warning`` of an edit's reply; empty if the whole edit takes effect at once."""
     absent = [peer for peer in node.inspect.known_peers(now) if peer.is_partner and peer.state != "up"]
     found = list(_reservations(node, effects.reserved, now))
-    if effects.adds_addresses:
-        found += _new_ranges(node, now)
+    if effects.added.spans:
+        found += _new_ranges(node, effects.added, now)
     if absent and effects.raises_times:
         found.append(_raised_times(absent))
     if absent and (effects.changes_prefix_length or effects.ends_reservation):
@@ -167,10 +168,10 @@ def _substitutes(node: Node, reserved: list[Address]) -> str:
     return "a reservations-only subnet has no dynamic address to offer meanwhile"
 
 
-def _new_ranges(node: Node, now: float) -> Iterator[str]:
+def _new_ranges(node: Node, added: AddressSet, now: float) -> Iterator[str]:
     inspect = node.inspect
     waits = [wait for wait in inspect.waits.all(now) if REASONS[wait.reason].addresses != ENDED]
-    if forecast := inspect.forecast.of_new_range(now) | Forecast(wait_s=waits[0].ends_s if waits else 0.0):
+    if forecast := inspect.forecast.of_new_range(added, now) | Forecast(wait_s=waits[0].ends_s if waits else 0.0):
         yield "Some or all of the new addresses may be unusable for now."
         if waits:
             yield describe_waits(waits[:1])

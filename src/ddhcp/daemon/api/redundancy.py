@@ -6,7 +6,7 @@ import math
 from collections.abc import Callable, Iterator, Sequence
 from typing import TYPE_CHECKING
 
-from ...console.durations import duration
+from ...console.durations import at_most, duration
 from ...control_protocol import commands
 from ...core.authority.partners import DOWN, INTERRUPTED, NORMAL, STOPPED
 from ...core.authority.standing import DEMOTED
@@ -209,15 +209,11 @@ def _outlook(peer: ReplicaPeerView, view: RedundancyView) -> tuple[str, list[Rem
             "Known leases are still renewed, but this server handed most free addresses over when it was shut down. "
             f"Start the partner, or run `{peer_down}` if it is off and will stay off."
         ), [peer_down]
-    until = "" if peer.ends_s is None else f" for another {_time(peer.ends_s)}"
+    until = "" if peer.ends_s is None else f" for another {at_most(peer.ends_s)}"
     return (
         f"Known leases are still renewed, but its free addresses cannot be used{until}. If it is off and will stay "
         f"off, `{peer_down}` takes them over."
     ), [peer_down]
-
-
-def _time(seconds: float) -> str:
-    return duration(math.ceil(seconds))
 
 
 def label(peer: ReplicaPeerView) -> str:

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import math
 from collections.abc import Iterator, Sequence
 
-from ...console.durations import duration
+from ...console.durations import at_most, duration
 from ...control_protocol import commands
 from ...core import Node, dotted
+from ...core.inspection.redundancy import RECOVERING
 from ...core.inspection.room import Room
 from ...core.inspection.service import ContestedAddress, Unserved
 from ...core.pool import FIRST_SLOT
@@ -18,7 +18,7 @@ from .redundancy import label, partners_waits, wait_s
 from .remedies import Remedy
 from .rows import mac_text
 from .subnets import cure_for, networks_of, room_of
-from .waits import WHEN_TO_END, can_be_ended
+from .waits import WHEN_TO_END, can_be_ended, time_left
 
 _NO_ADDRESS = ("no-free-address", "too-many-waiting")
 _OWNER_SILENT = "the server that owns the address does not answer. Check that server and the server link"
@@ -100,9 +100,12 @@ def _unusable(free: int, redundancy: RedundancyView) -> tuple[str, list[Remedy]]
         return f"{cause} without {listed(names)}. {cure}", [peer_down]
     if left_s := wait_s(redundancy):
         cure = WHEN_TO_END if can_be_ended(redundancy) else "Only waiting helps"
-        return f"{cause} for another {duration(math.ceil(left_s))}, as leases unknown to it may be running. {cure}", []
+        return f"{cause} for another {at_most(left_s)}, as leases unknown to it may be running. {cure}", []
     if elsewhere := partners_waits(redundancy):
         return f"{cause}, as {elsewhere}", []
+    for peer in redundancy.peers:
+        if peer.phase == RECOVERING and peer.ends_s:
+            return f"{cause}, as {label(peer)} has lost its store, and withholds its share {time_left(peer.ends_s)}", []
     return (
         f"at their last attempt, this server could not lease any of the {addresses}. If that lasts, these belong to "
         "other servers or classes, or cannot be stored. Check the other problems, `ddhcpctl peers` and the classes",
@@ -139,7 +142,7 @@ def _address(node: Node, address: Address) -> str:
 
 def _contested(node: Node, found: Sequence[ContestedAddress]) -> Problem:
     clients = [f"{_client(node, x.chaddr) or 'a client'} ({_address(node, x.address)})" for x in found[:MAX_NAMED]]
-    left = duration(math.ceil(max(each.left_s for each in found)))
+    left = at_most(max(each.left_s for each in found))
     return finding(
         "addresses-contested",
         f"{counted(len(found), 'address has', 'addresses have')} two clients, leased by servers that were not in "

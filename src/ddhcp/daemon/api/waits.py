@@ -6,7 +6,7 @@ import math
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
-from ...console.durations import duration, is_endless
+from ...console.durations import at_most, is_endless
 from ...control_protocol import commands
 from ...core.authority.waits import ALL_FREE, ENDED, LISTS_ALL, OWN_FREE, PARTNERS_FREE, REASONS
 from ...core.inspection.forecast import Forecast
@@ -35,7 +35,7 @@ SUBJECTS = {
 
 def time_left(ends_s: float) -> str:
     """Say for how long a wait lasts."""
-    return "without an end" if is_endless(ends_s) else f"for another {duration(math.ceil(ends_s))}"
+    return "without an end" if is_endless(ends_s) else f"for another {at_most(ends_s)}"
 
 
 def _time(wait: WaitView) -> str:
@@ -120,11 +120,9 @@ def _timer(peers: Sequence[ReplicaPeerView]) -> str:
 
 
 def _within(seconds: float) -> str:
-    """Name a time that is never too early: :func:`duration` drops what is below its second unit."""
     if is_endless(seconds):
         return f"only after `{END_WAIT}`"
-    step_s = 3600 if seconds > 86400 else 60 if seconds > 3600 else 1
-    return f"within {duration(math.ceil(seconds / step_s) * step_s)}" if seconds else "in a few seconds"
+    return f"within {at_most(seconds)}" if seconds else "in a few seconds"
 
 
 def wait_rows(view: RedundancyView) -> list[replies.RunningWait]:
