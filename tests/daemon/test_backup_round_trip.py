@@ -35,7 +35,8 @@ def back_up(path: Path) -> None:
 
 
 def restore_to(server: instance.Instance, path: Path) -> None:
-    restore.restore_backup(path, argparse.Namespace(yes=False), server, Dialogue(is_interactive=False))
+    options = argparse.Namespace(yes=False, client_interface=None)
+    restore.restore_backup(path, options, server, Dialogue(is_interactive=False))
 
 
 def files_in(directory: Path) -> dict[Path, bytes]:

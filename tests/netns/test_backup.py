@@ -141,6 +141,10 @@ def test_a_restore_looks_for_other_servers_wherever_it_will_serve(switch: Switch
         assert f"answers on eth1: {FIRST}" in refusal(host, f"{export} -c eth0 -c eth1")
 
         waiting.close()
-        warnings = host.json(f"ddhcp init --from {export} -c eth0")["warnings"]
-        assert list(host.json("ddhcpctl status")["client_interfaces"]) == ["eth0"]
-        assert "leaves out eth1" in warnings[0]
+        for file, served, left_out in ((export, "eth0", "eth1"), (backup, "eth1", "eth0")):
+            host.close()
+            host = vlan.host(f"only-{served}", "10.9.0.3")
+            switch.add_interface(host, "eth1", SECOND)
+            warnings = host.json(f"ddhcp init --from {file} -c {served}")["warnings"]
+            assert list(host.json("ddhcpctl status")["client_interfaces"]) == [served]
+            assert f"leaves out {left_out}" in warnings[0]

@@ -62,6 +62,7 @@ def test_an_interrupted_rotation_drops_nothing_and_revokes_the_old_secrets(switc
     first.run(f"{KILL}; {START}")
     assert new["join_token"] in first.run("ddhcp rotate-key").stdout
     serve(8)
+    assert "keeps key" in second.run(f"ddhcp rotate-key {old['join_token']}").stdout
     printed = first.run("ddhcp init").stdout
     assert "ddhcp join" not in printed
     second.run("ddhcp rotate-key")  # the operator forgets the token

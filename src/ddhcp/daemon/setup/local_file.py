@@ -20,7 +20,7 @@ def set_values(instance: Instance, values: Mapping[str, object]) -> None:
 
 
 def with_values(text: str, values: Mapping[str, object], source: str) -> str:
-    """Return the file's text with ``values``, whose keys read TABLE.NAME. Raises :class:`StartError`."""
+    """Return the file's text with ``values``, whose keys read [TABLE.]NAME. Raises :class:`StartError`."""
     for key, value in values.items():
         text = _with_value(text, key, toml(value))
     try:
@@ -32,9 +32,12 @@ def with_values(text: str, values: Mapping[str, object], source: str) -> str:
 
 
 def _with_value(text: str, key: str, value: str) -> str:
-    (table, name), lines, numbers = key.split("."), text.split("\n"), lines_of_keys(text)
-    if (table, name) in numbers:
-        at = numbers[table, name] - 1
+    place = tuple(key.split("."))
+    table, name = place[0], place[-1]
+    lines = text.split("\n")
+    numbers = lines_of_keys(text)
+    if place in numbers:
+        at = numbers[place] - 1
         lines[at] = f"{lines[at].partition('=')[0]}= {value}"
     elif (table,) in numbers and re.match(r"\s*\[", lines[numbers[table,] - 1]):
         lines.insert(numbers[table,], f"{name} = {value}")

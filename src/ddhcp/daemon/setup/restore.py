@@ -28,9 +28,9 @@ from ..shared_config import document
 from ..shared_config.entries import DENY, RESERVATION
 from ..shared_config.records import EMPTY
 from ..shared_config.storage import ConfigFile
-from . import backup_file, first_policy
+from . import backup_file, first_policy, local_file
 from .dialogue import Dialogue
-from .host import Link
+from .host import Link, read_link
 from .instance import Instance, provide_unit, write_file
 from .old_files import is_own_configuration
 from .restored_settings import adapted
@@ -74,6 +74,23 @@ def _contents(policy: Mapping[str, str]) -> str:
     return ", ".join(counted(sum(key.startswith(prefix) for key in policy), noun) for noun, prefix in kinds.items())
 
 
+def _keeping_to(
+    named: Sequence[str] | None, local: Settings, policy: Mapping[str, str], dialogue: Dialogue
+) -> dict[str, object]:
+    """Return the values with which a restored server serves only the interfaces of ``-c``."""
+    if not named:
+        return {}
+    left_out = [each.name for each in served_interfaces(local, policy) if each.name not in named]
+    if not left_out:
+        return {}
+    kept = [read_link(name).interface.name for name in named]  # refuses a misspelt name
+    dialogue.warn(
+        f"-c leaves out {listed(left_out)}, where this machine has an address in a restored subnet. To serve all "
+        f"such interfaces, set {schema.AUTO_INTERFACES.key} = true in {local.file}, and reload."
+    )
+    return {schema.CLIENT_INTERFACES.key: kept, schema.AUTO_INTERFACES.key: False}
+
+
 class Export:
     """A file of the dashboard or of ``ddhcpctl config show``. Raises :class:`StartError` unless it is valid."""
 
@@ -106,15 +123,7 @@ class Export:
 
     def own_settings(self, local: Settings, dialogue: Dialogue) -> dict[str, object]:
         """Return the values that keep a new server to the interfaces of ``-c``. The file does not name any."""
-        named = self._options.client_interface
-        left_out = [each.name for each in served_interfaces(local, self._values) if named and each.name not in named]
-        if not left_out:
-            return {}
-        dialogue.warn(
-            f"-c leaves out {listed(left_out)}, where this machine has an address in a restored subnet. To serve all "
-            f"such interfaces, set {schema.AUTO_INTERFACES.key} = true in {local.file}, and reload."
-        )
-        return {schema.AUTO_INTERFACES.key: False}
+        return _keeping_to(self._options.client_interface, local, self._values, dialogue)
 
     def add_to(self, instance: Instance, links: Sequence[Link], dialogue: Dialogue) -> None:
         """Leave the policy for a server that has its own file, and nothing else. Raises :class:`StartError`."""
@@ -153,6 +162,8 @@ def restore_backup(path: Path, options: argparse.Namespace, instance: Instance, 
         leases = counted(sum(lease.state == LEASED.value for lease in stored.leases), "lease")
         policy = ConfigFile(store).load().values
         dialogue.say(f"Restoring {safe(manifest.server)} as it was {age} ago: {_contents(policy)}, {leases}.")
+        values = _keeping_to(options.client_interface, parse(text, str(instance.config)), policy, dialogue)
+        text = local_file.with_values(text.decode(), values, str(path)).encode()
         require_no_other_server(parse(text, str(path)), policy, dialogue, is_accepted=options.yes)
         has_unit = provide_unit(dialogue.warn)  # first, because the files belong to the unit's group
         with _undone_on_failure(instance, has_unit=has_unit):

@@ -10,7 +10,6 @@ from ...console.errors import StartError
 from ...settings import Settings, names, parse, schema
 from ...settings.line_numbers import line_of
 from ...settings.toml_syntax import decode
-from ...settings.value_types import toml
 from ..core_config import hook_command
 from ..links.interfaces import get_interface
 from . import local_file, switches
@@ -40,8 +39,7 @@ def adapted(
         r"""(?<=["'%])[^"'%:\s]+(?=["':])""", lambda x: links[x[0]].interface.name if x[0] in links else x[0], text
     )
     if options.server_interface:
-        line = f"{schema.SERVER_INTERFACE.key} = {toml(options.server_interface)}"
-        text = re.sub(rf"(?m)^\s*{schema.SERVER_INTERFACE.key}\s*=.*", lambda _: line, text)
+        text = local_file.with_values(text, {schema.SERVER_INTERFACE.key: options.server_interface}, _SOURCE)
     settings = parse(text.encode(), _SOURCE)
     if get_interface(name := settings[schema.SERVER_INTERFACE]) is None:
         raise StartError(f"the servers were connected by {name}, which this machine lacks; name an interface with -i")

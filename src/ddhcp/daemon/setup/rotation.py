@@ -170,6 +170,9 @@ class Rotation:
             }
             print(json.dumps(result, indent=2))
             return
+        if not is_finished and Key.derive(secret) == self._established_key():
+            print(f"This server keeps key {key_id}. A rotation needs the token that\n`{self._command}` has printed.")
+            return
         print(f"Only key {key_id} is accepted now." if is_finished else f"This server has the new key {key_id}.")
         if derived in tokens:
             print(f"The dashboard's token is {derived}")
