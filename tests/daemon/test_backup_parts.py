@@ -12,6 +12,7 @@ from ddhcp.console.errors import StartError
 from ddhcp.daemon.setup import backup_file
 from ddhcp.dhcp import constants as c
 from ddhcp.store.backup import rollback_rows
+from support.api_host import Host, problems
 from support.virtual_lan import LEASE_S, VirtualLan
 
 MANIFEST = backup_file.Manifest("attic", 1_800_000_000, {"eth0": IPv4Interface("192.168.1.2/24")})
@@ -78,6 +79,29 @@ def test_devices_keep_their_addresses_although_the_backups_leases_have_expired(s
     assert len(lan.arrive(20)) == 20
     assert 0 not in lan.renew(sleeping)
     assert len(set(lan.held.values())) == len(lan.held)
+
+
+def test_a_restored_pair_says_when_it_serves_new_devices_and_replicates_the_later_leases() -> None:
+    lan = VirtualLan()
+    lan.arrive(10)
+    backup = lan.disks[0].copy()
+    later = lan.arrive(6)
+    lan.stopped.update((0, 1))
+    for row in list(rollback_rows(backup.start_event(), lan.now)):
+        backup.apply(row)
+    lan.restart(0, backup)
+    lan.run_for(20)
+    assert "serves new" not in Host(lan, 0).ask("status")["redundancy"]["peers"][0]["at_end"]
+    assert 0 not in lan.renew(later)
+    lan.retire(1, at=0)
+    lan.join()
+    lan.run_for(120)
+    assert not any(lan.boot(900) for _ in range(6))
+    for server in (0, 2):
+        assert Host(lan, server).ask("status")["redundancy"]["leases"] == 16
+        assert "for another 7m" in problems(lan, server)["clients-unanswered"]["text"]
+    lan.run_for(8 * 60)
+    assert lan.boot(900)
 
 
 def test_a_restore_beside_the_running_partner_learns_the_later_leases() -> None:

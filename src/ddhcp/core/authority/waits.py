@@ -51,7 +51,7 @@ PARTNER_BOOT: Final = Reason(
 FORGOTTEN: Final = Reason(
     "forgotten",
     ALL_FREE,
-    "this server has started with a damaged or empty store, and a partner may have leases",
+    "this server has started with a damaged, empty or restored store, and a partner may have leases",
     "110 s after the last sign of that partner",
     LISTS_ALL,
 )

@@ -139,10 +139,18 @@ class WaitInspection(Component):
     def _view(self, wait: Wait, subnets: set[str], now: float) -> WaitView:
         others = self._running_partners() if wait.reason.addresses in (PARTNERS_FREE, ENDED) else []
         rows = [row for row in self._times.rows_with_leases(None, now) if row.loss is not None]
-        lost = [_name_of(row) for row in rows]
+        lost = [self._name_of(row) for row in rows]
         return WaitView(
             wait.reason.name, tuple(sorted(subnets)), wait.ends_at - now, tuple(others), tuple(sorted(lost))
         )
+
+    def _name_of(self, row: Row) -> str:
+        """Name a lost store, so that a server's former stores count beside its present one."""
+        if row.node == SELF:
+            return ""
+        peer = self._peers.get(row.node)
+        name = row.name or ("" if peer is None else peer.name) or address_text(row.node)
+        return f"{name}'s former store" if row.is_replaced else name
 
     def _is_subject(self, address: Address, lease: Lease | None, now: float) -> bool:
         """Return whether waits apply to an address. A host gets its own at once, unless a server may not know that."""
@@ -212,14 +220,6 @@ class WaitInspection(Component):
     def _unless_demoted(self, wait: Wait) -> Wait:
         """Hide the wait for a partner that has taken over, which has no end while that partner runs."""
         return Wait(TAKEN_OVER, -math.inf) if wait.reason is TAKEN_OVER and self._standing.state is DEMOTED else wait
-
-
-def _name_of(row: Row) -> str:
-    """Name a lost store, so that a server's former stores count beside its present one."""
-    if row.node == SELF:
-        return ""
-    name = row.name or address_text(row.node)
-    return f"{name}'s former store" if row.is_replaced else name
 
 
 def _is_over(lease: Lease, now: float) -> bool:

@@ -28,7 +28,7 @@ _MEANINGS = {
     STOPPED.name: "It was shut down cleanly; this server serves all clients.",
     DOWN.name: "It counts as off; this server takes over its free addresses, and after a lease time the expired ones.",
     UNCONFIRMED: "This server has not reached it since returning; stored leases are renewed.",
-    RECOVERING: "One of the two lost lease records; new clients get the other's free addresses.",
+    RECOVERING: "One of the two lost lease records; new clients get only the other's free addresses, if it has any.",
 }
 PHASES = tuple(_MEANINGS)
 _DEMOTED = " Until then this server serves no new client, as its partner may have leased any free address."
@@ -115,7 +115,9 @@ def _at_end(peer: ReplicaPeerView, view: RedundancyView) -> str | None:
         return "The takeover is"
     if peer.phase == RECOVERING:
         return "Both serve new clients again"
-    return "This server serves new clients" if view.unconfirmed_s else "That server is declared down"
+    if not view.unconfirmed_s:
+        return "That server is declared down"
+    return "The wait for that server ends" if view.recovering_s > peer.ends_s else "This server serves new clients"
 
 
 def _remedy(peer: ReplicaPeerView, view: RedundancyView) -> Remedy | None:

@@ -14,7 +14,7 @@ from ...core.pool import FIRST_SLOT
 from ...core.views import RedundancyView
 from ...primitives.identifiers import Address
 from .health import MAX_NAMED, Problem, counted, finding, listed
-from .redundancy import label, partners_waits, wait_s
+from .redundancy import label, partners_waits
 from .remedies import Remedy
 from .rows import mac_text
 from .subnets import cure_for, networks_of, room_of
@@ -98,14 +98,15 @@ def _unusable(free: int, redundancy: RedundancyView) -> tuple[str, list[Remedy]]
         peer_down = Remedy(commands.PEER_DOWN, names[0])
         cure = f"Restore contact, or run `{peer_down}` if it is off and will stay off"
         return f"{cause} without {listed(names)}. {cure}", [peer_down]
-    if left_s := wait_s(redundancy):
+    for peer in redundancy.peers:
+        if peer.phase == RECOVERING and peer.ends_s and not redundancy.recovering_s:
+            return f"{cause}, as {label(peer)} has lost its store, and withholds its share {time_left(peer.ends_s)}", []
+    # Clients are served again once the first share is usable.
+    if left_s := max(redundancy.recovering_s, redundancy.unconfirmed_s) or redundancy.takeover_s:
         cure = WHEN_TO_END if can_be_ended(redundancy) else "Only waiting helps"
         return f"{cause} for another {at_most(left_s)}, as leases unknown to it may be running. {cure}", []
     if elsewhere := partners_waits(redundancy):
         return f"{cause}, as {elsewhere}", []
-    for peer in redundancy.peers:
-        if peer.phase == RECOVERING and peer.ends_s:
-            return f"{cause}, as {label(peer)} has lost its store, and withholds its share {time_left(peer.ends_s)}", []
     return (
         f"at their last attempt, this server could not lease any of the {addresses}. If that lasts, these belong to "
         "other servers or classes, or cannot be stored. Check the other problems, `ddhcpctl peers` and the classes",
