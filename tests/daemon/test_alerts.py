@@ -187,6 +187,7 @@ def test_a_message_first_says_whether_devices_are_served(site, is_alone, store_e
 def test_a_full_pool_and_unanswered_clients_do_not_pass_for_full_service():
     found = [finding("pool-full", "full", is_failing=True), finding("clients-unanswered", "silence")]
     assert impact_of(found[:1], ["cellar"]).endswith("new devices may get no address.")
+    assert impact_of([], ["cellar"], is_recovering=True).endswith("new devices may get no address.")
     assert impact_of(found, ["cellar"]) == "Some devices are NOT served."
 
 

@@ -233,6 +233,12 @@ def test_a_moved_range_is_usable_at_the_printed_time(site, outage):
     assert len(site.arrive(40)) == 40
 
 
+def test_an_edit_warns_of_a_partner_whose_failure_is_not_detected_yet(site):
+    site.stopped.add(1)
+    answer = site.attic.ask("set-subnet", network="10.0.0.0/24", ranges=["10.0.0.28-10.0.0.199"])
+    assert "cellar may just have failed" in answer["warning"]
+
+
 def test_a_range_that_grows_into_the_blocks_of_a_stopped_partner_is_usable_at_the_printed_time(site):
     site.arrive(80)
     site.edit("set-subnet", network="10.0.0.0/24", ranges=["10.0.0.100-10.0.0.101"])

@@ -30,7 +30,7 @@ def _view(rows: Sequence[replies.Refusal]) -> RenderableType:
     from .formatting import Group, duration, table, text  # lazy: rich is slow to import
 
     if not rows:
-        return text("No device has asked this server in vain in the last hour.", "dim")
+        return text("No device of the last hour is still refused by this server.", "dim")
     parts: list[RenderableType] = []
     for why in dict.fromkeys(row["why"] for row in rows):
         devices = table("device", "name or vendor", "subnet", "asked")

@@ -15,8 +15,8 @@ _DEVICES_AT_RISK: Final = {"unconfirmed", "relay-dropped", "interface-unserved",
 _NO_NEW_DEVICES: Final = {"pool-full", "clients-waiting", "recovering", "registry-away"}
 
 
-def impact_of(problems: Sequence[Problem], running_partners: Sequence[str]) -> str:
-    """Say whether devices are still served, as far as this server knows."""
+def impact_of(problems: Sequence[Problem], running_partners: Sequence[str], *, is_recovering: bool = False) -> str:
+    """Say whether devices are still served, as far as this server knows. ``is_recovering``: any partner is."""
     names = {each.name for each in problems}
     failing = {each.name for each in problems if each.level == FAILING}
     if failing & _OF_THIS_SERVER or "registry-away" in failing:
@@ -27,7 +27,7 @@ def impact_of(problems: Sequence[Problem], running_partners: Sequence[str]) -> s
         return "Some devices are NOT served."
     if names & _DEVICES_AT_RISK:
         return "Some devices may not be served."
-    if names & _NO_NEW_DEVICES:
+    if names & _NO_NEW_DEVICES or is_recovering:
         return "Devices with a lease are still served, but new devices may get no address."
     if "other-dhcp-server" in names:
         return "Devices are still served, but some by a foreign server."

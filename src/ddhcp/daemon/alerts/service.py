@@ -12,6 +12,7 @@ from typing import Any, Final
 
 from ...console.errors import StartError
 from ...core import Node
+from ...core.inspection.redundancy import RECOVERING
 from ...settings import Settings, schema
 from ...system.clock import boot_time
 from ..api.arguments import RequestError
@@ -167,7 +168,8 @@ class Alerts:
 
     def _impact(self, found: list[Problem], now: float) -> str:
         peers = self._node.inspect.known_peers(now)
-        return impact_of(found, [label(peer) for peer in peers if peer.is_partner and peer.is_running])
+        running = [peer for peer in peers if peer.is_partner and peer.is_running]
+        return impact_of(found, list(map(label, running)), is_recovering=any(x.phase == RECOVERING for x in running))
 
     def _retired(self, alerts: Sequence[Alert], now: float) -> set[str]:
         """Return the subjects that are no peers since a retirement. A retired server's name goes when its wait ends."""

@@ -115,7 +115,8 @@ class ConfigCommands:
         def confirm(edit: Edit, difference: replies.Difference, effects: Effects | None) -> Deferred[replies.Change]:
             answer = cast("replies.Change", difference)  # which only adds optional keys
             done = settled(answer) if dry_run else self._poll(timeout_s).map(partial(self._with_outcome, answer, edit))
-            return done.map(partial(self._with_warning, effects))  # last, since a partner may fail during the poll
+            # Last, since a partner may fail during the poll.
+            return done.map(partial(self._with_warning, effects, has_polled=not dry_run and timeout_s > 0))
 
         edited = self.manager.edit(make_on_base, origin, dry_run=dry_run, may_be_inactive=may_be_inactive)
         return edited.map_error(_as_request_error).chain(report)
@@ -142,8 +143,10 @@ class ConfigCommands:
         found[node_name(node, node.inspect.address)] = self._evidence.addresses()
         return found if len(found) == len(peers) + 1 else {}
 
-    def _with_warning(self, effects: Effects | None, answer: replies.Change) -> replies.Change:
-        if effects is not None and (warning := edit_warning(self._node, effects, self._clock())):
+    def _with_warning(self, effects: Effects | None, answer: replies.Change, *, has_polled: bool) -> replies.Change:
+        unconfirmed = answer["nodes"]["unconfirmed"] if has_polled else []
+        silent = [each["address"] for each in unconfirmed if each["why"] == "unreachable"]
+        if effects is not None and (warning := edit_warning(self._node, effects, silent, self._clock())):
             answer["warning"] = warning
         return answer
 

@@ -5,7 +5,7 @@ The warning follows from two configurations, so it is the same for every way to 
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Container, Iterator, Mapping
 from dataclasses import dataclass
 from functools import reduce
 from itertools import islice
@@ -27,7 +27,7 @@ from .applied_config import AppliedConfig
 from .health import counted, listed
 from .redundancy import label, labels
 from .remedies import Remedy
-from .rows import leased_text
+from .rows import address_text, leased_text
 from .waits import advice, describe_waits, running_waits
 
 MAX_FORECASTS: Final = 2000  # new reservations of one edit; each takes time in the main loop
@@ -114,9 +114,14 @@ def _changes_prefix_length(before: Policy, after: Policy) -> bool:
     return any(x.length != y.length and x.prefix.overlaps(y.prefix) for x in old - new for y in new - old)
 
 
-def edit_warning(node: Node, effects: Effects, now: float) -> str:
-    """Return the field ``warning`` of an edit's reply; empty if the whole edit takes effect at once."""
-    absent = [peer for peer in node.inspect.known_peers(now) if peer.is_partner and peer.state != "up"]
+def edit_warning(node: Node, effects: Effects, silent: Container[str | None], now: float) -> str:
+    """Return the field ``warning`` of an edit's reply; empty if the whole edit takes effect at once.
+
+    ``silent``: the addresses of the servers that have not confirmed it. Failure detection takes longer than that.
+    """
+    partners = [peer for peer in node.inspect.known_peers(now) if peer.is_partner]
+    absent = [peer for peer in partners if peer.state != "up"]
+    doubted = [peer for peer in partners if peer.state == "up" and address_text(peer.address) in silent]
     found = list(_reservations(node, effects.reserved, now))
     if effects.added.spans:
         found += _new_ranges(node, effects.added, now)
@@ -127,6 +132,11 @@ def edit_warning(node: Node, effects: Effects, now: float) -> str:
         found.append(
             f"{labels(absent)} will go by the earlier {missed} until contact returns, and may lease an address "
             "twice. Do not let it serve without this server."
+        )
+    if doubted and (effects.reserved or effects.added.spans or effects.raises_times):
+        found.append(
+            f"{labels(doubted)} may just have failed, and part of this change may then have to wait. "
+            "`ddhcpctl status` shows that within seconds, with the command that helps."
         )
     return " ".join([*found, *_kept_by_stopped(node, effects.reserved, absent)])
 
