@@ -59,6 +59,9 @@ _ABOUT_MESSAGES = """\
 "Per lease" divides all messages of the three minutes in which the clients arrive, including replication and the first
 renewals. The last two columns are for all nodes together, in the five idle minutes. The unicasts replicate renewals and
 register clients for roaming; classic nodes do neither.
+
+A mixed swarm's figure grows with its size for another reason than leases: in those minutes, each ddhcp node sends each
+classic node the one unicast HELLO after which it takes that node for classic.
 """
 _ABOUT_SERVICE = """\
 ## What clients get
