@@ -42,7 +42,8 @@ _INTRODUCTION = f"""\
 
 [Simulated](simulator.md) swarms of ddhcp {__version__}, of classic nodes, and of half of each ("mixed").
 Classic nodes are a model of the C daemon; the others run the daemon's core. `make evaluation` repeats the measurement.
-Only the CPU times depend on the machine. [Real daemons](performance.md#a-large-mesh) confirm the counts.
+Only the CPU times depend on the machine. [Real daemons](performance.md#a-large-mesh) confirm the counts
+after the start.
 
 ## Scenario
 
