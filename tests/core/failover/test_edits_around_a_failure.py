@@ -19,6 +19,7 @@ TIMES_S = (300, 900, 2400, 5000)
 IN_CLASS = (1, 2, 3, 4, 5, 900, 901)
 LEAD_TIMES_S = (120, 600, 1500)
 NEW = 2
+EARLY_CONSENT = 12168  # the seed in which a new disk consents to a claim before it is told of its loss
 FIRST_SEED, LAST_SEED = map(int, os.environ.get("DDHCP_HISTORY_SEEDS", "0-39").split("-"))
 
 
@@ -125,7 +126,7 @@ class History:
         lan.run_for(30)
 
 
-@pytest.mark.parametrize("seed", range(FIRST_SEED, LAST_SEED + 1))
+@pytest.mark.parametrize("seed", sorted({*range(FIRST_SEED, LAST_SEED + 1), EARLY_CONSENT}))
 def test_no_address_is_leased_twice(seed):
     history = History(seed)
     lan, rng = history.lan, history.rng

@@ -61,6 +61,7 @@ class Channel:
         self.received = 0
         self.owes_ack = False
         self.seen = 0
+        self.reported = 0  # the highest commit sequence of this process of the peer
         self._remembered = peer.sequence  # from before this channel, of an unknown incarnation of the peer
         self.acknowledged_at = -math.inf
         self._bases: deque[tuple[float, int]] = deque()  # by when the peer's stream had got how far
@@ -102,6 +103,7 @@ class Channel:
             self._remembered = self.peer.sequence
         self.former_incarnation, self.incarnation, self.restarted_at = self.incarnation, incarnation, now
         self.seen, self.received = 0 if self._remembered else self.peer.sequence, 0
+        self.reported = 0
         self.has_named_store = False
         self._early.clear()
         self._bases.clear()
@@ -128,6 +130,7 @@ class Channel:
         """Report the remembered commit sequence if the peer's is lower. Otherwise the peer may never have restarted."""
         if sequence < self._remembered:
             self.seen = self._remembered
+        self.reported = max(self.reported, sequence)
         self._remembered = 0
 
     def accept(self, message: Sync) -> list[Sync]:

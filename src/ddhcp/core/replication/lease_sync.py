@@ -105,6 +105,8 @@ class Channels(Component):
         channel = self._channels.get(peer.address)
         if channel is None or not peer.partner_address:
             return False
+        if channel.reported < channel.seen:  # after this node's restart, the first segments do not show the loss
+            return True
         return channel.incarnation != incarnation or channel.acknowledged_at <= channel.restarted_at
 
     def is_watched(self, peer: Peer) -> bool:
