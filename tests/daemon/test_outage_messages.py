@@ -69,10 +69,11 @@ def test_new_ranges_come_with_a_warning_while_a_partner_is_interrupted():
     lan = VirtualLan(keys=KEYED.keys)
     host = Host(lan, 0)
 
-    def edit(ranges):
-        return answered(lan, host, "set-subnet", network="10.0.5.0/24", ranges=[ranges]).get("warning")
+    def edit(ranges, **more):
+        return answered(lan, host, "set-subnet", network="10.0.5.0/24", ranges=[ranges], **more).get("warning")
 
-    assert edit("10.0.5.10-10.0.5.99") is None
+    assert edit("10.0.5.10-10.0.5.99", dry_run=True) is None
+    assert "may just have failed" in edit("10.0.5.10-10.0.5.99")  # the partner is a bare core, which confirms no edit
     lan.kill(1)
     assert edit("10.0.5.10-10.0.5.50") is None
     assert "`ddhcpctl peer-down " in edit("10.0.5.100-10.0.5.150")
