@@ -7,7 +7,8 @@ from pathlib import Path
 from typing import cast
 
 from ddhcp.core import Node
-from ddhcp.daemon.api.commands import Api, Host
+from ddhcp.daemon.api.commands import Api
+from ddhcp.daemon.api.host import Host
 from ddhcp.daemon.http.openapi import description
 from ddhcp.daemon.logs.recent import RecentEvents
 

@@ -327,7 +327,7 @@ class Loop:
 
     def report_option_sources(self, settings: Settings) -> None:
         """Pass the source (flag or file line) of each DHCP option to the API."""
-        self._control_handler.api.set_option_sources(settings.option_source)
+        self._control_handler.api.options.set_sources(settings.option_source)
 
     def warn_about_networks(self, settings: Settings) -> None:
         """Log each warning about the configured routers and client interfaces once."""

@@ -1,4 +1,4 @@
-"""Count what is left for the new clients of each link and relay agent, who take from any pool there that has room."""
+"""Count the free addresses behind each link and relay agent. A new client there may use any of its pools."""
 
 from __future__ import annotations
 

@@ -12,8 +12,9 @@ from ...core import Node
 from ...core import events as e
 from ...system.clock import boot_time
 from ..api.arguments import Answer, Arguments
-from ..api.commands import Api, check_option
+from ..api.commands import Api
 from ..api.health import DaemonState
+from ..api.option_commands import check_option
 from ..effect_runner import EffectRunner
 from ..hooks import Hooks
 from ..links.links import Links

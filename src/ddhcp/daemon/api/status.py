@@ -1,0 +1,178 @@
+"""The status of a node, with its health problems."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from ... import __version__, build
+from ...core import Node
+from ...core.views import PeerView
+from ..cluster.dispatcher import ClusterDispatcher
+from ..logs.recent import RecentEvents
+from .alert_command import AlertSender
+from .config_status import config_problems, config_status
+from .findings import FAILING
+from .health import Problem, problems, worst_level
+from .host import Host
+from .key_command import rotation_problems
+from .local_settings import setting_problems
+from .muted import known_while_muted
+from .own_address import own_address_problems
+from .redundancy import is_off, redundancy_problems, redundancy_status
+from .rivals import rival_problems
+from .rows import (
+    address_text,
+)
+from .service import service_problems
+from .stop_safety import stop_safety
+from .subnet_redundancy import SubnetRedundancy
+from .subnets import disagreements, subnet_problems
+
+if TYPE_CHECKING:
+    from ...control_protocol import replies
+
+
+class StatusReport:
+    """Collects both from the node, the daemon and the partners' reports."""
+
+    def __init__(
+        self,
+        node: Node,
+        host: Host,
+        recent: RecentEvents,
+        cluster: ClusterDispatcher,
+        redundancy: SubnetRedundancy,
+        started_at: float,
+    ) -> None:
+        self._node = node
+        self._host = host
+        self._recent = recent
+        self._cluster = cluster
+        self._redundancy = redundancy
+        self._started_at = started_at
+
+    def collect(self, alerts: AlertSender | None, now: float) -> tuple[replies.Status, list[Problem]]:
+        """Return the status, and the health problems in it."""
+        node = self._node
+        inspect = node.inspect
+        pool = node.subnets.pool
+        daemon = self._host.daemon_state()
+        view, totals, peers = node.view(), inspect.totals(), inspect.peers(now)
+        registry, others = inspect.registry(now), inspect.other_swarms(now)
+        redundancy = inspect.redundancy(now)
+        is_peer_off = any(map(is_off, redundancy.peers)) if redundancy.peers else bool(inspect.retired())
+        found = problems(view, inspect.address, totals, peers, daemon, self._recent, others, registry, is_peer_off)
+        usage = node.subnets.usage(now)
+        found += rotation_problems(self._cluster.rotation)
+        found += config_problems(self._host.shared_config) + subnet_problems(node, redundancy, now)
+        found += [*disagreements(node, now), *setting_problems(node, self._cluster.evidence, now)]
+        found += [*rival_problems(node, now), *own_address_problems(node, daemon.addresses)]
+        found += self._redundancy.problems(self._host.shared_config.effective.settings, now)
+        found += [*service_problems(node, redundancy, now), *redundancy_problems(redundancy)]
+        ipv6 = None
+        if totals.ipv6 is not None:
+            from .dhcp6.status import ignored_clients, ipv6_status
+
+            ipv6, ipv6_problems = ipv6_status(node, totals.ipv6, daemon.dhcp6.routes, redundancy, now)
+            found += [*ipv6_problems, *ignored_clients(node, self._recent, now)]
+        if alerts is not None:
+            found += alerts.problems()
+        if inspect.is_muted:
+            found = known_while_muted(found)
+        found.sort(key=lambda problem: problem.level != FAILING)
+        wait = inspect.wait(now)
+        margin_s = inspect.promise_margin_s(now)
+        status: replies.Status = {
+            "version": __version__,
+            "build": build(),
+            "instance": self._recent.instance,
+            "started_at": round(self._started_at, 3),
+            "uptime_s": int(daemon.uptime_s),
+            "node_id": view.node_id.hex(),
+            "address": address_text(inspect.address),
+            "name": inspect.name_of(inspect.address) or None,
+            "client_address": inspect.client_address(inspect.address) or None,
+            "health": worst_level(found),
+            "problems": [problem.as_json() for problem in found],
+            "learning": totals.is_learning,
+            "waits": None if wait is None else {"reason": wait.reason, "seconds": round(wait.seconds, 1)},
+            "stopping": totals.is_stopping,
+            "server_interface": daemon.server_interface,
+            "server_link": "up" if daemon.server_link_up else "down",
+            "client_interfaces": list(daemon.client_interfaces),
+            "clients_missing": list(daemon.clients_missing),
+            "store": daemon.store,
+            "store_error": daemon.store_error,
+            "pool": {
+                "network": str(pool),
+                "addresses": pool.address_count,
+                "block_size": pool.block_size,
+                "blocks": pool.block_count,
+            },
+            "blocks": _block_counts(totals.blocks),
+            "leases": {
+                "leased": totals.leases_leased,
+                "offered": totals.leases_offered,
+                "free": node.subnets.free_here(),
+                "remembered": totals.bindings,
+                "waiting": totals.clients_waiting,
+            },
+            "addresses": {
+                "subnets": len(usage),
+                "size": sum(each.size for each in usage),
+                "used": sum(each.used for each in usage),
+                "free": sum(each.free for each in usage),
+            },
+            "ipv6": ipv6,
+            "peers": _peer_counts(peers),
+            "redundancy": redundancy_status(redundancy, inspect.client_address, is_muted=inspect.is_muted),
+            "subnet_redundancy": self._redundancy.counts(now),
+            "stop": stop_safety(node, redundancy, self._redundancy.judgements(now).values()),
+            "subnets_lacking_redundancy": self._redundancy.lacking(self._host.shared_config.effective.settings, now),
+            "registry": None
+            if registry is None
+            else {
+                "is_away": bool(registry.problem),
+                "away_s": int(registry.away_s),
+                "left_s": int(registry.left_s),
+                "nodes": registry.nodes,
+            },
+            "promise_margin_s": None if margin_s is None else round(margin_s, 1),
+            "times": {
+                "tentative_timeout_s": view.tentative_timeout_s,
+                "block_timeout_s": view.block_timeout_s,
+                "lease_time_s": node.lease_time_s,
+            },
+            "spare_leases": view.spare_leases,
+            "replicas": node.config.replicas,
+            "claiming": {
+                "prefers": "availability" if inspect.prefers_availability else "safety",
+                "only_own_share": inspect.is_cautious(now),
+                "orphans": totals.orphans,
+                "held": totals.held,
+            },
+            **config_status(self._node, self._host.shared_config),
+            "latest_event": self._recent.latest,
+            "statistics": self._host.statistics(),
+        }
+        return status, found
+
+
+def _peer_counts(peers: list[PeerView]) -> replies.PeerCounts:
+    return {
+        "known": len(peers),
+        "ddhcp": sum(peer.is_ours is True for peer in peers),
+        "classic": sum(peer.is_ours is False for peer in peers),
+    }
+
+
+def _block_counts(by_state: tuple[int, ...]) -> replies.BlockCounts:
+    free, tentative, claimed, claiming, ours, blocked = by_state
+    return {
+        "free": free,
+        "tentative": tentative,
+        "claimed": claimed,
+        "claiming": claiming,
+        "ours": ours,
+        "blocked": blocked,
+    }
