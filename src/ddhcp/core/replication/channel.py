@@ -73,6 +73,7 @@ class Channel:
         self.sent_pages: dict[int, bytes] = {}  # by segment number, until acknowledged
         self.received_pages = bytearray()
         self.has_named_store = False  # this process of the peer has sent its ledger
+        self.has_ledger = False  # and has acknowledged any version of this node's
 
     def update(self, index: BlockIndex) -> Update:
         """Return the pending replication update of an address block, creating it if necessary."""
@@ -105,6 +106,7 @@ class Channel:
         self.seen, self.received = 0 if self._remembered else self.peer.sequence, 0
         self.reported = 0
         self.has_named_store = False
+        self.has_ledger = False
         self._early.clear()
         self._bases.clear()
 
@@ -130,7 +132,6 @@ class Channel:
         """Report the remembered commit sequence if the peer's is lower. Otherwise the peer may never have restarted."""
         if sequence < self._remembered:
             self.seen = self._remembered
-        self.reported = max(self.reported, sequence)
         self._remembered = 0
 
     def accept(self, message: Sync) -> list[Sync]:

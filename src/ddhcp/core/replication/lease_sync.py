@@ -101,13 +101,14 @@ class Channels(Component):
         return not any(peer.address in x.uncompared for x in self._replica_sets.shared_with(peer.address))
 
     def may_be_unaware_of_loss(self, peer: Peer, incarnation: bytes) -> bool:
-        """Return whether a partner's process has yet to acknowledge a segment, which would show it a lost store."""
+        """Return whether a partner's process may have lost records without knowing it.
+
+        The ledger shows a new store its predecessor, and a commit sequence shows an old store its rollback.
+        """
         channel = self._channels.get(peer.address)
         if channel is None or not peer.partner_address:
             return False
-        if channel.reported < channel.seen:  # after this node's restart, the first segments do not show the loss
-            return True
-        return channel.incarnation != incarnation or channel.acknowledged_at <= channel.restarted_at
+        return channel.incarnation != incarnation or not channel.has_ledger or channel.reported < channel.seen
 
     def is_watched(self, peer: Peer) -> bool:
         """Return whether a peer is a failover partner or shares a replica set with this node."""
@@ -262,6 +263,7 @@ class Channels(Component):
         ):
             self._readmit(channel)
         channel.check_remembered(message.sequence)
+        channel.reported = max(channel.reported, message.sequence)
         if message.addressee != self._context.incarnation:
             channel.owes_ack = True  # the acknowledgement carries the current incarnation
             return []

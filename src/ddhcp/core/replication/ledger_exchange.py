@@ -69,8 +69,9 @@ class LedgerExchange(Component):
         )
 
     def on_acknowledged(self, channel: Channel) -> None:
-        """Note that a peer has stored this node's terms if no page is outstanding."""
+        """Note that a peer has stored the ledger, with this node's terms, if no page is outstanding."""
         if not channel.unsent_pages and not channel.sent_pages:
+            channel.has_ledger = True
             self._partners.on_terms_stored(channel.peer, channel.sent_terms)
 
     def on_page(self, channel: Channel, page: bytes, now: float) -> None:
