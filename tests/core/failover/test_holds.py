@@ -57,6 +57,31 @@ def test_a_new_disk_does_not_end_the_hold_for_leases_that_were_granted_alone(sur
     assert len(lan.arrive(RANGE_SIZE)) == RANGE_SIZE
 
 
+def long_leases_for(clients):
+    profile = Profile(lease_time_s=LEASE_S)
+    return Policy(classes=(ClientClass("long", mac_prefixes=tuple(map(mac, clients)), profile=profile),))
+
+
+@pytest.mark.parametrize("survivor", [0, 1])
+@pytest.mark.parametrize("cure", ["reinstall", "peer-down"])
+def test_the_timer_of_a_subnet_frees_no_longer_lease_that_was_granted_alone(survivor, cure):
+    lost = 1 - survivor
+    lan = pair(lease_time_s=300, policy=long_leases_for([900]))
+    lan.stop(survivor)
+    lan.reconfigure(policy=long_leases_for(range(30)))
+    assert lan.renew(list(lan.held)) == {LEASE_S}
+    assert len(lan.arrive(20)) == 20
+    lan.kill(lost)
+    lan.start(survivor)
+    lan.run_for(1500)
+    if cure == "reinstall":
+        reinstall(lan, lost)
+    else:
+        lan.declare_down(lost, at=survivor)
+    lan.run_for(LEAD_S + 100)
+    assert_no_duplicate(lan)
+
+
 def test_merging_a_subnet_into_one_with_short_leases_does_not_shorten_the_hold(monkeypatch):
     monkeypatch.setattr("support.virtual_lan.FIRST_SERVER", 0x0A000102)
     ranges = (AddressRange(0x0A000181, 0x0A0001FE),)

@@ -58,6 +58,13 @@ class Losses(Component):
         if row.is_partner or row.loss is None:
             self._judge(row, off_since, now)
 
+    def unjudged_alone_until(self, node: NodeIdentity, lost_at: float) -> float:
+        """Anticipate the timer's verdict on a partner that is down only in the subnets with short leases so far."""
+        row = self._ledger.present(node)
+        if row is None or not row.is_partner or row.loss is not None or self._standing.state.is_confirmed:
+            return -math.inf
+        return min(lost_at, self._standing.unconfirmed_at)
+
     def _judge(self, row: Row, off_since: float, now: float) -> None:
         """Decide whether a loss is covered: whether the running servers know all full-length leases of that store."""
         is_confirmed = self._standing.state.is_confirmed

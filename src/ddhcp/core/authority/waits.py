@@ -148,7 +148,9 @@ class Waits(Component):
         waits = []
         for member in replicas.members.values():
             if member.lost_at is not None and not member.is_cleared:
-                loss = Loss(member.lost_at, lacks_copy=lacks_copy)
+                is_back = replicas.has_live(member.node)
+                alone_until = -math.inf if is_back else self._losses.unjudged_alone_until(member.node, member.lost_at)
+                loss = Loss(member.lost_at, alone_until, lacks_copy=lacks_copy)
                 waits.append(self._hold(ledger.present(member.node), loss, index, lease))
                 for row in ledger.lost_stores(member.node):
                     waits.append(self._hold(row, Loss(row.lost_at(), lacks_copy=lacks_copy), index, lease))

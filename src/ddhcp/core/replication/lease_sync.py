@@ -98,6 +98,8 @@ class Channels(Component):
         channel = self._channels.get(peer.address)
         if channel is None or channel.acknowledged_at < since or peer.is_unreachable:
             return False
+        if peer.partner_address and tells_terms(peer) and not channel.has_named_store:
+            return False  # there may be no block to compare, and a new store cannot speak for its predecessor
         return not any(peer.address in x.uncompared for x in self._replica_sets.shared_with(peer.address))
 
     def may_be_unaware_of_loss(self, peer: Peer, incarnation: bytes) -> bool:
