@@ -9,7 +9,7 @@ import pytest
 from ddhcp.core import effects as f
 from ddhcp.core import events as e
 from ddhcp.core.identity.peer import HELLO_ATTEMPTS, MAX_PEERS
-from ddhcp.core.membership.discovery import ANSWERED_WITHIN_S
+from ddhcp.core.membership.discovery import ANSWERED_WITHIN_S, UNICAST_BURST
 from ddhcp.core.state.peers import KNOWN_FOR_S, RESCAN_S, Peers
 from ddhcp.swarm import RENEWLEASE, Extension, Hello, ReplicateAck, SwarmCodec, read_extension
 from support.swarm_helpers import CONFIG, PEER, POOL, claimed
@@ -225,18 +225,30 @@ def test_a_new_node_gets_unicast_hello_replies_with_jitter() -> None:
     assert sorted(answers)[2] - min(answers) > 0
 
 
+def announce_as_classic(swarm: HelloRecorder, peers: int, seconds: int) -> list[bool]:
+    """Let peers announce claims and ignore HELLO. Returns, for each HELLO meanwhile, whether it was multicast."""
+    swarm.hellos.clear()
+    for _ in range(seconds // 10):
+        for number in range(peers):
+            address = b"\xfe\x80" + bytes(13) + bytes((0x80 + number,))
+            codec = SwarmCodec(bytes((number + 1,)) * 8, POOL.prefix, POOL.prefix_len, POOL.block_size)
+            swarm.feed(0, e.SwarmReceived(codec.update_claim([(40 + number, 60)]), address, True))
+        swarm.run_for(10)
+    return [to_all for _, _, to_all in swarm.hellos]
+
+
 def test_an_unidentified_peer_gets_one_unicast_hello_before_counting_as_classic() -> None:
     """The peer may miss multicasts, but a classic node logs every HELLO."""
     swarm = HelloRecorder(1)
     swarm.run_for(20)
-    unknown_peers = [b"\xfe\x80" + bytes(13) + bytes((0x80 + number,)) for number in range(20)]
-    for _ in range(13):
-        for number, address in enumerate(unknown_peers):
-            codec = SwarmCodec(bytes((number + 1,)) * 8, POOL.prefix, POOL.prefix_len, POOL.block_size)
-            swarm.feed(0, e.SwarmReceived(codec.update_claim([(40 + number, 60)]), address, True))
-        swarm.run_for(10)
-    asked = [to_all for at, _, to_all in swarm.hellos if at > 1020]
-    assert (asked.count(False), asked.count(True)) == (len(unknown_peers), HELLO_ATTEMPTS - 1), (
-        "the other attempts are multicast"
-    )
+    asked = announce_as_classic(swarm, 5, 130)
+    assert (asked.count(False), asked.count(True)) == (5, HELLO_ATTEMPTS - 1), "the other attempts are multicast"
     assert all(peer.hello_count >= HELLO_ATTEMPTS for peer in swarm.nodes[0]._peers)
+
+
+@pytest.mark.parametrize("peers", [12, 24])
+def test_many_classic_peers_get_their_unicast_hellos_in_turn(peers: int) -> None:
+    swarm = HelloRecorder(1)
+    swarm.run_for(20)
+    assert announce_as_classic(swarm, peers, 130).count(False) == UNICAST_BURST
+    assert announce_as_classic(swarm, peers, 2400).count(False) == peers - UNICAST_BURST

@@ -64,6 +64,7 @@ class Peer:
     stopped_at: float = -math.inf  # when it last announced one
     hello_count: int = 0  # of this node's requests to it
     hello_at: float = -math.inf  # the last of those
+    was_asked_by_unicast: bool = False  # after it had ignored the multicasts
 
     # Its claims, membership/peer_activity.py.
     claims_at: float = 0.0  # its last announcement; 0 without one

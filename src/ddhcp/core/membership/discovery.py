@@ -2,8 +2,8 @@
 
 A starting node multicasts a HELLO. Replies are jittered, and merged into one multicast if several nodes have asked.
 
-An unidentified peer is queried on the ddhcp group, because a classic node would log the unknown message. It gets one
-unicast HELLO before it is assumed to be classic.
+An unidentified peer is queried on the ddhcp group, because a classic node would log the unknown message. A peer that
+ignores those queries is assumed to be classic, and gets one unicast HELLO in case multicasts do not reach it.
 """
 
 from __future__ import annotations
@@ -21,9 +21,11 @@ from ...swarm import (
 )
 from ...swarm.constants import WANTS_STANDBY
 from ..compat.capabilities import CAPABILITIES
+from ..compat.classic import is_classic
 from ..compat.older_versions import HANDOVER_PROBE_S, is_handover_probe, note_plan_digests
 from ..identity.peer import HELLO_ATTEMPTS, Peer
 from ..state.component import Component, State
+from ..state.limits import RateLimiter
 from .reply_jitter import MAX_SPREAD_S, spread_s
 
 HELLO_INTERVAL_S = 30.0  # initial interval between HELLOs to an unidentified peer
@@ -33,6 +35,9 @@ ANSWER_PAUSE_S = 5.0  # minimum interval between replies to multicast HELLOs
 ANSWERED_WITHIN_S = ANSWER_PAUSE_S + MAX_SPREAD_S  # the longest wait for replies to a multicast HELLO
 BATCH_S = 1.0  # queries for peers seen within this time are batched
 MULTICAST_THRESHOLD = 3  # from this many requesters on, the reply is multicast
+# Without a limit, a mixed mesh that boots would send a unicast, and a neighbour solicitation, for each pair of nodes.
+UNICAST_BURST = 8
+UNICAST_INTERVAL_S = 120.0
 
 
 class PeerDiscovery(Component):
@@ -47,6 +52,7 @@ class PeerDiscovery(Component):
         self._wanted: dict[NodeIdentity, None] = {}  # peers to query
         self._query_at = math.inf
         self._queried_at = -math.inf
+        self._unicasts = RateLimiter(1 / UNICAST_INTERVAL_S, UNICAST_BURST)
 
     def _hello(self, *, wants_answer: bool) -> Hello:
         """Build a HELLO message that describes this node."""
@@ -91,11 +97,15 @@ class PeerDiscovery(Component):
 
     def identify(self, peer: Peer, now: float) -> None:
         """Ask an unidentified peer to identify itself (HELLO), with exponential backoff."""
-        if not self._is_due(peer, now):
+        if self._context.stopping:
             return
-        if peer.hello_count == HELLO_ATTEMPTS or peer.awaited_until > now:  # multicasts may not reach it
+        is_due = self._is_due(peer, now)
+        if is_classic(peer) and not peer.was_asked_by_unicast and self._unicasts.allows(0, now):
+            peer.was_asked_by_unicast = True
             self.probe(peer.address)
-        else:
+        elif is_due and peer.awaited_until > now:  # multicasts may not reach it
+            self.probe(peer.address)
+        elif is_due:
             self._wanted[peer.address] = None
             self._query_at = min(self._query_at, max(now + BATCH_S, self._queried_at + HELLO_INTERVAL_S))
 

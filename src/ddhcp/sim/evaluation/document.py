@@ -61,8 +61,8 @@ _ABOUT_MESSAGES = """\
 renewals. The last two columns are for all nodes together, in the five idle minutes. The unicasts replicate renewals and
 register clients for roaming; classic nodes do neither.
 
-A mixed swarm's figure grows with its size for another reason than leases: in those minutes, each ddhcp node sends each
-classic node the one unicast HELLO after which it takes that node for classic.
+In a mixed swarm, each ddhcp node also sends each classic node one unicast HELLO: to the first eight at once, then to
+one every two minutes. In a large mesh that takes hours, and adds to the idle unicasts.
 """
 _ABOUT_SERVICE = """\
 ## What clients get
