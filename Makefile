@@ -9,10 +9,11 @@ NETNS_JOBS ?= 4
 # The flood test runs alone: it needs one core for the flood and one for the server.
 FLOOD_TEST := tests/netns/test_client_flood.py
 # These only compute, and have no timeouts, so .ci/run lets them fill the pauses of the others.
-MODEL_TESTS := tests/model tests/sim
+MODEL_TESTS := tests/model tests/sim tests/core
 PYTEST_ARGS ?=
 PYTEST := $(BIN)/python -m pytest --dist worksteal
-ON_COMPILED := -o pythonpath="build/compiled tests"
+# test_outbox.py subclasses a compiled class, which mypyc forbids. The effect runner's tests cover the outbox.
+ON_COMPILED := -o pythonpath="build/compiled tests" --ignore tests/core/test_outbox.py
 # A process with threads, as pytest's workers are, cannot enter a user namespace by itself.
 AS_ROOT := $(if $(filter 0,$(shell id -u)),,LOGNAME=$(shell id -un) unshare --map-root-user --net --mount)
 SOAK_ARGS ?=
@@ -178,9 +179,11 @@ test-newest: build/newest.stamp ## run the tests of TLS and set-up with the newe
 
 test-compiled: compiled ## run the tests of the core, the codecs and the daemon with the compiled package
 	@tools/unpack test slow
-	@# test_outbox.py subclasses a compiled class, which mypyc forbids. The effect runner's tests cover the outbox.
-	@$(PYTEST) -n $(JOBS) $(ON_COMPILED) $(PYTEST_ARGS) --ignore tests/core/test_outbox.py \
-		-m "not interpreted" tests/core tests/dhcp tests/dhcp6 tests/swarm tests/daemon tests/scenarios
+	@# test-models runs the core's slow tests on this build.
+	@$(PYTEST) -n $(JOBS) $(ON_COMPILED) $(PYTEST_ARGS) \
+		-m "not interpreted and not slow" tests/core
+	@$(PYTEST) -n $(JOBS) $(ON_COMPILED) $(PYTEST_ARGS) \
+		-m "not interpreted" tests/dhcp tests/dhcp6 tests/swarm tests/daemon tests/scenarios
 
 check: lint types site test sim ## format, lint, strict types, manual, quick tests, a short simulation
 
