@@ -1,10 +1,13 @@
 """Messages carry slots of more than 32 bits, in a form of which version 0.4 reads the low halves."""
 
+from dataclasses import fields
+
 import pytest
 
 from ddhcp import swarm as s
 from ddhcp.primitives.identifiers import LOW_HALF
-from ddhcp.swarm.sync import AddressRecord, BlockSection, Sync
+from ddhcp.swarm.identity import ENVELOPE_OVERHEAD
+from ddhcp.swarm.sync import MAX_IDENTITY, MAX_MEMBERS, AddressRecord, BlockSection, Sync
 from ddhcp.swarm.wide import per_message
 
 CODEC = s.SwarmCodec(bytes(8), 0x0A000000, 24, 32)
@@ -65,6 +68,18 @@ def test_missing_surplus_and_excessive_high_halves_are_refused():
     for data in (claim[:-4], claim + bytes(4), claim[:-4] + b"\xff" * 4):
         with pytest.raises(s.DecodeError):
             CODEC.decode(data)
+
+
+def test_the_largest_record_of_the_largest_replica_set_fits_into_a_datagram():
+    longest = {"chaddr": 16, "identity": MAX_IDENTITY, "hostname": 255, "relay_info": 255}
+    assert set(longest) == {field.name for field in fields(AddressRecord) if field.type == "bytes"}
+    largest = section(SLOT)
+    largest.members *= MAX_MEMBERS
+    for name, size in longest.items():
+        setattr(largest.records[0], name, b"x" * size)
+    data = CODEC.write(Sync(bytes(8), bytes(8), 1, 1, 0, 0, 0, [largest]))
+    assert s.read_extension(CODEC.decode(data)[1]).sections == [largest]
+    assert len(data) + ENVELOPE_OVERHEAD + s.SEAL_OVERHEAD <= s.MAX_DATAGRAM
 
 
 def test_the_longest_hello_with_slots_fits_into_a_datagram():
