@@ -55,9 +55,8 @@ def describe_waits(waits: list[WaitView]) -> str:
     # The command ends all waits. Contact with a partner proves nothing if that partner's store is lost too.
     lost = waits[0].lost if reason.addresses in (PARTNERS_FREE, ENDED) else ()
     condition = LISTS_ALL if "" in lost or len(lost) > 1 else reason.needless_if
-    several = (
-        f" Leases may be missing from {listed([name or 'this server' for name in lost])}." if len(lost) > 1 else ""
-    )
+    names = list(dict.fromkeys(name or "this server" for name in lost))
+    several = f" Leases may be missing from {listed(names)}." if len(lost) > 1 else ""
     return f"{text} If {condition}, `{END_WAIT}`{where} frees them now.{several}"
 
 
