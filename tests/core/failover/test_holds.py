@@ -57,6 +57,22 @@ def test_a_new_disk_does_not_end_the_hold_for_leases_that_were_granted_alone(sur
     assert len(lan.arrive(RANGE_SIZE)) == RANGE_SIZE
 
 
+@pytest.mark.parametrize("lost", [0, 1])
+def test_retiring_covers_a_server_that_has_run_unheard_since_its_clean_stop(lost):
+    lan = pair(lease_time_s=900)
+    lan.stop(lost)
+    lan.run_for(500)
+    lan.partition()
+    lan.start(lost)
+    assert lan.renew(list(lan.held), at=lost) == {900}
+    lan.kill(lost)
+    lan.partition(False)
+    lan.retire(lost, at=1 - lost)
+    reinstall(lan, lost)
+    lan.run_for(LEAD_S + 50)
+    assert_no_duplicate(lan)
+
+
 def long_leases_for(clients):
     profile = Profile(lease_time_s=LEASE_S)
     return Policy(classes=(ClientClass("long", mac_prefixes=tuple(map(mac, clients)), profile=profile),))
