@@ -71,9 +71,10 @@ def test_missing_surplus_and_excessive_high_halves_are_refused():
 
 
 def test_the_largest_record_of_the_largest_replica_set_fits_into_a_datagram():
-    longest = {"chaddr": 16, "identity": MAX_IDENTITY, "hostname": 255, "relay_info": 255}
-    assert set(longest) == {field.name for field in fields(AddressRecord) if field.type == "bytes"}
+    longest = {"allocator": 16, "chaddr": 16, "identity": MAX_IDENTITY, "hostname": 255, "relay_info": 255}
     largest = section(SLOT)
+    texts = {x.name for x in fields(AddressRecord) if isinstance(getattr(largest.records[0], x.name), bytes)}
+    assert set(longest) == texts
     largest.members *= MAX_MEMBERS
     for name, size in longest.items():
         setattr(largest.records[0], name, b"x" * size)
