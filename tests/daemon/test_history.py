@@ -122,7 +122,7 @@ def test_a_store_of_format_4_is_migrated(tmp_path: Path) -> None:
     found = load_store(path)
     assert (found.hosts, found.skipped, found.has_history) == ([host], 0, True)
     with closing(sqlite3.connect(path)) as db:
-        assert db.execute("pragma user_version").fetchone() == (len(MIGRATIONS),)
+        assert db.execute("pragma user_version").fetchone() == (len(MIGRATIONS),) == (11,)
 
 
 @pytest.mark.parametrize("subject", [ADDRESS, PHONE, "Büro", None])
