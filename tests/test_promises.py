@@ -20,13 +20,17 @@ import pytest
 
 from ddhcp.core import Node, Pool
 from ddhcp.core.policy import Policy
-from ddhcp.daemon.alerts import saved_state
+from ddhcp.core.state.ledger_encoding import read_ledger
+from ddhcp.core.state.terms import LONGEST
+from ddhcp.daemon.alerts import known_devices, saved_state
 from ddhcp.daemon.api.findings import FINDINGS
 from ddhcp.daemon.api.registered_addresses import RegisteredAddresses
 from ddhcp.daemon.http.openapi import description
 from ddhcp.daemon.logs.catalogue import BY_NAME
 from ddhcp.daemon.names.ddns.journal import Journal
 from ddhcp.daemon.names.first_use import FirstUseTimes
+from ddhcp.daemon.process.former_key import FormerKey
+from ddhcp.daemon.setup import backup_file
 from ddhcp.daemon.shared_config.labels import label_of
 from ddhcp.settings import parse
 from ddhcp.store.database import SqliteStore
@@ -260,8 +264,50 @@ def test_a_database_of_the_sixth_release_loads_completely(dump: str, tmp_path: P
         assert contents.skipped == 0
 
 
-def test_the_shared_configuration_of_the_sixth_release_loads_completely(tmp_path: Path) -> None:
-    shutil.copy(PROMISES / "32aa08c1/store.config", tmp_path)
+@pytest.mark.parametrize("dump", ["store.sql", "store-stopped.sql", "store-partner-down.sql"])
+def test_a_database_of_the_seventh_release_loads_with_its_ledger(dump: str, tmp_path: Path) -> None:
+    path = restore(f"4ae3c7fc/{dump}", tmp_path)
+    with closing(sqlite3.connect(path)) as db:
+        rows = db.execute("select address, identity, hostname, stamp, peer_stamps from lease").fetchall()
+    for _ in ("migrate", "reopen"):
+        with closing(SqliteStore(path, Pool(0xC0A80100, 24, 32))) as store:
+            contents = store.load()
+        found = contents.start_event()
+        assert {(x.address, x.identity, x.hostname, x.stamp, x.peer_stamps) for x in found.leases} == set(rows)
+        assert contents.skipped == 0
+        ledger = read_ledger(found.node.ledger, found.node.address, found.node.ledger_at)
+        partner = ledger.present(found.peers[0].address)
+        assert partner.terms.longest_s(LONGEST, found.node.ledger_at) >= 7 * 86400
+        assert (partner.loss is not None) == (dump == "store-partner-down.sql")
+
+
+def test_a_backup_of_format_1_unpacks_completely(tmp_path: Path) -> None:
+    """The backup was made after a rotation, whose former key is recorded too."""
+    assert backup_file.unpack(PROMISES / "4ae3c7fc/backup.tar.gz", tmp_path).server == "attic"
+    assert {path.suffix for path in tmp_path.glob("secret.*")} == {".key", ".notify", ".replaced-keys", ".token"}
+    with closing(SqliteStore(tmp_path / "leases.sqlite", Pool(0xC0A80100, 24, 32))) as store:
+        assert sum(x.state == "leased" for x in store.load().leases) == 51
+    former, signs = FormerKey(PROMISES / "4ae3c7fc/store").read()
+    assert signs
+    assert (tmp_path / "secret.replaced-keys").read_text().split() == [former.key_id.hex()]
+
+
+def test_the_file_of_known_devices_loads_completely() -> None:
+    sightings, waiting = known_devices.load(PROMISES / "4ae3c7fc/store.devices")
+    assert len(sightings) + len(waiting) == 92
+    assert (waiting[0].id, waiting[0].address) == ("4E:33:09:D8:0C:FE", "192.168.1.132")
+
+
+def test_appended_name_holders_load_completely() -> None:
+    text = (PROMISES / "4ae3c7fc/store.names").read_text()
+    holders = FirstUseTimes(text)
+    assert len(holders) == len({tuple(line.split(" ")[:3]) for line in text.splitlines()})
+    assert holders.record("laptop", ("02005e100002", ""), 1799000000000) == 1798635822619
+
+
+@pytest.mark.parametrize("release", ["32aa08c1", "4ae3c7fc"])
+def test_the_shared_configuration_of_the_lived_in_pair_loads_completely(release: str, tmp_path: Path) -> None:
+    shutil.copy(PROMISES / release / "store.config", tmp_path)
     effective = unstarted_manager(store=tmp_path / "store").effective
     policy = effective.config.policy
     assert (effective.rejected, effective.config.lease_time_s) == ({}, 7 * 86400)

@@ -47,6 +47,7 @@ def dump(server: Host, target: Path) -> None:
 def record_stores(site: LivedInSite, target: Path) -> None:
     attic, cellar = site.servers
     attic.run("ddhcp init --notify json://127.0.0.1:9/")  # nothing listens there, so the alerts stay in the outbox
+    attic.run("ddhcpctl config set new-devices=true")
     programs = [RealClient(site.home, name) for name in PROGRAMS]
     site.residents.move_in()
     wait_until(site.residents.renew_short_leases, TIMEOUT_S, "full lease times", 1)
@@ -54,6 +55,11 @@ def record_stores(site: LivedInSite, target: Path) -> None:
         each.wait_for_leases()
     site.residents.release(site.residents.devices["sensor0"])
     site.wait_for_partners()
+    rotation = attic.json("ddhcp rotate-key")
+    shutil.copyfile(f"{store_of(attic)}.former-key", target / "store.former-key")
+    cellar.run(f"ddhcp rotate-key {rotation['join_token']}; ddhcp rotate-key --finish")
+    attic.run("ddhcp backup /var/lib/ddhcp/backup")
+    shutil.copyfile(f"/proc/{attic.pid}/root/var/lib/ddhcp/backup", target / "backup.tar.gz")
 
     site.stop(cellar)
     dump(cellar, target / "store-stopped.sql")

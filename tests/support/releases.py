@@ -17,6 +17,7 @@ COMMITS = {
     "0.4.0": "2b0f748",
     "0.5.0": "e2968623",
     "0.6.0": "32aa08c1",
+    "0.7.0": "4ae3c7fc",
 }
 VERSIONS = tuple(COMMITS)
 LATEST = VERSIONS[-1]
