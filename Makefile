@@ -204,7 +204,7 @@ types: venv-dev ## check types
 docs: venv-dev ## regenerate the reference pages
 	@$(BIN)/python tools/documents.py
 
-evaluation: compiled ## measure simulated swarms, write docs/evaluation.md (EVALUATION_ARGS="--sizes 30" for less)
+evaluation: compiled ## measure simulated swarms, write docs/development/evaluation.md (EVALUATION_ARGS="--sizes 30" for less)
 	@$(BIN)/pip install --quiet --disable-pip-version-check --require-hashes -r requirements/evaluation.lock
 	@mkdir -p build
 	@rm -f build/evaluation.jsonl build/mixed.jsonl
@@ -228,7 +228,7 @@ bench-setup: venv-dev build/kea.stamp compiled ## download and compile all that 
 bench: bench-setup ## benchmark ddhcp against other DHCP servers (as root, on an idle machine)
 	@$(BIN)/python -m bench $(BENCH_ARGS)
 
-performance: venv-dev ## write the results of the latest `make bench` into docs/performance.md and README.md
+performance: venv-dev ## write the results of the latest `make bench` into docs/explanation/performance.md and README.md
 	@$(BIN)/python -m bench.document
 
 KILLS ?= 1000

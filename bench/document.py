@@ -1,4 +1,4 @@
-"""Write benchmark results into the marked sections of docs/performance.md and README.md.
+"""Write benchmark results into the marked sections of docs/explanation/performance.md and README.md.
 
 Usage: python -m bench.document [build/bench.json]
 """
@@ -31,7 +31,7 @@ from bench.scenarios import (
 )
 from bench.statistics import Spread, ratios, spread
 
-PAGES = (ROOT / "docs/performance.md", ROOT / "README.md")
+PAGES = (ROOT / "docs/explanation/performance.md", ROOT / "README.md")
 RESULTS = ROOT / "build/bench.json"
 MARK, END = "<!-- measured: {} -->", "<!-- end -->"
 TIE = "a tie"
@@ -339,7 +339,7 @@ def _headlines(results: Results) -> str:
         row("a pair, beside Kea's pair", PAIR),
     ]
     introduction = _paragraph(
-        f"The [figures](docs/performance.md) are for {build_name(machine)}, beside Kea {machine['kea']} on "
+        f"The [figures](docs/explanation/performance.md) are for {build_name(machine)}, beside Kea {machine['kea']} on "
         f"{machine['cores']} idle cores. ddhcp probes each address and syncs each lease to disk. Kea does not probe, "
         f"and syncs only on PostgreSQL. A pair's rates include the copy to the partner's disk. "
         f"The idle daemon uses {_memory_mb(results, 'empty')} of memory, or "

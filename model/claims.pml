@@ -1,4 +1,4 @@
-/* Two replica sets for one block (docs/protocol.md, "Disputes"): one address, three servers, two clients.
+/* Two replica sets for one block (docs/explanation/protocol.md, "Disputes"): one address, three servers, two clients.
  *
  * Servers 0 and 1 store the old set, and 0 claims the block. Server 2 founds a new set, with another epoch.
  *

@@ -1,4 +1,4 @@
-/* What a partner may say about a block after it has lost its disk (docs/protocol.md, the Lost disks rule).
+/* What a partner may say about a block after it has lost its disk (docs/explanation/protocol.md, the Lost disks rule).
  *
  * Property: the address is never leased to two clients at once (the assertion in the other's last step).
  *

@@ -1,4 +1,4 @@
-/* RELEASE and DECLINE (docs/protocol.md, the Ending rule), for two servers and one address that is leased to client 1.
+/* RELEASE and DECLINE (docs/explanation/protocol.md, the Ending rule), for two servers and one address that is leased to client 1.
  *
  * Property: the address does not go to client 2 while client 1 holds it. A second assertion says that no restart
  * keeps a release from freeing the address, if the server that received the release knew of the other's last grant.

@@ -1,4 +1,4 @@
-/* The failover rules of docs/protocol.md for one address, up to three servers and two clients.
+/* The failover rules of docs/explanation/protocol.md for one address, up to three servers and two clients.
  *
  * Property: the address is never leased to two clients at once (the assertion in grant).
  *

@@ -1,5 +1,5 @@
 /* The rules for two failover partners, for one address and two clients: Reservations, Handover, Return, Belief and
- * Rank in docs/protocol.md.
+ * Rank in docs/explanation/protocol.md.
  *
  * Property: the address is never leased to two clients at once, unless a run is excused (see below).
  *

@@ -1,4 +1,4 @@
-/* The rules for a server that joins while its predecessor is missing (docs/protocol.md, "Claims").
+/* The rules for a server that joins while its predecessor is missing (docs/explanation/protocol.md, "Claims").
  *
  * Property: the address is never leased to two clients at once (the assertion in grant).
  *

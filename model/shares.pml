@@ -1,4 +1,4 @@
-/* The wait for a lost partner's unclaimed share among three partners (docs/protocol.md, the Takeover rule).
+/* The wait for a lost partner's unclaimed share among three partners (docs/explanation/protocol.md, the Takeover rule).
  *
  * Property: the address is never leased to two clients at once (the assertion in the waiter's last step).
  *

@@ -30,7 +30,7 @@ def test_generated_documents_are_up_to_date() -> None:
 
 
 def test_each_event_is_documented_with_its_fields() -> None:
-    rows = dict(re.findall(r"^\| `(\S+)` \|.*\|(.*)\|$", (ROOT / "docs/events.md").read_text(), re.MULTILINE))
+    rows = dict(re.findall(r"^\| `(\S+)` \|.*\|(.*)\|$", (ROOT / "docs/reference/events.md").read_text(), re.MULTILINE))
     for event in EVENTS:
         own = re.findall(r"(?:^|;) `(\w+)`", rows[event.name])
         common = [field for name in re.findall(r"^ \*(\w+)\*", rows[event.name]) for field in FIELD_SETS[name]]

@@ -1,4 +1,4 @@
-"""Render the block state machine as a table and a diagram for docs/protocol.md."""
+"""Render the block state machine as a table and a diagram for docs/explanation/protocol.md."""
 
 from __future__ import annotations
 

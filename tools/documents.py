@@ -43,7 +43,7 @@ def replace_generated(path: Path, *texts: str) -> str:
 
 
 def events() -> str:
-    """Generate docs/events.md. A field that several events share is explained once, above the tables."""
+    """Generate docs/reference/events.md. A field that several events share is explained once, above the tables."""
     groups = [*FIELD_SETS.values(), *(_split_fields(event)[1] for event in EVENTS)]
     uses = Counter(field for group in groups for field in group.items())
     usual: dict[str, str] = {}
@@ -80,17 +80,17 @@ def _event_row(event: LogEvent, usual: Mapping[str, str]) -> str:
 
 
 def finding_table(findings: Iterable[Finding]) -> str:
-    """Generate a table of findings for docs/metrics.md."""
+    """Generate a table of findings for docs/how-to/metrics.md."""
     rows = ["| name | severity | cause | cure |", "| --- | --- | --- | --- |"]
     for each in findings:
-        name = f"[`{each.name}`]({each.page})" if each.page else f"`{each.name}`"
+        name = f"[`{each.name}`](../{each.page})" if each.page else f"`{each.name}`"
         severity = f"{each.level}; failing if {each.failing_if}" if each.failing_if else each.level
         rows.append(f"| {name} | {severity} | {each.cause} | {each.cure} |")
     return "\n".join(rows) + "\n"
 
 
 def option_table6() -> str:
-    """Generate the table of DHCPv6 option names for docs/options.md."""
+    """Generate the table of DHCPv6 option names for docs/reference/options.md."""
     rows = ["| code | names | value |", "| --- | --- | --- |"]
     for code, info in options6.OPTIONS.items():
         if code not in OWN_OPTIONS6:
@@ -101,19 +101,19 @@ def option_table6() -> str:
 
 def documents() -> dict[Path, str]:
     """Return the expected content of each generated file."""
-    configuration = ROOT / "docs" / "configuration.md"
-    metrics = ROOT / "docs" / "metrics.md"
-    options = ROOT / "docs" / "options.md"
-    protocol = ROOT / "docs" / "protocol.md"
-    failover = ROOT / "docs" / "failover.md"
+    configuration = ROOT / "docs/reference/configuration.md"
+    metrics = ROOT / "docs/how-to/metrics.md"
+    options = ROOT / "docs/reference/options.md"
+    protocol = ROOT / "docs/explanation/protocol.md"
+    failover = ROOT / "docs/reference/failover.md"
     return {
         protocol: replace_generated(
             protocol, authority_states.standing_table(), authority_states.block_table(), block_states.table()
         ),
         failover: replace_generated(failover, authority_states.peer_table(), authority_states.wait_table()),
-        ROOT / "docs" / "block-states.svg": block_states.drawing(),
+        ROOT / "docs/images/block-states.svg": block_states.drawing(),
         ROOT / "packaging" / "examples" / "ddhcp.toml": example(),
-        ROOT / "docs" / "events.md": events(),
+        ROOT / "docs/reference/events.md": events(),
         configuration: replace_generated(configuration, reference()),
         metrics: replace_generated(metrics, finding_table(STATUS_FINDINGS), finding_table(CHECK_FINDINGS)),
         options: replace_generated(options, option_table(), option_table6()),

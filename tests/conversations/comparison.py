@@ -43,7 +43,7 @@ class Difference:
 
 @dataclass(frozen=True)
 class Deliberate:
-    """A kind of difference that is intended. ``documented`` is quoted from its line in docs/support.md."""
+    """A kind of difference that is intended. ``documented`` is quoted from its line in docs/reference/support.md."""
 
     documented: str
     applies: Callable[[Difference], bool]

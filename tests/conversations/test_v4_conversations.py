@@ -62,7 +62,7 @@ def test_only_unanimous_servers_in_the_same_situation_count(theirs, situation, i
 
 
 def test_each_deliberate_difference_is_in_the_manual() -> None:
-    manual = (Path(__file__).parents[2] / "docs" / "support.md").read_text()
+    manual = (Path(__file__).parents[2] / "docs/reference/support.md").read_text()
     assert [each.documented for each in DELIBERATE if each.documented not in manual] == []
 
 

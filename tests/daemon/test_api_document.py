@@ -1,4 +1,4 @@
-"""docs/api.md lists exactly the API's paths, methods and commands."""
+"""docs/reference/api.md lists exactly the API's paths, methods and commands."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from ddhcp.daemon.api.host import Host
 from ddhcp.daemon.http.openapi import description
 from ddhcp.daemon.logs.recent import RecentEvents
 
-TEXT = (Path(__file__).parents[2] / "docs" / "api.md").read_text()
+TEXT = (Path(__file__).parents[2] / "docs/reference/api.md").read_text()
 
 
 def test_every_path_is_documented_and_no_other() -> None:

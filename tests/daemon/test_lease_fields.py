@@ -1,6 +1,6 @@
 """Every field of a lease passes through the store, replication and the views, unless an exception here says why not.
 
-The fields come from the dataclasses, so a new one fails each test whose step of the recipe in docs/development.md is
+The fields come from the dataclasses, so a new one fails each test whose step of the recipe in the manual is
 missing.
 """
 

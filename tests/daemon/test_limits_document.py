@@ -10,7 +10,7 @@ from ddhcp.daemon.runtime import budgets
 from ddhcp.daemon.shared_config import change_log, records
 from ddhcp.settings import expansion, toml_limits
 
-LINES = (Path(__file__).parents[2] / "docs/limits.md").read_text().splitlines()
+LINES = (Path(__file__).parents[2] / "docs/reference/limits.md").read_text().splitlines()
 FIGURES = {
     "body of an upload": [middleware.MAX_CONFIG_BODY >> 20],
     "requests in progress": [budgets.REQUESTS._most >> 20, budgets.READERS_REQUESTS._most >> 20],

@@ -1,4 +1,4 @@
-"""The Prometheus rules, Grafana dashboard and docs/metrics.md are valid and match the exported metrics."""
+"""The Prometheus rules, Grafana dashboard and docs/how-to/metrics.md are valid and match the exported metrics."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from ddhcp.primitives.histogram import COMMIT_BOUNDS_S, HANDLING_BOUNDS_S, Histo
 ROOT = Path(__file__).parents[2]
 RULES = ROOT / "packaging" / "prometheus" / "ddhcp.rules.yml"
 DASHBOARD = ROOT / "packaging" / "grafana" / "ddhcp.json"
-DOCUMENT = ROOT / "docs" / "metrics.md"
+DOCUMENT = ROOT / "docs/how-to/metrics.md"
 NAME = re.compile(r"\bddhcp_[a-z0-9_]+\b")
 
 STATUS: dict[str, Any] = {

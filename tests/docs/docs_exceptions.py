@@ -140,10 +140,15 @@ RUN_INSTEAD = {
 
 # How-tos that do not start from a pair made by init and join.
 NO_LAN_PAIR = "it is about a mesh or about many sites"
+ANY_SERVER = "it applies to any server, however that was set up"
 WITHOUT_PAIR = {
     "how-to/classic-swarm.md": NO_LAN_PAIR,
     "how-to/containers.md": ENGINE,
+    "how-to/dashboard.md": "tests/netns/test_dashboard_chores.py follows it in a browser",
     "how-to/mesh.md": NO_LAN_PAIR,
+    "how-to/metrics.md": ANY_SERVER,
+    "how-to/names.md": ANY_SERVER,
     "how-to/openwrt.md": NO_LAN_PAIR,
+    "how-to/security.md": "it creates by hand the key that `init` would create",
     "how-to/sites.md": NO_LAN_PAIR,
 }

@@ -117,6 +117,6 @@ def test_toml_examples_are_valid(page: Path) -> None:
 
 
 def test_there_are_pages_with_commands() -> None:
-    assert {"tutorial.md", "how-to/mesh.md", "how-to/sizing.md", "README.md"} <= {
+    assert {"tutorials/pair.md", "how-to/mesh.md", "how-to/sizing.md", "README.md"} <= {
         pages.name(page) for page in WITH_COMMANDS
     }

@@ -25,7 +25,7 @@ from support.name_servers import PATIENCE_S, NameServer, is_serving
 
 pytestmark = [pytest.mark.netns, pytest.mark.slow]
 
-MANUAL = (Path(__file__).parents[2] / "docs/names.md").read_text()
+MANUAL = (Path(__file__).parents[2] / "docs/how-to/names.md").read_text()
 ADDRESSES = {"dnsmasq": "10.0.15.51", "unbound": "10.0.15.52", "BIND": "10.0.15.53"}
 
 

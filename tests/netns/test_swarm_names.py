@@ -172,7 +172,7 @@ def test_hosts_files_agree_without_replicas_and_after_roaming(make_mesh: Callabl
 
 
 def test_the_unbound_recipe_starts_without_the_file_and_then_reads_it(isolated: None, tmp_path: Path) -> None:
-    page = (Path(__file__).parents[2] / "docs/names.md").read_text()
+    page = (Path(__file__).parents[2] / "docs/how-to/names.md").read_text()
     recipe = re.findall(r"## unbound.*?```yaml\n(.*?)```", page, re.DOTALL)[0].replace(
         "/run/ddhcp/names", str(tmp_path)
     )

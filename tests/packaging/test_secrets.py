@@ -59,8 +59,8 @@ def can(user: int, read: Callable[[], object]) -> bool:
 @pytest.mark.parametrize(
     ("page", "file", "read"),
     [
-        ("api.md", "http.token", lambda path: read_tokens(str(path))),
-        ("security.md", "keys", lambda path: load_keys(path, is_mixed=False)),
+        ("reference/api.md", "http.token", lambda path: read_tokens(str(path))),
+        ("how-to/security.md", "keys", lambda path: load_keys(path, is_mixed=False)),
     ],
 )
 def test_only_the_service_user_can_read_secrets(

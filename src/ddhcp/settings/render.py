@@ -114,7 +114,7 @@ def needs_restart(setting: Setting[object]) -> bool:
 
 
 def reference() -> str:
-    """Generate the settings tables for docs/configuration.md."""
+    """Generate the settings tables for docs/reference/configuration.md."""
     parts: list[str] = []
     for table in TABLES:
         if own := settings_in(table):
@@ -133,7 +133,7 @@ def reference() -> str:
 
 
 def option_table() -> str:
-    """Generate the table of option names for docs/options.md."""
+    """Generate the table of option names for docs/reference/options.md."""
     rows = ["| code | names | value |", "| --- | --- | --- |"]
     for code, info in OPTIONS.items():
         if code not in OWN_OPTIONS:

@@ -1,4 +1,4 @@
-"""The schema of all settings. See "Add a setting" in docs/development.md."""
+"""The schema of all settings. See "Add a setting" in docs/development/index.md."""
 
 from __future__ import annotations
 

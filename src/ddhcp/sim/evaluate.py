@@ -1,4 +1,4 @@
-"""Measure ddhcp, classic (ddhcpd) and mixed swarms, and write docs/evaluation.md."""
+"""Measure ddhcp, classic (ddhcpd) and mixed swarms, and write docs/development/evaluation.md."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ def _load(path: Path) -> list[Measurement]:
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
-    """Run the missing simulations, then write docs/evaluation.md. Returns the exit status."""
+    """Run the missing simulations, then write docs/development/evaluation.md. Returns the exit status."""
     parser = argparse.ArgumentParser(prog="python -m ddhcp.sim.evaluate", description=__doc__)
     add = parser.add_argument
     add("--sizes", type=_integers, default=(30, 100, 300), help="numbers of nodes, with commas (default 30,100,300)")
@@ -70,7 +70,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
         return 1
     plot_all([m for m in results if m.clients == CLIENTS_PER_NODE * m.nodes], options.docs / "images")
     campaigns = campaign_lines(options.campaign) + mixed_lines(options.mixed)
-    write(results, options.docs / "evaluation.md", campaigns)
+    write(results, options.docs / "development/evaluation.md", campaigns)
     return 0
 
 

@@ -27,7 +27,7 @@ from .world import Advance, World
 
 __all__ = ["Progress", "Report", "Simulation", "run", "world_for"]
 
-NODE_STATE_OURS = 4  # BlockView.state, as in docs/protocol.md
+NODE_STATE_OURS = 4  # BlockView.state, as in docs/explanation/protocol.md
 # Block states that a dead owner cannot leave behind: free, tentative, claiming, ours and blocked.
 NODE_STATES_WITHOUT_OWNER = frozenset((0, 1, 3, NODE_STATE_OURS, 5))
 

@@ -1,4 +1,4 @@
-"""Verify the table in docs/security.md: each attack without the swarm key, in each authentication mode."""
+"""Verify the table in docs/how-to/security.md: each attack without the swarm key, in each authentication mode."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ from support.keyed_swarm import (
     states,
 )
 
-PAGE = Path(__file__).resolve().parents[3] / "docs/security.md"
+PAGE = Path(__file__).resolve().parents[3] / "docs/how-to/security.md"
 MODES = {"no key": PLAIN, "mixed": MIXED, "strict": STRICT}
 
 

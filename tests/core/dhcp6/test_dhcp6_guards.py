@@ -1,4 +1,4 @@
-"""What docs/security.md promises about the hosts on a client link holds for DHCPv6, row by row."""
+"""What docs/how-to/security.md promises about the hosts on a client link holds for DHCPv6, row by row."""
 
 import tracemalloc
 from dataclasses import replace

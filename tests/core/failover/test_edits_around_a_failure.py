@@ -1,6 +1,6 @@
 """Random edits, restarts and replacements around the loss of a server that has leased unheard give no duplicate.
 
-A history leaves out one situation under "Limits" in docs/failover.md: a server that starts alone with a stale or empty
+A history leaves out one situation under "Limits" in failover.md: a server that starts alone with a stale or empty
 store. DDHCP_HISTORY_SEEDS=FIRST-LAST selects other seeds.
 """
 

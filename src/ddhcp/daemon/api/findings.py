@@ -1,7 +1,7 @@
 """The catalogue of findings: all that the status and ``check`` can report, with severity, cause and cure.
 
 Names are a stable interface: add to them, never change them. Metrics and alerts follow this list, and the tables in
-docs/metrics.md are generated from it.
+docs/how-to/metrics.md are generated from it.
 """
 
 from __future__ import annotations
@@ -148,7 +148,7 @@ STATUS_FINDINGS: Final = (
         "After a long absence, this server waits for its partners.",
         "Start the partners, or wait.",
         is_quiet=True,
-        page="failover.md#states",
+        page="reference/failover.md#states",
     ),
     Finding(
         "recovering",
@@ -171,7 +171,7 @@ STATUS_FINDINGS: Final = (
         "Clients have sent three messages and waited ten seconds without a reply.",
         "Run `ddhcpctl explain` for the client that the status names.",
         failing_if="most clients get none",
-        page="metrics.md#unserved-clients",
+        page="how-to/metrics.md#unserved-clients",
     ),
     Finding(
         "clients-refused",
@@ -179,7 +179,7 @@ STATUS_FINDINGS: Final = (
         "Clients got three NAKs and no lease since.",
         "Check the ranges, classes and reservations on all servers.",
         failing_if="this server refuses most of its own offers",
-        page="metrics.md#unserved-clients",
+        page="how-to/metrics.md#unserved-clients",
     ),
     Finding(
         "clients-waiting",
@@ -381,7 +381,7 @@ STATUS_FINDINGS: Final = (
         "Hook cannot be run",
         "The hook command cannot be started.",
         "Check its path, owner and mode.",
-        page="hooks.md",
+        page="reference/hooks.md",
     ),
     Finding(
         "hooks-dropped",
@@ -394,21 +394,21 @@ STATUS_FINDINGS: Final = (
         "Hosts file not written",
         "The hosts file cannot be written.",
         "Let the daemon's user write there.",
-        page="names.md",
+        page="how-to/names.md",
     ),
     Finding(
         "ddns-failing",
         "DNS updates failing",
         "Dynamic DNS updates fail.",
         "Check the name server, its zones and the key.",
-        page="names.md",
+        page="how-to/names.md",
     ),
     Finding(
         "http-file-ignored",
         "Token or certificate unusable",
         "An edited token or certificate file is unusable, so its earlier content stays in force.",
         "Correct the file.",
-        page="api.md#tls",
+        page="reference/api.md#tls",
     ),
 )
 

@@ -1,4 +1,4 @@
-"""Run the hook command on events. docs/hooks.md specifies the interface."""
+"""Run the hook command on events. docs/reference/hooks.md specifies the interface."""
 
 from .command import parse_command
 from .runner import Hooks

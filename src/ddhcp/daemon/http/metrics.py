@@ -1,4 +1,4 @@
-"""Export Prometheus metrics. A test checks them against docs/metrics.md."""
+"""Export Prometheus metrics. A test checks them against docs/how-to/metrics.md."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
 """The catalogue of log events, with their meanings and fields.
 
 Names and fields are a stable interface: add to them, never change them. A test checks every log call against this list,
-and docs/events.md is generated from it.
+and docs/reference/events.md is generated from it.
 """
 
 from __future__ import annotations

@@ -1,1 +1,1 @@
-"""The measurements, tables and plots of docs/evaluation.md."""
+"""The measurements, tables and plots of docs/development/evaluation.md."""

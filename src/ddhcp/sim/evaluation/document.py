@@ -1,4 +1,4 @@
-"""Write docs/evaluation.md from simulation results."""
+"""Write docs/development/evaluation.md from simulation results."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ _INTRODUCTION = f"""\
 
 [Simulated](simulator.md) swarms of ddhcp {__version__}, of classic nodes, and of half of each ("mixed").
 Classic nodes are a model of the C daemon; the others run the daemon's core. `make evaluation` repeats the measurement.
-Only the CPU times depend on the machine. [Real daemons](performance.md#a-large-mesh) confirm the counts
+Only the CPU times depend on the machine. [Real daemons](../explanation/performance.md#a-large-mesh) confirm the counts
 after the start.
 
 ## Scenario
@@ -68,7 +68,7 @@ _ABOUT_SERVICE = """\
 ## What clients get
 
 A wait includes the client's back-off, which doubles from 4 to 64 s. On batman-adv, nodes first
-[wait for routes](how-to/mesh.md#after-a-reboot), which the simulated link does not need.
+[wait for routes](../how-to/mesh.md#after-a-reboot), which the simulated link does not need.
 """
 _ABOUT_COST = """\
 ## What grows with the mesh
@@ -140,7 +140,7 @@ def mixed_lines(paths: Sequence[Path]) -> list[str]:
 
 
 def write(results: list[Measurement], path: Path, campaign: Sequence[str]) -> None:
-    """Write docs/evaluation.md. ``campaign``: the lines about simulations with random faults."""
+    """Write docs/development/evaluation.md. ``campaign``: the lines about simulations with random faults."""
     least = min(m.loss for m in results)
     calm = [m for m in results if m.loss == least]
     lossy = [m for m in results if m.loss > least]
@@ -154,7 +154,7 @@ def write(results: list[Measurement], path: Path, campaign: Sequence[str]) -> No
         _ABOUT_SERVICE,
         *_table(calm, _SERVICE),
         *_table(lossy, _SERVICE),
-        *(f"![{name}](images/{stem}.svg)\n" for stem, name in PLOTS),
+        *(f"![{name}](../images/{stem}.svg)\n" for stem, name in PLOTS),
         _ABOUT_COST,
         *_table([m for m in calm if m.kind == "ours"], _COST),
         *campaign,

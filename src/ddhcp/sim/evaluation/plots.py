@@ -1,4 +1,4 @@
-"""The plots of docs/evaluation.md. Needs matplotlib (the dependency group ``evaluation``)."""
+"""The plots of docs/development/evaluation.md. Needs matplotlib (the dependency group ``evaluation``)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-# Keep what the clients print, for tests/docs/inline/tutorial.sh.
+# Keep what the clients print, for tests/docs/inline/tutorials/pair.sh.
 cat >"$WORK/bin/udhcpc" <<END
 #!/bin/bash
 set -o pipefail
