@@ -282,7 +282,7 @@ EVENTS: tuple[LogEvent, ...] = (
         **_PEER,
     ),
     _event(
-        "peer-retired", _W, "A node was retired, and leaves all lists after the lead time.",
+        "peer-retired", _W, "A node was retired, and leaves all lists after a wait.",
         **_PEER,
     ),
     _event(
@@ -296,7 +296,7 @@ EVENTS: tuple[LogEvent, ...] = (
     ),
     _event(
         "peer-declared-down", _W,
-        "A peer counts as down; its free addresses are taken over after the lead time.",
+        "A peer counts as down; its free addresses are taken over after a wait, which can last a lease time.",
         **_PEER, by="operator, timer or registry",
     ),
     _event(
@@ -305,7 +305,7 @@ EVENTS: tuple[LogEvent, ...] = (
     ),
     _event(
         "store-outdated", _W, "The lease store was lost or rolled back. The node recovers its leases from its peers.",
-        "Its free addresses return after the lead time.",
+        "Its free addresses return after a wait, which can last a lease time.",
     ),
     _event(
         "peer-up", _I, "A peer was discovered, or returned after a timeout.",
