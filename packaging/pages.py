@@ -18,13 +18,13 @@ from argparse_manpage.manpage import Manpage
 from ddhcp import __version__
 from ddhcp.ctl.main import build_parser as ctl_parser
 from ddhcp.daemon import cli
-from ddhcp.daemon.setup.arguments import add_commands
 from ddhcp.install import build_parser as install_parser
 from ddhcp.migrate.main import build_parser as import_parser
 from ddhcp.plan.main import build_parser as plan_parser
 from ddhcp.settings.render import default_of, needs_restart, settings_in
 from ddhcp.settings.schema import ENTRIES, TABLES
 from ddhcp.settings.setting import Setting
+from ddhcp.setup.arguments import add_commands
 from ddhcp.sim.main import build_parser as sim_parser
 from ddhcp.testbed.main import build_parser as testbed_parser
 

@@ -9,10 +9,10 @@ import pytest
 
 from ddhcp.ctl.main import build_parser as ctl
 from ddhcp.daemon.cli import build_parser as daemon
-from ddhcp.daemon.setup.arguments import build_parser as setup
 from ddhcp.install import build_parser as install
 from ddhcp.migrate.main import build_parser as migrate
 from ddhcp.plan.main import build_parser as plan
+from ddhcp.setup.arguments import build_parser as setup
 from ddhcp.sim.main import build_parser as sim
 from ddhcp.testbed.main import build_parser as network_test
 

@@ -31,20 +31,22 @@ LAYERS = {
     ),
     "ddhcp.daemon": (
         "logs process runtime hooks links registry host_names effect_runner shared_config core_config config_review "
-        "cluster api alerts names http control_socket cli setup"
+        "cluster api alerts names http control_socket cli"
     ),
 }
 # The same, for packages whose unlisted modules include shared definitions that any layer may import.
 SUBPACKAGE_LAYERS = {
     "ddhcp": (
-        "primitives system console dhcp dhcp6 swarm core control_protocol settings store ctl daemon migrate plan sim "
-        "testbed"
+        "primitives system console dhcp dhcp6 swarm core control_protocol settings store ctl daemon setup migrate plan "
+        "sim testbed"
     ),
     "ddhcp.core": (
         "ipv6 definitions identity compat state authority membership ownership replication bindings failover roaming "
         "clients inspection dispatch"
     ),
 }
+# The daemon and the set-up commands share the program `ddhcp`, whose entry point is above both.
+ENTRY_POINT_IMPORTS = {"ddhcp": ["ddhcp.daemon.main imports ddhcp.setup.commands"]}
 
 # Standard modules allowed in pure code: no clock, global randomness, I/O, threads or global state.
 # `random` is allowed only for the type random.Random, and `logging` only for its levels.
@@ -157,7 +159,7 @@ def test_a_layer_imports_only_lower_layers(package: str) -> None:
     directory = SOURCE / package.replace(".", "/")
     assert {path.parent.name for path in directory.glob("*/__init__.py")} <= set(layers), "list the new subpackage"
     top = {path.stem for path in directory.glob("*.py")} - set(layers) if package in LAYERS else set()
-    assert upward_imports(package, layers, top) == []
+    assert upward_imports(package, layers, top) == ENTRY_POINT_IMPORTS.get(package, [])
 
 
 def test_upward_imports_are_found() -> None:
@@ -186,7 +188,7 @@ def import_cycles(package: str) -> list[str]:
 
 
 @pytest.mark.parametrize(
-    "package", ["ddhcp.core", "ddhcp.ctl", "ddhcp.daemon", "ddhcp.sim", "ddhcp.testbed", "ddhcp.plan"]
+    "package", ["ddhcp.core", "ddhcp.ctl", "ddhcp.daemon", "ddhcp.setup", "ddhcp.sim", "ddhcp.testbed", "ddhcp.plan"]
 )
 def test_there_are_no_import_cycles(package: str) -> None:
     assert import_cycles(package) == []

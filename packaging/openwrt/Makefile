@@ -41,7 +41,7 @@ endef
 
 # Omitted to save flash: the dashboard, installer, importer, planner, simulator and testbed.
 # `ddhcp init` and `ddhcp join` would set up a second server beside the one that procd runs.
-LEFT_OUT:=daemon/http/static daemon/setup install.py migrate plan sim testbed
+LEFT_OUT:=daemon/http/static install.py migrate plan setup sim testbed
 
 ifndef PKG_SOURCE
 define Build/Prepare

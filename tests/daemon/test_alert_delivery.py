@@ -13,7 +13,7 @@ from ddhcp.daemon.alerts.delivery import deliver
 from ddhcp.daemon.alerts.destinations import MAX_URLS, NO_TOPIC, pinned, read_destinations
 from ddhcp.daemon.alerts.messages import Message
 from ddhcp.daemon.alerts.safeguards import REDIRECTED
-from ddhcp.daemon.setup.notify import wanted_destinations
+from ddhcp.setup.notify import wanted_destinations
 from support.certificates import make_certificate
 from support.receivers import PASSWORD, MailServer, WebServer
 

@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from ddhcp.console.errors import StartError
-from ddhcp.daemon.setup import backup_file
 from ddhcp.dhcp import constants as c
+from ddhcp.setup import backup_file
 from ddhcp.store.backup import rollback_rows
 from support.api_host import Host, problems
 from support.virtual_lan import LEASE_S, VirtualLan

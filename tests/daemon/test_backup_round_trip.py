@@ -15,11 +15,11 @@ import pytest
 from ddhcp.console.errors import StartError
 from ddhcp.core.effects import SaveLease, SaveNode
 from ddhcp.core.records import StoredLease, StoredNode
-from ddhcp.daemon.setup import backup, backup_file, instance, restore
-from ddhcp.daemon.setup.dialogue import Dialogue
 from ddhcp.daemon.shared_config.records import EMPTY, Record
 from ddhcp.daemon.shared_config.storage import ConfigFile
 from ddhcp.settings import schema
+from ddhcp.setup import backup, backup_file, instance, restore
+from ddhcp.setup.dialogue import Dialogue
 from ddhcp.store.database import SqliteStore, config_path
 from support.stores import load_store
 from support.synced_files import SyncedFiles

@@ -24,13 +24,13 @@ from ddhcp.daemon.names.ddns.records import Registration
 from ddhcp.daemon.process.former_key import FormerKey
 from ddhcp.daemon.process.privileges import Identity, create_directories
 from ddhcp.daemon.runtime.files import append_text
-from ddhcp.daemon.setup import backup
-from ddhcp.daemon.setup.backup_file import Manifest
-from ddhcp.daemon.setup.instance import Instance, write_file
-from ddhcp.daemon.setup.rotation import Rotation
 from ddhcp.daemon.shared_config.records import EMPTY, Record, RecordMap
 from ddhcp.daemon.shared_config.storage import ConfigFile
 from ddhcp.settings import parse
+from ddhcp.setup import backup
+from ddhcp.setup.backup_file import Manifest
+from ddhcp.setup.instance import Instance, write_file
+from ddhcp.setup.rotation import Rotation
 from ddhcp.store.database import SqliteStore, config_path
 from ddhcp.store.location import move_store
 from ddhcp.swarm import Key

@@ -5,12 +5,12 @@ from ipaddress import IPv4Interface
 
 import pytest
 
-from ddhcp.daemon.setup.arguments import build_parser
-from ddhcp.daemon.setup.dialogue import Dialogue
-from ddhcp.daemon.setup.host import Link
-from ddhcp.daemon.setup.policy_questions import choose_policy
-from ddhcp.daemon.setup.predecessor import Predecessor
 from ddhcp.settings import parse, schema
+from ddhcp.setup.arguments import build_parser
+from ddhcp.setup.dialogue import Dialogue
+from ddhcp.setup.host import Link
+from ddhcp.setup.policy_questions import choose_policy
+from ddhcp.setup.predecessor import Predecessor
 from support.ipv6_settings import LAN
 
 OTHER_ANSWERS = "init --range 10.0.0.100-10.0.0.199 --router 10.0.0.1 --dns 10.0.0.1 --domain home.arpa"

@@ -5,8 +5,8 @@ from dataclasses import replace
 
 import pytest
 
-from ddhcp.daemon.setup.dialogue import Dialogue
-from ddhcp.daemon.setup.ipv6_offer import with_ipv6
+from ddhcp.setup.dialogue import Dialogue
+from ddhcp.setup.ipv6_offer import with_ipv6
 from support.dhcp6 import address
 from support.ipv6_settings import LAN, policy_of
 

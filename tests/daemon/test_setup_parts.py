@@ -9,7 +9,7 @@ import pytest
 
 from ddhcp.console.errors import StartError
 from ddhcp.ctl import join_token
-from ddhcp.daemon.setup import first_policy, local_file
+from ddhcp.setup import first_policy, local_file
 
 SECRET = b"a key may be any text of 16 bytes or more \xff"
 TOKEN = join_token.encode(SECRET)

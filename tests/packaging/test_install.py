@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from ddhcp import install
-from ddhcp.daemon.setup import instance
+from ddhcp.setup import instance
 
 pytestmark = pytest.mark.slow  # the tools need root to give a directory to the service's user
 

@@ -152,7 +152,7 @@ def test_no_packaged_module_needs_one_that_is_left_out(router: Path) -> None:
         for module, name in re.findall(r"^ *from (\.\S*) import (\w*)", path.read_text(), re.MULTILINE):
             if f"{resolve_name(module, package)}.{name}.".startswith(left_out):
                 found.add((path.name, module))
-    assert found == {("main.py", ".setup")}  # init and join, which say that they are left out
+    assert found == {("main.py", "..setup")}  # init and join, which say that they are left out
 
 
 def test_the_recipe_installs_every_file() -> None:

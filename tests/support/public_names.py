@@ -18,11 +18,11 @@ from ddhcp.daemon.cli import build_parser as daemon
 from ddhcp.daemon.http.openapi import description
 from ddhcp.daemon.logs.catalogue import BY_NAME
 from ddhcp.daemon.logs.recent import RecentEvents
-from ddhcp.daemon.setup.arguments import build_parser as setup
 from ddhcp.install import build_parser as install
 from ddhcp.migrate.main import build_parser as importer
 from ddhcp.plan.main import build_parser as plan
 from ddhcp.settings.schema import ENTRIES, SETTINGS
+from ddhcp.setup.arguments import build_parser as setup
 
 _PARSERS = (
     ("ddhcp", daemon),

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 
-_SETUP = "ddhcp.daemon.setup"  # left out of the OpenWrt package
+_SETUP = "ddhcp.setup"  # left out of the OpenWrt package
 
 
 def install_hint(error: ModuleNotFoundError) -> str:

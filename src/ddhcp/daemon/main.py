@@ -59,7 +59,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     arguments = sys.argv[1:] if arguments is None else arguments
     try:
         if arguments and arguments[0] in SETUP_COMMANDS:
-            from .setup import commands  # lazy, for faster startup
+            from ..setup import commands  # lazy, for faster startup
 
             return commands.main(arguments)
         invocation = parse(arguments)

@@ -5,11 +5,11 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 
-from ...console.errors import StartError
-from ...settings import Settings, combine_own, parse
-from ...settings.line_numbers import lines_of_keys
-from ...settings.toml_syntax import decode
-from ...settings.value_types import toml
+from ..console.errors import StartError
+from ..settings import Settings, combine_own, parse
+from ..settings.line_numbers import lines_of_keys
+from ..settings.toml_syntax import decode
+from ..settings.value_types import toml
 from .instance import Instance, write_file
 
 

@@ -7,11 +7,11 @@ import sys
 from collections.abc import Sequence
 from pathlib import Path
 
-from ...console.errors import StartError
-from ...control_protocol import commands
-from ...settings import load, schema
-from ..alerts.delivery import deliver
-from ..alerts.destinations import EXAMPLES, MAX_FILE_BYTES, Destination, parse_destinations, read_destinations
+from ..console.errors import StartError
+from ..control_protocol import commands
+from ..daemon.alerts.delivery import deliver
+from ..daemon.alerts.destinations import EXAMPLES, MAX_FILE_BYTES, Destination, parse_destinations, read_destinations
+from ..settings import load, schema
 from . import local_file
 from .instance import Instance, write_file
 

@@ -11,23 +11,23 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from ...console.errors import StartError
-from ...control_protocol import commands
-from ...ctl.connection import CtlError
-from ...ctl.formatting import safe
-from ...settings import failover, load, names, schema
-from ...swarm import Key
-from ..api.local_settings import ON
-from ..cluster.alert_urls import decrypt
-from ..process.swarm_keys import signing_secret
-from ..shared_config import document
+from ..console.errors import StartError
+from ..control_protocol import commands
+from ..ctl.connection import CtlError
+from ..ctl.formatting import safe
+from ..daemon.api.local_settings import ON
+from ..daemon.cluster.alert_urls import decrypt
+from ..daemon.process.swarm_keys import signing_secret
+from ..daemon.shared_config import document
+from ..settings import failover, load, names, schema
+from ..swarm import Key
 from . import local_file, notify, switches
 from .dialogue import Dialogue
 from .host import read_link
 from .instance import Instance
 
 if TYPE_CHECKING:
-    from ...control_protocol.replies import ServerSetup
+    from ..control_protocol.replies import ServerSetup
 
 _LOOPBACK = re.compile(r"[/@=](localhost|127\.[0-9.]+|\[::1\])(?![\w.-])", re.IGNORECASE)
 

@@ -16,7 +16,7 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 from typing import NoReturn
 
-from ...console.errors import StartError
+from ..console.errors import StartError
 from .dialogue import Dialogue
 from .host import read_link
 from .instance import Instance, write_file

@@ -13,25 +13,25 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, NoReturn
 
-from ... import install
-from ...console.errors import StartError
-from ...control_protocol import commands
-from ...control_protocol.protocol import SOCKET_NAME
-from ...ctl.connection import SYSTEM_DIRECTORY, CtlError
-from ...ctl.daemon_client import Daemon
-from ...ctl.key_commands import SERVICE_GROUP
-from ...settings import Settings, load
-from ...store.location import SERVICE_CONFIGURATIONS, is_in_use, service_store
-from ...system.durable_files import replacing
-from ..process.service_user import SYSTEMD
+from .. import install
+from ..console.errors import StartError
+from ..control_protocol import commands
+from ..control_protocol.protocol import SOCKET_NAME
+from ..ctl.connection import SYSTEM_DIRECTORY, CtlError
+from ..ctl.daemon_client import Daemon
+from ..ctl.key_commands import SERVICE_GROUP
+from ..daemon.process.service_user import SYSTEMD
+from ..settings import Settings, load
+from ..store.location import SERVICE_CONFIGURATIONS, is_in_use, service_store
+from ..system.durable_files import replacing
 
 if TYPE_CHECKING:
-    from ...control_protocol import replies
+    from ..control_protocol import replies
 
 STOP_TIMEOUT_S = 30.0  # twice what the unit allows
 _POLL_S = 0.1
 _READ_BY_SERVICE = ("toml", "key", "token", "crt", "crt-key")
-_PACKAGES = str(Path(__file__).resolve().parents[3])
+_PACKAGES = str(Path(__file__).resolve().parents[2])
 _DAEMON = "ddhcp.daemon.main"
 
 

@@ -9,12 +9,12 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv4Interface, IPv4Network
 
-from ...console.errors import StartError
-from ..core_config import UNNUMBERED
-from ..links.host_network import default_gateway, detect_network_defaults
-from ..links.interfaces import Interface, NetlinkClient, get_interface, interfaces_with_ipv4
-from ..links.resolvers import offers_recursion
-from ..links.routes import route_to
+from ..console.errors import StartError
+from ..daemon.core_config import UNNUMBERED
+from ..daemon.links.host_network import default_gateway, detect_network_defaults
+from ..daemon.links.interfaces import Interface, NetlinkClient, get_interface, interfaces_with_ipv4
+from ..daemon.links.resolvers import offers_recursion
+from ..daemon.links.routes import route_to
 
 IPV6_ONLY_ADVICE = "For DHCPv6 alone, set the server up by hand, as in the manual's how-to/shared-configuration.md"
 ANSWER_S = 1.0  # for a resolver

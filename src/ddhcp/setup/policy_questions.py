@@ -6,9 +6,9 @@ import argparse
 from collections.abc import Sequence
 from typing import Any
 
-from ...settings import names, schema
-from ...settings.addresses import RANGE, AddressRange
-from ...store.location import leased_span
+from ..settings import names, schema
+from ..settings.addresses import RANGE, AddressRange
+from ..store.location import leased_span
 from . import first_policy
 from .arguments import addresses, retention
 from .dialogue import Dialogue

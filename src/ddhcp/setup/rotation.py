@@ -8,20 +8,20 @@ import os
 import time
 from pathlib import Path
 
-from ...console.errors import StartError
-from ...control_protocol import commands
-from ...control_protocol.replies import KeyRotated
-from ...ctl import join_token
-from ...ctl.formatting import safe
-from ...ctl.key_commands import new_secret
-from ...settings import schema
-from ...settings.toml_syntax import decode
-from ...swarm import Key
-from ...system.durable_files import rename, replacing
-from ..api.health import counted, listed
-from ..http.tokens import read_tokens
-from ..process.former_key import FormerKey
-from ..process.swarm_keys import key_files, signing_secret
+from ..console.errors import StartError
+from ..control_protocol import commands
+from ..control_protocol.replies import KeyRotated
+from ..ctl import join_token
+from ..ctl.formatting import safe
+from ..ctl.key_commands import new_secret
+from ..daemon.api.health import counted, listed
+from ..daemon.http.tokens import read_tokens
+from ..daemon.process.former_key import FormerKey
+from ..daemon.process.swarm_keys import key_files, signing_secret
+from ..settings import schema
+from ..settings.toml_syntax import decode
+from ..swarm import Key
+from ..system.durable_files import rename, replacing
 from .backup_file import REPLACED_KEYS
 from .dialogue import Dialogue
 from .instance import Instance, write_file

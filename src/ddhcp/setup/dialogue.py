@@ -8,7 +8,7 @@ import textwrap
 from collections.abc import Callable
 from typing import TypeVar
 
-from ...console.errors import StartError
+from ..console.errors import StartError
 
 T = TypeVar("T")
 _COLUMNS = 79

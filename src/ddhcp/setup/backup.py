@@ -13,13 +13,13 @@ import time
 from ipaddress import IPv4Interface
 from pathlib import Path
 
-from ...console.errors import StartError
-from ...settings import Settings, schema
-from ...store.backup import copy_database
-from ...system.durable_files import rename
-from ..core_config import node_name
-from ..process.swarm_keys import signing_secret
-from ..shared_config.storage import ConfigFile
+from ..console.errors import StartError
+from ..daemon.core_config import node_name
+from ..daemon.process.swarm_keys import signing_secret
+from ..daemon.shared_config.storage import ConfigFile
+from ..settings import Settings, schema
+from ..store.backup import copy_database
+from ..system.durable_files import rename
 from . import backup_file
 from .backup_file import Manifest
 from .dialogue import Dialogue

@@ -12,22 +12,22 @@ from ipaddress import IPv4Network
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from ...console.errors import StartError
-from ...control_protocol import commands
-from ...control_protocol.protocol import SOCKET_NAME
-from ...ctl.connection import SYSTEM_DIRECTORY, CtlError
-from ...ctl.daemon_client import Daemon
-from ...settings import Settings, load, schema
-from ...settings.render import to_toml_value
-from ...settings.toml_syntax import decode
-from ...store.location import default_stores, is_in_use, move_store, services_on, stored_pool
-from ..shared_config import document
-from ..shared_config.storage import ConfigFile
+from ..console.errors import StartError
+from ..control_protocol import commands
+from ..control_protocol.protocol import SOCKET_NAME
+from ..ctl.connection import SYSTEM_DIRECTORY, CtlError
+from ..ctl.daemon_client import Daemon
+from ..daemon.shared_config import document
+from ..daemon.shared_config.storage import ConfigFile
+from ..settings import Settings, load, schema
+from ..settings.render import to_toml_value
+from ..settings.toml_syntax import decode
+from ..store.location import default_stores, is_in_use, move_store, services_on, stored_pool
 from .host import Link
 from .instance import Instance, drain
 
 if TYPE_CHECKING:
-    from ...control_protocol import replies
+    from ..control_protocol import replies
 
 _CREDENTIALS = struct.Struct("3i")  # struct ucred: process, user and group
 

@@ -16,16 +16,16 @@ from itertools import count
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from ...console.errors import StartError
-from ...ctl.daemon_client import Object
-from ...settings import load, schema
-from ...settings.listen_address import parse_listen
-from ...store.location import is_only_imported, other_stores
-from ..api.findings import FAILING
-from ..api.health import counted, listed
-from ..http.acceptor import Acceptor
-from ..links.interfaces import Interface
-from ..process.service_user import SYSTEMD
+from ..console.errors import StartError
+from ..ctl.daemon_client import Object
+from ..daemon.api.findings import FAILING
+from ..daemon.api.health import counted, listed
+from ..daemon.http.acceptor import Acceptor
+from ..daemon.links.interfaces import Interface
+from ..daemon.process.service_user import SYSTEMD
+from ..settings import load, schema
+from ..settings.listen_address import parse_listen
+from ..store.location import is_only_imported, other_stores
 from .dialogue import Dialogue
 from .host import Link, candidate_interfaces, read_link
 from .instance import Instance, provide_unit, run, write_file
@@ -35,7 +35,7 @@ from .predecessor import find_predecessor
 from .server_search import answering_servers
 
 if TYPE_CHECKING:
-    from ...control_protocol import replies
+    from ..control_protocol import replies
 
 _POLICY_FLAGS = ("range", "router", "dns", "lease_time")
 _INTERRUPTS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)

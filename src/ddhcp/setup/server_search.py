@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from ...core.policy import network_of
-from ...settings import Settings, schema
-from ...settings.families import networks4
-from ..links.auto_interfaces import further_ipv4_interfaces
-from ..links.interfaces import Interface, interface_with_address, interfaces_with_ipv4
-from ..links.other_servers import Probe, find_dhcp_servers
+from ..core.policy import network_of
+from ..daemon.links.auto_interfaces import further_ipv4_interfaces
+from ..daemon.links.interfaces import Interface, interface_with_address, interfaces_with_ipv4
+from ..daemon.links.other_servers import Probe, find_dhcp_servers
+from ..settings import Settings, schema
+from ..settings.families import networks4
 from . import first_policy
 from .dialogue import Dialogue
 

@@ -17,18 +17,18 @@ from ipaddress import IPv4Address, IPv4Network, ip_address
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from ...console.errors import StartError
-from ...control_protocol import commands
-from ...ctl import join_token
-from ...ctl.connection import CtlError
-from ...ctl.key_commands import new_secret
-from ...settings import Settings, combine, load, names, parse, schema
-from ...settings.value_types import toml
-from ..api.findings import FAILING
-from ..api.subnet_redundancy import UNREADY
-from ..links.interfaces import get_interface, interface_with_address
-from ..process.swarm_keys import signing_secret
-from ..shared_config import document
+from ..console.errors import StartError
+from ..control_protocol import commands
+from ..ctl import join_token
+from ..ctl.connection import CtlError
+from ..ctl.key_commands import new_secret
+from ..daemon.api.findings import FAILING
+from ..daemon.api.subnet_redundancy import UNREADY
+from ..daemon.links.interfaces import get_interface, interface_with_address
+from ..daemon.process.swarm_keys import signing_secret
+from ..daemon.shared_config import document
+from ..settings import Settings, combine, load, names, parse, schema
+from ..settings.value_types import toml
 from . import first_policy, notify, summary, switches
 from .arguments import build_parser
 from .backup import back_up
@@ -52,7 +52,7 @@ from .rotation import Rotation
 from .server_search import other_server_problem, served_interfaces
 
 if TYPE_CHECKING:
-    from ...control_protocol import replies
+    from ..control_protocol import replies
 
 CHECKS = 4  # at most, while a new server is still being given its free addresses
 READY_TIMEOUT_S = 30.0  # a new node learns and claims for about five seconds

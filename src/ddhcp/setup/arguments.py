@@ -6,10 +6,10 @@ import argparse
 import re
 from ipaddress import ip_interface
 
-from ...settings import dhcp, names, schema
-from ...settings.addresses import ADDRESS, RANGE
-from ...settings.value_types import INTERFACE
-from ..cli import Parser, argument_type
+from ..daemon.cli import Parser, argument_type
+from ..settings import dhcp, names, schema
+from ..settings.addresses import ADDRESS, RANGE
+from ..settings.value_types import INTERFACE
 from .chore_arguments import add_chores
 from .first_policy import DEFAULT_LEASE_TIME
 

@@ -6,12 +6,12 @@ import argparse
 import re
 from collections.abc import Mapping, Sequence
 
-from ...console.errors import StartError
-from ...settings import Settings, names, parse, schema
-from ...settings.line_numbers import line_of
-from ...settings.toml_syntax import decode
-from ..core_config import hook_command
-from ..links.interfaces import get_interface
+from ..console.errors import StartError
+from ..daemon.core_config import hook_command
+from ..daemon.links.interfaces import get_interface
+from ..settings import Settings, names, parse, schema
+from ..settings.line_numbers import line_of
+from ..settings.toml_syntax import decode
 from . import local_file, switches
 from .backup_file import SECRETS, Manifest
 from .dialogue import Dialogue

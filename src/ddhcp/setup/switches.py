@@ -9,12 +9,12 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-from ...console.errors import StartError
-from ...settings import Settings, load, names, schema
-from ...settings.listen_address import ANY, ListenAddress
-from ...settings.toml_syntax import decode
-from ..http.service import require_libraries
-from ..http.tls import server_context
+from ..console.errors import StartError
+from ..daemon.http.service import require_libraries
+from ..daemon.http.tls import server_context
+from ..settings import Settings, load, names, schema
+from ..settings.listen_address import ANY, ListenAddress
+from ..settings.toml_syntax import decode
 from . import local_file
 from .arguments import DASHBOARD_PORT
 from .host import Link

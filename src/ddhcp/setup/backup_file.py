@@ -21,9 +21,9 @@ from ipaddress import IPv4Interface
 from pathlib import Path
 from typing import IO, NamedTuple
 
-from ... import __version__
-from ...console.errors import StartError
-from ...settings import names, schema
+from .. import __version__
+from ..console.errors import StartError
+from ..settings import names, schema
 
 FORMAT = 1
 MAX_BYTES = 8 << 30  # unpacked; bounds what a restore writes to the temporary directory

@@ -12,10 +12,10 @@ import shutil
 from importlib.util import find_spec
 from pathlib import Path
 
-from ...console.errors import StartError
-from ...console.output import showing_wait
-from ...ctl.daemon_client import Object
-from ...settings import load, schema
+from ..console.errors import StartError
+from ..console.output import showing_wait
+from ..ctl.daemon_client import Object
+from ..settings import load, schema
 from .instance import Instance, run_program, write_file
 
 _OF_CONFIGURATION = ("capture", "subnets", "subnets6", "reservations", "classes", "interfaces", "further_interfaces")

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from ...core.ipv6.prefix import followed_prefix
-from ...settings.addresses6 import FOLLOWED
-from ..links.interfaces import Interface
+from ..core.ipv6.prefix import followed_prefix
+from ..daemon.links.interfaces import Interface
+from ..settings.addresses6 import FOLLOWED
 from .dialogue import Dialogue
 
 _SUBNET = f'\n[[subnet]]\nnetwork = "{FOLLOWED}"\n'  # without an interface, which a further server may name otherwise

@@ -9,23 +9,23 @@ from pathlib import Path
 from shlex import quote
 from typing import TYPE_CHECKING
 
-from ...control_protocol import commands
-from ...ctl import join_token
-from ...ctl.daemon_client import Object
-from ...ctl.formatting import safe
-from ...settings import Settings, names, schema
-from ...settings.listen_address import ListenAddress, parse_listen
-from ..api.findings import FAILING
-from ..api.health import counted, listed
-from ..api.subnet_redundancy import REDUNDANT
-from ..process.start_notes import dashboard_url
-from ..process.swarm_keys import signing_secret
+from ..control_protocol import commands
+from ..ctl import join_token
+from ..ctl.daemon_client import Object
+from ..ctl.formatting import safe
+from ..daemon.api.findings import FAILING
+from ..daemon.api.health import counted, listed
+from ..daemon.api.subnet_redundancy import REDUNDANT
+from ..daemon.process.start_notes import dashboard_url
+from ..daemon.process.swarm_keys import signing_secret
+from ..settings import Settings, names, schema
+from ..settings.listen_address import ListenAddress, parse_listen
 from .host import Link
 from .instance import Instance
 from .notify import destination_labels
 
 if TYPE_CHECKING:
-    from ...control_protocol import replies
+    from ..control_protocol import replies
 
 _COLUMNS = 79
 _IN_CONTAINER = "DDHCP_CONTAINER"  # a variable that the image sets

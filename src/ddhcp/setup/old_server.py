@@ -8,10 +8,10 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from ...console.errors import StartError
-from ..links.client_link import ClientSockets
-from ..links.interfaces import Interface
-from ..process.service_user import SYSTEMD
+from ..console.errors import StartError
+from ..daemon.links.client_link import ClientSockets
+from ..daemon.links.interfaces import Interface
+from ..daemon.process.service_user import SYSTEMD
 from .instance import run
 
 # The names that distributions give a unit, by the file that it reads. A copy of such a file stops nothing.

@@ -14,20 +14,20 @@ import time
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
-from ...console.durations import duration
-from ...console.errors import StartError
-from ...core.state.lease import LEASED
-from ...ctl.formatting import safe
-from ...settings import Settings, dhcp, parse, schema
-from ...settings.toml_syntax import decode
-from ...store.backup import mark_restored
-from ...store.location import move_store
-from ...system.durable_files import rename
-from ..api.health import counted, listed
-from ..shared_config import document
-from ..shared_config.entries import DENY, RESERVATION
-from ..shared_config.records import EMPTY
-from ..shared_config.storage import ConfigFile
+from ..console.durations import duration
+from ..console.errors import StartError
+from ..core.state.lease import LEASED
+from ..ctl.formatting import safe
+from ..daemon.api.health import counted, listed
+from ..daemon.shared_config import document
+from ..daemon.shared_config.entries import DENY, RESERVATION
+from ..daemon.shared_config.records import EMPTY
+from ..daemon.shared_config.storage import ConfigFile
+from ..settings import Settings, dhcp, parse, schema
+from ..settings.toml_syntax import decode
+from ..store.backup import mark_restored
+from ..store.location import move_store
+from ..system.durable_files import rename
 from . import backup_file, first_policy, local_file
 from .dialogue import Dialogue
 from .host import Link, read_link

@@ -7,12 +7,12 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv4Network
 
-from ...console.errors import StartError
-from ...dhcp.constants import OPT_DNS, OPT_ROUTER
-from ...settings import dhcp, schema
-from ...settings.addresses import AddressRange
-from ..shared_config import document, edits
-from ..shared_config.entries import DENY, RESERVATION, option_key
+from ..console.errors import StartError
+from ..daemon.shared_config import document, edits
+from ..daemon.shared_config.entries import DENY, RESERVATION, option_key
+from ..dhcp.constants import OPT_DNS, OPT_ROUTER
+from ..settings import dhcp, schema
+from ..settings.addresses import AddressRange
 
 DEFAULT_LEASE_TIME = "1h"
 ROUTERS, DNS_SERVERS, LEASE_TIME = option_key(OPT_ROUTER), option_key(OPT_DNS), dhcp.GLOBAL_LEASE_TIME.key
