@@ -20,7 +20,8 @@ from ddhcp.daemon.shared_config.storage import ConfigFile
 from ddhcp.settings import schema
 from ddhcp.setup import backup, backup_file, instance, restore
 from ddhcp.setup.dialogue import Dialogue
-from ddhcp.store.database import SqliteStore, config_path
+from ddhcp.store.database import SqliteStore
+from ddhcp.store.stored_files import CONFIG
 from support.stores import load_store
 from support.synced_files import SyncedFiles
 
@@ -78,7 +79,7 @@ def test_a_restore_is_whole_private_and_on_disk_before_the_server_can_start(
     disk = SyncedFiles(saved.parent, monkeypatch)
     restore_to(NEW, saved)
     assert disk.renamed[-1] == NEW.config
-    for path in (NEW.config, NEW.store, config_path(NEW.store), *map(NEW.file, SECRETS)):
+    for path in (NEW.config, NEW.store, CONFIG.beside(NEW.store), *map(NEW.file, SECRETS)):
         assert disk.after_power_cut(path) == path.read_bytes()
         assert not path.stat().st_mode & 0o027
     assert {suffix: NEW.file(suffix).read_bytes() for suffix in SECRETS} == SECRETS
@@ -106,7 +107,7 @@ def test_a_backup_replaces_only_a_backup_and_only_by_a_complete_one(
     monkeypatch.setattr(backup_file, "pack", Mock(side_effect=OSError(errno.ENOSPC, "disk full")))
     with pytest.raises(OSError, match="disk full"):
         back_up(saved)
-    config_path(OLD.store).unlink()
+    CONFIG.beside(OLD.store).unlink()
     with pytest.raises(StartError, match="no shared configuration"):
         back_up(saved)
     assert files_in(saved.parent) == before

@@ -31,8 +31,9 @@ from ddhcp.setup import backup
 from ddhcp.setup.backup_file import Manifest
 from ddhcp.setup.instance import Instance, write_file
 from ddhcp.setup.rotation import Rotation
-from ddhcp.store.database import SqliteStore, config_path
+from ddhcp.store.database import SqliteStore
 from ddhcp.store.location import move_store
+from ddhcp.store.stored_files import CONFIG
 from ddhcp.swarm import Key
 from ddhcp.system.durable_files import replacing
 from support.stores import committed, load_store
@@ -95,7 +96,7 @@ def test_every_saved_configuration_survives_a_power_cut(tmp_path: Path, monkeypa
     """The first change writes a snapshot, the second is appended, and the stop writes a snapshot again."""
     disk = SyncedFiles(tmp_path, monkeypatch)
     file = ConfigFile(tmp_path / "store")
-    path = config_path(tmp_path / "store")
+    path = CONFIG.beside(tmp_path / "store")
     for shared in configurations():
         file.save(shared)
         assert disk.after_power_cut(path) == path.read_bytes()
@@ -157,7 +158,7 @@ def test_a_power_cut_during_a_move_leaves_a_whole_store(tmp_path: Path, monkeypa
     committed(source, LEASE)
     ConfigFile(source).save(EMPTY)
     os.utime(source, (1.8e9, 1.8e9))
-    contents = [source.read_bytes(), config_path(source).read_bytes()]
+    contents = [source.read_bytes(), CONFIG.beside(source).read_bytes()]
     disk = SyncedFiles(tmp_path, monkeypatch)
     unlink = os.unlink
 
@@ -165,7 +166,7 @@ def test_a_power_cut_during_a_move_leaves_a_whole_store(tmp_path: Path, monkeypa
         unlink(path)
         assert not source.exists()
         assert disk.after_power_cut(target.parent) is not None
-        assert [disk.after_power_cut(each) for each in (target, config_path(target))] == contents
+        assert [disk.after_power_cut(each) for each in (target, CONFIG.beside(target))] == contents
 
     with monkeypatch.context() as patch:
         patch.setattr(os, "unlink", checked_unlink)
@@ -185,10 +186,21 @@ def test_a_failed_replacement_leaves_only_the_old_file(tmp_path: Path) -> None:
     assert [each.read_bytes() for each in tmp_path.iterdir()] == [b"old"]
 
 
+def test_a_replacement_removes_an_unfinished_one_and_never_mixes_with_it(tmp_path: Path) -> None:
+    path = tmp_path / "file"
+    earlier = replacing(path)
+    earlier.__enter__().write(b"earlier")
+    with replacing(path) as later:
+        with pytest.raises(FileNotFoundError):
+            earlier.__exit__(None, None, None)
+        later.write(b"later")
+    assert [each.read_bytes() for each in tmp_path.iterdir()] == [b"later"]
+
+
 def test_no_write_follows_a_link(tmp_path: Path) -> None:
     other = tmp_path / "other"
-    path = config_path(tmp_path / "store")
-    (tmp_path / f".{path.name}.new").symlink_to(other)
+    path = CONFIG.beside(tmp_path / "store")
+    (tmp_path / f".{path.name}.0123456789ab.new").symlink_to(other)
     file = ConfigFile(tmp_path / "store")
     first, second = configurations()
     file.save(first)

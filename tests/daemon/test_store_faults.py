@@ -31,6 +31,7 @@ from ddhcp.core.effects import (
 from ddhcp.core.records import StoredBlock, StoredClaim, StoredLease, StoredNode, StoredPeer
 from ddhcp.store import database as module
 from ddhcp.store.database import MemoryStore, SqliteStore
+from ddhcp.store.stored_files import CONFIG
 from support import stores
 
 SOURCE = Path(__file__).resolve().parents[2] / "src"
@@ -543,7 +544,7 @@ def test_an_existing_store_leaves_a_sign_by_which_its_loss_is_noticed(path: Path
     commit_and_close(path)
     commit_and_close(path, SaveNode(StoredNode(bytes(16), bytes(8), 1, has_partner=sign == "partner")))
     if sign == "configuration":
-        module.config_path(path).touch()
+        CONFIG.beside(path).touch()
     assert not stores.load_store(path).was_deleted
     path.unlink()
     assert stores.load_store(path).was_deleted

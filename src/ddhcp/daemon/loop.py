@@ -22,6 +22,7 @@ from ..core import effects as f
 from ..core import events as e
 from ..settings import Settings, locate_problems, schema
 from ..settings.names import publishes_names
+from ..store import stored_files
 from ..store.committer import Committer
 from ..store.contents import StoreContents
 from ..store.database import Store
@@ -299,7 +300,7 @@ class Loop:
         self._configure_new_devices(self._config.effective.settings)
 
     def _configure_new_devices(self, settings: Settings) -> None:
-        path = self._store.path and self._store.path.with_name(f"{self._store.path.name}.devices")
+        path = self._store.path and stored_files.DEVICES.beside(self._store.path)
         is_wanted = settings[schema.NEW_DEVICES] or "new-device" in settings[schema.HOOK_EVENTS]
         if self._new_devices is None and self._alerts is not None and is_wanted:
             from .alerts.new_devices import NewDevices

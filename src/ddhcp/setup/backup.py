@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import argparse
 import json
-import os
-import re
 import shutil
 import sys
 import tempfile
@@ -18,8 +16,9 @@ from ..daemon.core_config import node_name
 from ..daemon.process.swarm_keys import signing_secret
 from ..daemon.shared_config.storage import ConfigFile
 from ..settings import Settings, schema
+from ..store import stored_files
 from ..store.backup import copy_database
-from ..system.durable_files import rename
+from ..system.durable_files import replacing
 from . import backup_file
 from .backup_file import Manifest
 from .dialogue import Dialogue
@@ -70,13 +69,14 @@ def _copy_settings(instance: Instance, settings: Settings, directory: Path) -> N
 
 
 def _copy_store(store: Path, copy: Path) -> None:
-    for each in store.parent.glob(f"{store.name}.*"):
-        suffix = each.name.removeprefix(store.name)
-        if re.fullmatch(backup_file.BESIDE_STORE, suffix) and not each.is_symlink():
-            shutil.copyfile(each, f"{copy}{suffix}")
+    for each in stored_files.ALL:
+        source = each.beside(store)
+        is_present = source.is_file() and not source.is_symlink()
+        if each.backup is not None and (is_present or each is stored_files.LEASES):
+            copy_file = copy_database if each.backup == "sqlite" else shutil.copyfile
+            copy_file(source, each.beside(copy))
     if not ConfigFile(copy).load().values:  # or a nightly run would replace a good backup with a useless one
         raise StartError("this server has no shared configuration, so nothing was written; back up another server")
-    copy_database(store, copy)
 
 
 def _write(directory: Path, manifest: Manifest, path: Path) -> None:
@@ -85,12 +85,5 @@ def _write(directory: Path, manifest: Manifest, path: Path) -> None:
         raise StartError(f"there is no directory {path.parent}; create it, or name another file")
     if path.exists() and not (path.is_file() and (backup_file.is_backup(path) or not path.stat().st_size)):
         raise StartError(f"{path} exists, and is not a backup; name another file")
-    descriptor, temporary = tempfile.mkstemp(dir=path.parent, prefix=f".{path.name}.")
-    try:
-        with open(descriptor, "wb") as file:
-            backup_file.pack(directory, manifest, file)
-            file.flush()
-            os.fsync(descriptor)
-        rename(Path(temporary), path)
-    finally:
-        Path(temporary).unlink(missing_ok=True)
+    with replacing(path) as file:
+        backup_file.pack(directory, manifest, file)

@@ -42,10 +42,8 @@ SECRETS = {
 }
 REPLACED_KEYS = "replaced-keys"  # the IDs of the keys that rotations have replaced, one on each line
 FILES = (*SECRETS, REPLACED_KEYS)
-# Not the lock, nor what was set aside, nor the former key of a rotation.
-BESIDE_STORE = r"\.(?!lock$)[a-z]+"
 _MANIFEST = "manifest.json"
-_MEMBER = rf"manifest\.json|settings\.toml|secret\.[a-z-]+|leases\.sqlite({BESIDE_STORE})?"
+_MEMBER = r"manifest\.json|settings\.toml|secret\.[a-z-]+|leases\.sqlite(\.[a-z]+)?"
 _MAGIC = "ddhcp-backup.tar"
 _MAGIC_AT = 10
 

@@ -20,6 +20,7 @@ from ..console.errors import StartError
 from ..core.effects import StoreEffect
 from ..core.pool import Pool
 from ..system.clock import boot_id, boot_time, wall_minus_boot
+from . import stored_files
 from .changes import Changes
 from .contents import StoreContents, read_clock, read_contents
 from .lease_rows import insert_leases
@@ -94,16 +95,6 @@ class MemoryStore:
         """Do nothing: an in-memory lease store has no file to close."""
 
 
-def config_path(store: Path) -> Path:
-    """Return the file of the shared configuration that belongs to a lease store."""
-    return store.with_name(f"{store.name}.config")
-
-
-def _mark_path(store: Path) -> Path:
-    """Return the empty file which shows that a store has had a partner, even if the store's contents are lost."""
-    return store.with_name(f"{store.name}.partner")
-
-
 class _CorruptError(Exception):
     """The file is not a valid database."""
 
@@ -122,10 +113,10 @@ class SqliteStore:
         self._set_up(path, row_of(pool) if pool is not None else None, wall_minus_boot(), is_clock_saved=False)
         self._lock, is_known = self._take_lock()
         try:
-            was_deleted = not (path.exists() and path.stat().st_size) and config_path(path).exists()
+            was_deleted = not (path.exists() and path.stat().st_size) and stored_files.CONFIG.beside(path).exists()
             try:
                 self._open(pool)
-                is_emptied = self._contents.node is None and _mark_path(path).exists()
+                is_emptied = self._contents.node is None and stored_files.PARTNER.beside(path).exists()
                 self._contents.was_deleted = was_deleted or is_emptied
             except _CorruptError as error:
                 if not is_known:
@@ -218,7 +209,7 @@ class SqliteStore:
 
     def _take_lock(self) -> tuple[int, bool]:
         """Lock the database. Returns the descriptor, and whether a lock file shows that ddhcp used it before."""
-        path = Path(f"{self.path}.lock")
+        path = stored_files.LOCK.beside(self.path)
         try:
             path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
             is_known = path.exists()
@@ -405,7 +396,7 @@ class SqliteStore:
         db.execute("commit")
         if not self._is_marked and changes.names_partner:
             with contextlib.suppress(OSError):  # the commit has succeeded, and a later one tries again
-                _mark_path(self.path).touch(_FILE_MODE)
+                stored_files.PARTNER.beside(self.path).touch(_FILE_MODE)
                 self._is_marked = True
 
 

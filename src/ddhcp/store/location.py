@@ -14,6 +14,7 @@ from ..console.errors import StartError
 from ..core.pool import FIRST_SLOT, Pool
 from ..settings import Settings, load, schema
 from ..system.durable_files import replacing, sync_directory
+from . import stored_files
 
 SYSTEM_STORES = Path("/var/lib/ddhcp")
 SERVICE_CONFIGURATIONS = Path("/etc/ddhcp")
@@ -115,7 +116,7 @@ def _services() -> Iterator[tuple[str, Settings]]:
 def is_in_use(store: Path) -> bool:
     """Return whether a daemon holds the store's lock."""
     try:
-        with open(f"{store}.lock", "rb") as lock:
+        with stored_files.LOCK.beside(store).open("rb") as lock:
             fcntl.flock(lock, fcntl.LOCK_SH | fcntl.LOCK_NB)
     except BlockingIOError:
         return True

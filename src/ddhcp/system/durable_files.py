@@ -7,24 +7,41 @@ from __future__ import annotations
 
 import contextlib
 import os
+import re
 from collections.abc import Iterator
 from pathlib import Path
 from typing import BinaryIO
 
 
 @contextlib.contextmanager
-def replacing(path: Path) -> Iterator[BinaryIO]:
-    """Yield a new file with mode 600, which replaces ``path`` atomically and durably unless the block raises."""
-    temporary = path.with_name(f".{path.name}.new")
-    temporary.unlink(missing_ok=True)  # left by a crash; or a link, which must not be followed
+def replacing(path: Path, mode: int = 0o600, *, is_durable: bool = True) -> Iterator[BinaryIO]:
+    """Yield a new file, which replaces ``path`` atomically unless the block raises.
+
+    Of two simultaneous writers the earlier one fails, and ``path`` is still a whole file.
+    """
+    _remove_unfinished(path)
+    temporary = path.with_name(f".{path.name}.{os.urandom(6).hex()}.new")  # tempfile would slow every start
     try:
         with open(temporary, "xb", opener=lambda name, flags: os.open(name, flags, 0o600)) as file:
+            if mode != 0o600:  # FAT refuses any change of the mode
+                os.fchmod(file.fileno(), mode)
             yield file
-            file.flush()
-            os.fsync(file.fileno())
-        rename(temporary, path)
+            if is_durable:
+                file.flush()
+                os.fsync(file.fileno())
+        temporary.replace(path)
+        if is_durable:
+            sync_directory(path.parent)
     finally:
         temporary.unlink(missing_ok=True)
+
+
+def _remove_unfinished(path: Path) -> None:
+    """A writer that is killed leaves its temporary file. Delete such files."""
+    with contextlib.suppress(OSError):
+        for each in path.parent.iterdir():
+            if re.fullmatch(rf"\.{re.escape(path.name)}\.[0-9a-f]{{12}}\.new", each.name):
+                each.unlink()
 
 
 def rename(source: Path, target: Path) -> None:

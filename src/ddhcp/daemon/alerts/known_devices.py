@@ -9,7 +9,9 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from ...core.state.limits import remember
-from ..runtime.files import read_text, replace_text
+from ...store import stored_files
+from ...system.durable_files import replacing
+from ..runtime.files import read_text
 
 MAX_KNOWN: Final = 100_000  # the device that was seen longest ago is evicted
 KNOWN_FOR_S: Final = 90 * 86400.0  # after a device's last lease
@@ -70,7 +72,8 @@ def save(path: Path, sightings: Mapping[str, Sighting], waiting: Sequence[NewDev
     """Replace the file, which has one JSON array per line. Raises OSError."""
     # Row by row, because one call of the encoder would keep the event loop's thread waiting.
     lines = [json.dumps([device, *each]) for device, each in sightings.items()]
-    replace_text(path, "\n".join([*map(json.dumps, waiting), *lines, ""]), 0o600)
+    with replacing(path, is_durable=stored_files.DEVICES.is_durable) as file:
+        file.write("\n".join([*map(json.dumps, waiting), *lines, ""]).encode())
 
 
 def load(path: Path) -> tuple[dict[str, Sighting], list[NewDevice]]:

@@ -7,8 +7,10 @@ from dataclasses import astuple
 from pathlib import Path
 from typing import Final
 
+from ...store import stored_files
+from ...system.durable_files import replacing
 from ..api.findings import FINDINGS
-from ..runtime.files import read_text, replace_text
+from ..runtime.files import read_text
 from .episodes import NEW_DEVICE, Alert
 
 SENT: Final = "sent"
@@ -20,7 +22,8 @@ State = dict[str, list[Alert]]  # the standing findings under SENT and UNSENT, a
 
 def save(path: Path, state: State) -> None:
     """Replace the file. Raises OSError."""
-    replace_text(path, json.dumps({key: [astuple(each) for each in alerts] for key, alerts in state.items()}), 0o600)
+    with replacing(path, is_durable=stored_files.ALERTS.is_durable) as file:
+        file.write(json.dumps({key: [astuple(each) for each in alerts] for key, alerts in state.items()}).encode())
 
 
 def load(path: Path) -> State:

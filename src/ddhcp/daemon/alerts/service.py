@@ -14,6 +14,7 @@ from ...console.errors import StartError
 from ...core import Node
 from ...core.inspection.redundancy import RECOVERING
 from ...settings import Settings, schema
+from ...store import stored_files
 from ...system.clock import boot_time
 from ..api.arguments import RequestError
 from ..api.findings import FINDINGS
@@ -59,7 +60,7 @@ class Alerts:
         self._run_in_thread = run_in_thread
         self._clock = clock
         self._dashboard = dashboard
-        self._path = None if store is None else store.with_name(f"{store.name}.alerts")
+        self._path = None if store is None else stored_files.ALERTS.beside(store)
         saved = {} if self._path is None else saved_state.load(self._path)
         self._episodes = Episodes()
         self._episodes.restore(saved.pop(SENT, ()), clock(), is_sent=True)

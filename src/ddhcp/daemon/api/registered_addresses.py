@@ -25,8 +25,10 @@ from ...core.ipv6.slots import slot_of
 from ...core.records import StoredLease
 from ...dhcp.keys import ia_chaddr
 from ...primitives.identifiers import Address
+from ...store import stored_files
+from ...system.durable_files import replacing
 from ..runtime.deferred import Deferred
-from ..runtime.files import read_text, replace_text
+from ..runtime.files import read_text
 
 SAVE_AFTER_S: Final = 2.0  # changes within this time share one write
 RETRY_AFTER_S: Final = 60.0
@@ -41,7 +43,7 @@ class RegisteredAddresses:
         background: Callable[[Callable[[], None]], Deferred[Any]],
     ) -> None:  # fmt: skip
         self._node = node
-        self._path = None if store is None else Path(f"{store}.registered")
+        self._path = None if store is None else stored_files.REGISTERED.beside(store)
         self._record = record
         self._background = background
         self._save_at = math.inf
@@ -122,7 +124,8 @@ class RegisteredAddresses:
 
 
 def _rewrite(path: Path, rows: list[StoredLease], offset_s: float) -> None:
-    replace_text(path, "".join(_encode(row, offset_s) for row in rows), 0o600)
+    with replacing(path, is_durable=stored_files.REGISTERED.is_durable) as file:
+        file.write("".join(_encode(row, offset_s) for row in rows).encode())
 
 
 def _append(path: Path, rows: list[StoredLease], offset_s: float) -> None:

@@ -11,7 +11,9 @@ from collections import OrderedDict
 from collections.abc import Container, Iterable
 from pathlib import Path
 
-from ..runtime.files import append_text, replace_text
+from ...store import stored_files
+from ...system.durable_files import replacing
+from ..runtime.files import append_text
 
 MAX_HOLDERS = 200_000  # entries; the least recently seen is evicted first
 MAX_PER_MAC = 8  # a client that keeps changing its name evicts only its own entries
@@ -100,7 +102,8 @@ class FirstUseTimes:
         """Bring the file up to date, by appending if possible. Raises OSError."""
         lines = self._lines_in_file + len(self._unsaved)
         if self._needs_rewrite or lines > len(self) + len(self) // 2 + SPARE_LINES:
-            replace_text(path, self.dump(), _MODE)
+            with replacing(path, is_durable=stored_files.NAMES.is_durable) as file:
+                file.write(self.dump().encode())
             lines = len(self)
         elif self._unsaved:
             self._needs_rewrite = True  # if the disk takes only a part

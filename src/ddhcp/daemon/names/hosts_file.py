@@ -7,7 +7,7 @@ from collections.abc import Container, Mapping
 from ipaddress import ip_address
 from pathlib import Path
 
-from ..runtime.files import replace_text
+from ...system.durable_files import replacing
 from .table import Name
 
 UNBOUND_TTL_S = 60
@@ -32,7 +32,8 @@ class HostsFile:
             else:
                 self._entries[address] = format_entry(name, address, self.style)
         if not self._is_current:
-            replace_text(self.path, _HEADER + "".join(self._entries[key] for key in sorted(self._entries)), 0o644)
+            with replacing(self.path, 0o644, is_durable=False) as file:
+                file.write((_HEADER + "".join(self._entries[key] for key in sorted(self._entries))).encode())
             self._is_current = True
 
 

@@ -21,6 +21,7 @@ from ...console.errors import StartError
 from ...core import Node
 from ...primitives.identifiers import NodeIdentity
 from ...settings import Settings
+from ...store import stored_files
 from ...system.gil import shorten_switch_interval
 from ..api.request_queue import Busy, RequestQueue
 from ..logs.event_log import EventLog
@@ -73,8 +74,8 @@ class NameService:
         self._request_queue = request_queue
         self._event_log = log
         self._clock = clock
-        first_use, journal = (Path(f"{store}.{suffix}") if store is not None else None for suffix in ("names", "ddns"))
-        self._journal = Journal(journal)
+        first_use = store and stored_files.NAMES.beside(store)
+        self._journal = Journal(store and stored_files.DDNS.beside(store))
         self._collector = NameCollector(
             node, exchange, self._on_loop, default_domain=config.domain, first_use_path=first_use
         )

@@ -11,6 +11,7 @@ import struct
 from pathlib import Path
 from typing import Final
 
+from ...store import stored_files
 from ...swarm import Key
 from ...system.durable_files import replacing, sync_directory
 
@@ -21,7 +22,7 @@ class FormerKey:
     """The file ``STORE.former-key``. All methods raise OSError."""
 
     def __init__(self, store: Path) -> None:
-        self._path = Path(f"{store}.former-key")
+        self._path = stored_files.FORMER_KEY.beside(store)
 
     def read(self) -> tuple[Key, bool] | None:
         """Return the key and whether it still signs, or None outside a rotation."""

@@ -9,6 +9,7 @@ from urllib.parse import quote
 from ...console.errors import StartError
 from ...core.pool import Pool
 from ...settings import Settings, schema
+from ...store import stored_files
 from ..process.secret_files import read_secret
 from .client import RegistryClient
 from .etcd import Etcd
@@ -21,7 +22,7 @@ def open_registry(settings: Settings, pool: Pool, store: Path | None) -> Registr
     """Create the etcd registry client, which saves the node's address beside ``store``. Raises :class:`StartError`."""
     configured = settings[schema.REGISTRY_ADDRESS]
     address = parse_address(configured) if configured else None
-    file = store.with_name(f"{store.name}.address") if store is not None else None
+    file = store and stored_files.ADDRESS.beside(store)
     return RegistryClient(etcd(settings), pool, address, quote(settings[schema.REGISTRY_SWARM], safe=""), file)
 
 

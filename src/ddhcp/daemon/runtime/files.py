@@ -1,8 +1,7 @@
-"""Read, extend and atomically replace text files, such as the hosts file."""
+"""Read and extend text files."""
 
 from __future__ import annotations
 
-import contextlib
 import os
 from pathlib import Path
 
@@ -23,18 +22,3 @@ def append_text(path: Path, text: str, mode: int) -> None:
     handle = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_NOFOLLOW, mode)
     with os.fdopen(handle, "w", encoding="utf-8") as file:
         file.write(text)
-
-
-def replace_text(path: Path, text: str, mode: int) -> None:
-    """Replace a file atomically. Raises OSError."""
-    name = path.with_name(f".{path.name}.{os.urandom(6).hex()}")  # tempfile would slow every start
-    handle = os.open(name, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
-    try:
-        with os.fdopen(handle, "w", encoding="utf-8") as file:
-            file.write(text)
-            os.fchmod(file.fileno(), mode)
-        os.replace(name, path)
-    except BaseException:
-        with contextlib.suppress(OSError):
-            os.unlink(name)
-        raise

@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Final
 
 from ...console.errors import StartError
-from ...store.database import config_path
+from ...store import stored_files
 from ...system.durable_files import replacing
 from .records import EMPTY, MAX_RECORDS, Record, RecordMap, decode_first, encode, is_plausible
 
@@ -27,7 +27,7 @@ class ConfigFile:
     """The shared configuration file ``STORE.config``. With ``store`` None, nothing is persisted."""
 
     def __init__(self, store: Path | None) -> None:
-        self._path = store and config_path(store)
+        self._path = store and stored_files.CONFIG.beside(store)
         self.set_aside: Path | None = None  # where a corrupt file was moved
         self._saved: RecordMap | None = None  # None: the file may differ, or end in a part of a section
         self._size = 0  # of the file, as saved

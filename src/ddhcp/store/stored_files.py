@@ -1,0 +1,37 @@
+"""The files that a daemon keeps beside its lease store. Each has the store's name, followed by a suffix."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Literal, NamedTuple
+
+
+class StoredFile(NamedTuple):
+    """One kind of file.
+
+    ``is_durable``: whether each write is synced. The reader of any other file tolerates a lost or partial write.
+    ``backup``: how a backup copies the file while the daemon runs; None leaves the file out.
+    """
+
+    suffix: str
+    is_durable: bool
+    backup: Literal["bytes", "sqlite"] | None
+
+    def beside(self, store: Path) -> Path:
+        """Return the path of the file that belongs to this lease store."""
+        return store.with_name(store.name + self.suffix)
+
+
+LEASES = StoredFile("", is_durable=True, backup="sqlite")  # the store itself
+CONFIG = StoredFile(".config", is_durable=True, backup="bytes")  # the shared configuration
+DDNS = StoredFile(".ddns", is_durable=True, backup="sqlite")  # the names that may be in DNS
+FORMER_KEY = StoredFile(".former-key", is_durable=True, backup=None)  # a restore must not revive a revoked key
+ADDRESS = StoredFile(".address", is_durable=False, backup="bytes")  # this node's address in the registry
+ALERTS = StoredFile(".alerts", is_durable=False, backup="bytes")  # standing findings and unsent alerts
+DEVICES = StoredFile(".devices", is_durable=False, backup="bytes")  # the devices that are no longer new
+LOCK = StoredFile(".lock", is_durable=False, backup=None)  # held by the daemon
+NAMES = StoredFile(".names", is_durable=False, backup="bytes")  # when each client first used its name
+PARTNER = StoredFile(".partner", is_durable=False, backup="bytes")  # shows that even an emptied store had a partner
+REGISTERED = StoredFile(".registered", is_durable=False, backup="bytes")  # IPv6 addresses that clients chose
+
+ALL = (LEASES, CONFIG, DDNS, FORMER_KEY, ADDRESS, ALERTS, DEVICES, LOCK, NAMES, PARTNER, REGISTERED)
