@@ -30,9 +30,9 @@ from ddhcp.daemon.logs.catalogue import BY_NAME
 from ddhcp.daemon.names.ddns.journal import Journal
 from ddhcp.daemon.names.first_use import FirstUseTimes
 from ddhcp.daemon.process.former_key import FormerKey
-from ddhcp.daemon.setup import backup_file
 from ddhcp.daemon.shared_config.labels import label_of
 from ddhcp.settings import parse
+from ddhcp.setup import backup_file
 from ddhcp.store.database import SqliteStore
 from ddhcp.store.history import HistoryQuery, read_periods
 from support import public_names, releases
