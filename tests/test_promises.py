@@ -23,8 +23,8 @@ from ddhcp.core.policy import Policy
 from ddhcp.core.state.ledger_encoding import read_ledger
 from ddhcp.core.state.terms import LONGEST
 from ddhcp.daemon.alerts import known_devices, saved_state
-from ddhcp.daemon.api.findings import FINDINGS
-from ddhcp.daemon.api.registered_addresses import RegisteredAddresses
+from ddhcp.daemon.health.findings import FINDINGS
+from ddhcp.daemon.history.registered_addresses import RegisteredAddresses
 from ddhcp.daemon.http.openapi import description
 from ddhcp.daemon.logs.catalogue import BY_NAME
 from ddhcp.daemon.names.ddns.journal import Journal

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from ddhcp.core.authority import partners, standing, states, waits
-from ddhcp.daemon.api.waits import SUBJECTS
+from ddhcp.daemon.health.waits import SUBJECTS
 
 _NEW_CLIENTS = {
     partners.TOGETHER: "this server's free addresses",

@@ -16,7 +16,7 @@ import authority_states
 import block_states
 
 from ddhcp.core.policy import OWN_OPTIONS6
-from ddhcp.daemon.api.findings import CHECK_FINDINGS, STATUS_FINDINGS, Finding
+from ddhcp.daemon.health.findings import CHECK_FINDINGS, STATUS_FINDINGS, Finding
 from ddhcp.daemon.logs.catalogue import EVENTS, FIELD_SETS, LogEvent
 from ddhcp.dhcp6 import options as options6
 from ddhcp.settings.render import abbreviate, example, option_table, reference

@@ -9,7 +9,7 @@ from ddhcp.daemon.alerts.episodes import Episodes
 from ddhcp.daemon.alerts.impact import impact_of
 from ddhcp.daemon.alerts.messages import compose
 from ddhcp.daemon.alerts.outbox import MAX_PER_HOUR
-from ddhcp.daemon.api.health import finding
+from ddhcp.daemon.health.occurrences import finding
 from ddhcp.daemon.logs.event_log import EventLog
 from ddhcp.daemon.runtime.deferred import settled
 from ddhcp.settings import parse

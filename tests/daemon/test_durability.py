@@ -18,7 +18,7 @@ from ddhcp.core.records import StoredLease, StoredNode
 from ddhcp.ctl.join_token import dashboard_token
 from ddhcp.ctl.main import main as ddhcpctl
 from ddhcp.daemon.alerts import known_devices, saved_state
-from ddhcp.daemon.api import registered_addresses
+from ddhcp.daemon.history import registered_addresses
 from ddhcp.daemon.names.ddns.journal import Journal
 from ddhcp.daemon.names.ddns.records import Registration
 from ddhcp.daemon.process.former_key import FormerKey

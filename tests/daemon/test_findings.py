@@ -3,8 +3,8 @@
 import ast
 from pathlib import Path
 
-from ddhcp.daemon.api import findings
-from ddhcp.daemon.api.findings import CHECK_FINDINGS, FINDINGS, STATUS_FINDINGS
+from ddhcp.daemon.health import findings
+from ddhcp.daemon.health.findings import CHECK_FINDINGS, FINDINGS, STATUS_FINDINGS
 
 CATALOGUE = Path(findings.__file__)
 SOURCES = [text for path in CATALOGUE.parents[1].rglob("*.py") if "finding(" in (text := path.read_text())]

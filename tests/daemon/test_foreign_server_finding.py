@@ -11,7 +11,7 @@ from ddhcp.core import NodeConfig, Pool
 from ddhcp.core import events as e
 from ddhcp.core.membership.foreign_servers import MAX_SERVERS, MAX_WINS, WIN_LASTS_S
 from ddhcp.daemon.alerts.episodes import Episodes
-from ddhcp.daemon.api.rivals import rival_problems
+from ddhcp.daemon.health.rivals import rival_problems
 from ddhcp.dhcp import constants as c
 from ddhcp.dhcp6 import constants as c6
 from support.dhcp6 import NA, ia

@@ -19,11 +19,13 @@ from ddhcp.core.ipv6.holder import holder_key
 from ddhcp.core.ipv6.prefix import Prefix
 from ddhcp.core.ipv6.slots import slot_of
 from ddhcp.core.records import StoredHost, StoredPast
-from ddhcp.daemon.api import history, history_backfill, history_recorder
 from ddhcp.daemon.api.arguments import RequestError
-from ddhcp.daemon.api.history import History
-from ddhcp.daemon.api.history_recorder import PRUNE_INTERVAL_S, WRITE_INTERVAL_S, HistoryRecorder
 from ddhcp.daemon.cluster import messages as m
+from ddhcp.daemon.history import backfill as history_backfill
+from ddhcp.daemon.history import query as history
+from ddhcp.daemon.history import recorder as history_recorder
+from ddhcp.daemon.history.query import History
+from ddhcp.daemon.history.recorder import PRUNE_INTERVAL_S, WRITE_INTERVAL_S, HistoryRecorder
 from ddhcp.daemon.runtime.deferred import settled
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c

@@ -23,8 +23,8 @@ from ddhcp.core import Node, NodeConfig, Pool
 from ddhcp.core import events as e
 from ddhcp.daemon.api.arguments import RequestError
 from ddhcp.daemon.api.commands import Answer, Api
-from ddhcp.daemon.api.health import DaemonState
 from ddhcp.daemon.api.request_queue import RequestQueue
+from ddhcp.daemon.health.daemon_checks import DaemonState
 from ddhcp.daemon.http.access import Access
 from ddhcp.daemon.http.openapi import description
 from ddhcp.daemon.http.service import HttpServer

@@ -18,10 +18,10 @@ from ddhcp.core.ipv6.binding import Binding6
 from ddhcp.core.pool import FIRST_SLOT
 from ddhcp.core.records import StoredLease
 from ddhcp.core.state.lease import LEASED
-from ddhcp.daemon.api.rows import lease_row
 from ddhcp.daemon.cluster import messages
 from ddhcp.daemon.cluster.lease_details import FIELDS, lease_of
 from ddhcp.daemon.cluster.lease_responder import LeaseResponder
+from ddhcp.daemon.rows import lease_row
 from ddhcp.dhcp import keys
 from ddhcp.dhcp.keys import ia_identity
 from ddhcp.store.changes import pack, unpack

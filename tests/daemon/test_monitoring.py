@@ -15,7 +15,7 @@ from grafana_foundation_sdk.cog.plugins import register_default_plugins
 from grafana_foundation_sdk.models.dashboard import Dashboard
 
 from ddhcp.core import Node, NodeConfig, Pool
-from ddhcp.daemon.api.findings import FINDINGS, STATUS_FINDINGS
+from ddhcp.daemon.health.findings import FINDINGS, STATUS_FINDINGS
 from ddhcp.daemon.http.metrics import exposition
 from ddhcp.primitives.histogram import COMMIT_BOUNDS_S, HANDLING_BOUNDS_S, Histogram
 

@@ -9,8 +9,8 @@ import pytest
 
 from ddhcp.control_protocol import replies
 from ddhcp.control_protocol.commands import reply_types
-from ddhcp.daemon.api import check, redundancy, subnet_redundancy
 from ddhcp.daemon.api.declarations import COMMANDS, LEASE_STATES
+from ddhcp.daemon.health import check, redundancy, subnet_redundancy
 from ddhcp.daemon.http.queries import _sample
 from ddhcp.daemon.http.responses import response_of, schema_of
 from support.lived_in.network import DEVICES, HOME, SERVERS

@@ -17,7 +17,7 @@ from ddhcp.core.state.context import grace_period_s
 from ddhcp.core.views import WaitView
 from ddhcp.ctl import commands
 from ddhcp.daemon.api.arguments import RequestError
-from ddhcp.daemon.api.waits import describe_waits
+from ddhcp.daemon.health.waits import describe_waits
 from ddhcp.settings import failover
 from ddhcp.settings.value_types import BadValue
 from ddhcp.sim.disk import Disk

@@ -4,8 +4,8 @@ import shutil
 
 import pytest
 
-from ddhcp.daemon.api import registered_addresses as module
-from ddhcp.daemon.api.registered_addresses import RETRY_AFTER_S, SAVE_AFTER_S, RegisteredAddresses
+from ddhcp.daemon.history import registered_addresses as module
+from ddhcp.daemon.history.registered_addresses import RETRY_AFTER_S, SAVE_AFTER_S, RegisteredAddresses
 from ddhcp.daemon.runtime.deferred import Deferred, settled
 from support import releases
 from support.dhcp6 import Lan6

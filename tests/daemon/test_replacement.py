@@ -13,9 +13,9 @@ import pytest
 
 from ddhcp.core import Node
 from ddhcp.daemon.api.arguments import RequestError
-from ddhcp.daemon.api.redundancy import redundancy_problems
-from ddhcp.daemon.api.verdicts import declare_peer_down, retire_peer
+from ddhcp.daemon.api.failover_commands import declare_peer_down, retire_peer
 from ddhcp.daemon.cluster.evidence import ASK_EVERY_S, Evidence
+from ddhcp.daemon.health.redundancy import redundancy_problems
 from support.managed_lan6 import ManagedLan6, Server
 from support.virtual_lan import VirtualLan
 

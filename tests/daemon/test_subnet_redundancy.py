@@ -15,9 +15,9 @@ from hypothesis import strategies as st
 from ddhcp.core import events as e
 from ddhcp.core.policy import AddressRange, Network, Profile, Subnet, Subnet6
 from ddhcp.daemon.api.commands import Api
-from ddhcp.daemon.api.health import DaemonState
-from ddhcp.daemon.api.subnet_redundancy import EVIDENCE_LASTS_S
 from ddhcp.daemon.cluster import reports
+from ddhcp.daemon.health.daemon_checks import DaemonState
+from ddhcp.daemon.health.subnet_redundancy import EVIDENCE_LASTS_S
 from ddhcp.daemon.links.dhcp6_status import Dhcp6Status
 from ddhcp.daemon.links.examination import Results
 from ddhcp.daemon.links.own_addresses import OwnAddress

@@ -13,8 +13,8 @@ import pytest
 from ddhcp.console.errors import StartError
 from ddhcp.core import Node, Pool
 from ddhcp.core import events as e
-from ddhcp.daemon.api.subnets import subnet_problems, subnet_rows
 from ddhcp.daemon.core_config import node_config, pool_network
+from ddhcp.daemon.health.subnets import subnet_problems, subnet_rows
 from ddhcp.daemon.links.client_link import client_link
 from ddhcp.daemon.links.interfaces import Interface
 from ddhcp.settings.loader import parse

@@ -8,7 +8,7 @@ import pytest
 
 from ddhcp.console.errors import SettingsError
 from ddhcp.core import policy as core
-from ddhcp.daemon.api.rows import parse_mac
+from ddhcp.daemon.rows import parse_mac
 from ddhcp.settings import Settings, dhcp, parse, schema
 from ddhcp.settings.policy import make_policy
 

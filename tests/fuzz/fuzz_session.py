@@ -34,7 +34,7 @@ from ddhcp.core.policy import (
 from ddhcp.core.state.lease import LEASED, Lease
 from ddhcp.core.state.relation import relation
 from ddhcp.daemon.api.commands import Api
-from ddhcp.daemon.api.health import DaemonState
+from ddhcp.daemon.health.daemon_checks import DaemonState
 from ddhcp.daemon.logs.recent import RecentEvents
 from ddhcp.daemon.logs.setup import EventFormatter
 from ddhcp.daemon.names.exchange import NameExchange

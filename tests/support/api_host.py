@@ -9,7 +9,7 @@ from ipaddress import IPv4Address
 from ddhcp.core import NodeConfig, Pool
 from ddhcp.core import events as e
 from ddhcp.daemon.api.commands import API_VERSION, Answer, Api
-from ddhcp.daemon.api.health import DaemonState
+from ddhcp.daemon.health.daemon_checks import DaemonState
 from ddhcp.daemon.http.metrics import exposition
 from ddhcp.daemon.logs.recent import RecentEvents
 from ddhcp.dhcp import Message

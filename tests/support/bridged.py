@@ -10,8 +10,8 @@ import threading
 from ddhcp.core import Node
 from ddhcp.core import events as e
 from ddhcp.daemon.api.commands import Answer, Api
-from ddhcp.daemon.api.health import DaemonState
 from ddhcp.daemon.api.request_queue import RequestQueue
+from ddhcp.daemon.health.daemon_checks import DaemonState
 from ddhcp.daemon.logs.event_log import EventLog
 from support.shared_config import config_manager
 

@@ -13,13 +13,15 @@ from ddhcp.control_protocol.protocol import Command
 from ddhcp.core import effects as f
 from ddhcp.core import events as e
 from ddhcp.ctl import main as ctl
-from ddhcp.daemon.api import history, history_backfill, history_recorder
 from ddhcp.daemon.api.commands import Api
-from ddhcp.daemon.api.health import DaemonState
-from ddhcp.daemon.api.history import History
-from ddhcp.daemon.api.history_recorder import HistoryRecorder
 from ddhcp.daemon.api.request_queue import RequestQueue
 from ddhcp.daemon.control_socket import classic_output
+from ddhcp.daemon.health.daemon_checks import DaemonState
+from ddhcp.daemon.history import backfill as history_backfill
+from ddhcp.daemon.history import query as history
+from ddhcp.daemon.history import recorder as history_recorder
+from ddhcp.daemon.history.query import History
+from ddhcp.daemon.history.recorder import HistoryRecorder
 from ddhcp.daemon.http.access import Access
 from ddhcp.daemon.http.service import HttpServer
 from ddhcp.daemon.http.watched_files import Watched

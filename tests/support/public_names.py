@@ -13,8 +13,8 @@ from typing import cast
 from ddhcp.core import Node
 from ddhcp.ctl.main import build_parser as ctl
 from ddhcp.daemon.api.commands import Api, Host
-from ddhcp.daemon.api.findings import FINDINGS
 from ddhcp.daemon.cli import build_parser as daemon
+from ddhcp.daemon.health.findings import FINDINGS
 from ddhcp.daemon.http.openapi import description
 from ddhcp.daemon.logs.catalogue import BY_NAME
 from ddhcp.daemon.logs.recent import RecentEvents

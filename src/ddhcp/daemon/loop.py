@@ -28,9 +28,6 @@ from ..store.contents import StoreContents
 from ..store.database import Store
 from ..store.writer import Writer
 from ..system.clock import boot_time, wall_minus_boot
-from .api.history import History
-from .api.history_recorder import HistoryRecorder
-from .api.registered_addresses import RegisteredAddresses
 from .api.request_queue import RequestQueue
 from .cluster.group_check import GroupCheck
 from .cluster.legacy_reservations import migrate_hosts
@@ -38,6 +35,9 @@ from .control_socket.handler import ControlHandler
 from .control_socket.server import ControlSocket
 from .core_config import for_mesh, network_mismatches, network_warnings
 from .effect_runner import EffectRunner
+from .history.query import History
+from .history.recorder import HistoryRecorder
+from .history.registered_addresses import RegisteredAddresses
 from .hooks import Hooks
 from .links.client_link import ClientSockets
 from .links.examination import Examination, Results

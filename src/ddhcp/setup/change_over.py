@@ -18,8 +18,8 @@ from typing import TYPE_CHECKING
 
 from ..console.errors import StartError
 from ..ctl.daemon_client import Object
-from ..daemon.api.findings import FAILING
-from ..daemon.api.health import counted, listed
+from ..daemon.health.findings import FAILING
+from ..daemon.health.occurrences import counted, listed
 from ..daemon.http.acceptor import Acceptor
 from ..daemon.links.interfaces import Interface
 from ..daemon.process.service_user import SYSTEMD

@@ -22,8 +22,8 @@ from ..control_protocol import commands
 from ..ctl import join_token
 from ..ctl.connection import CtlError
 from ..ctl.key_commands import new_secret
-from ..daemon.api.findings import FAILING
-from ..daemon.api.subnet_redundancy import UNREADY
+from ..daemon.health.findings import FAILING
+from ..daemon.health.subnet_redundancy import UNREADY
 from ..daemon.links.interfaces import get_interface, interface_with_address
 from ..daemon.process.swarm_keys import signing_secret
 from ..daemon.shared_config import document

@@ -15,8 +15,8 @@ from ..console.errors import StartError
 from ..control_protocol import commands
 from ..ctl.connection import CtlError
 from ..ctl.formatting import safe
-from ..daemon.api.local_settings import ON
 from ..daemon.cluster.alert_urls import decrypt
+from ..daemon.health.local_settings import ON
 from ..daemon.process.swarm_keys import signing_secret
 from ..daemon.shared_config import document
 from ..settings import failover, load, names, schema

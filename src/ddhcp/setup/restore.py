@@ -18,7 +18,7 @@ from ..console.durations import duration
 from ..console.errors import StartError
 from ..core.state.lease import LEASED
 from ..ctl.formatting import safe
-from ..daemon.api.health import counted, listed
+from ..daemon.health.occurrences import counted, listed
 from ..daemon.shared_config import document
 from ..daemon.shared_config.entries import DENY, RESERVATION
 from ..daemon.shared_config.records import EMPTY

@@ -14,7 +14,7 @@ from ..control_protocol.replies import KeyRotated
 from ..ctl import join_token
 from ..ctl.formatting import safe
 from ..ctl.key_commands import new_secret
-from ..daemon.api.health import counted, listed
+from ..daemon.health.occurrences import counted, listed
 from ..daemon.http.tokens import read_tokens
 from ..daemon.process.former_key import FormerKey
 from ..daemon.process.swarm_keys import key_files, signing_secret

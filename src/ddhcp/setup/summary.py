@@ -13,9 +13,9 @@ from ..control_protocol import commands
 from ..ctl import join_token
 from ..ctl.daemon_client import Object
 from ..ctl.formatting import safe
-from ..daemon.api.findings import FAILING
-from ..daemon.api.health import counted, listed
-from ..daemon.api.subnet_redundancy import REDUNDANT
+from ..daemon.health.findings import FAILING
+from ..daemon.health.occurrences import counted, listed
+from ..daemon.health.subnet_redundancy import REDUNDANT
 from ..daemon.process.start_notes import dashboard_url
 from ..daemon.process.swarm_keys import signing_secret
 from ..settings import Settings, names, schema

@@ -11,8 +11,8 @@ from ddhcp.core.policy import AddressRange, ClientClass, Network, Policy, Profil
 from ddhcp.core.pool import Pool
 from ddhcp.core.state.ledger import MAX_ROWS
 from ddhcp.core.state.ledger_encoding import read_ledger, write_ledger
-from ddhcp.daemon.api.verdicts import retire_peer
-from ddhcp.daemon.api.waits import takeover_text
+from ddhcp.daemon.api.failover_commands import retire_peer
+from ddhcp.daemon.health.waits import takeover_text
 from ddhcp.store.backup import rollback_rows
 from support.newcomers import NEW, after_service_alone, after_unheard_leases, perform, reserve
 from support.virtual_lan import LEASE_S, RANGE_SIZE, VirtualLan, mac

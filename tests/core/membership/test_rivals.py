@@ -10,7 +10,7 @@ import pytest
 from ddhcp.core import Node, Pool, dotted
 from ddhcp.core import events as e
 from ddhcp.core.membership.rivals import MAX_RIVALS, MAX_UNANSWERED, REJECTION_LASTS_S, SELECTION_LASTS_S
-from ddhcp.daemon.api.rivals import rival_problems
+from ddhcp.daemon.health.rivals import rival_problems
 from ddhcp.dhcp import constants as c
 from ddhcp.sim.disk import Disk
 from ddhcp.swarm import Key, KeyRing, SwarmCodec

@@ -6,9 +6,9 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 from typing import Final
 
-from ..api.findings import FAILING, FINDINGS
-from ..api.health import Problem
-from ..api.muted import UNKNOWN_WHILE_MUTED
+from ..health.findings import FAILING, FINDINGS
+from ..health.muted import UNKNOWN_WHILE_MUTED
+from ..health.occurrences import Problem
 
 RELEARN_S: Final = 90.0  # after a restart, in which the evidence for a standing finding returns
 NEW_DEVICE: Final = "new-device"  # the name of the one alert that is no finding, and so never ends

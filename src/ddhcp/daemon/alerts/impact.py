@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from ..api.findings import FAILING
-from ..api.health import Problem, listed
+from ..health.findings import FAILING
+from ..health.occurrences import Problem, listed
 
 # A partner makes up for these. At the level FAILING, they stop all of this server's service.
 _OF_THIS_SERVER: Final = {"store-failing", "rebuilding", "client-link-down", "policy-missing"}

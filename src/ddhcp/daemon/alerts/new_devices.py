@@ -32,9 +32,9 @@ from ...core.state.decision_log import DISCOVERED_WITHIN_S, MAX_NAME_BYTES
 from ...core.state.limits import remember
 from ...primitives.identifiers import NodeIdentity
 from ...settings import Settings, schema
-from ..api.rows import ETHERNET_SIZE, holder_text, mac_text
 from ..cluster.evidence import Evidence
 from ..cluster.reports import NO_DEVICE_NEWS, DeviceNews, DevicePage, KnownDevice, age
+from ..rows import ETHERNET_SIZE, holder_text, mac_text
 from ..runtime.deferred import Deferred
 from . import known_devices
 from .known_devices import KNOWN_FOR_S, RESOLUTION_S, KnownDevices, NewDevice

@@ -9,7 +9,7 @@ from typing import Final
 
 from ...store import stored_files
 from ...system.durable_files import replacing
-from ..api.findings import FINDINGS
+from ..health.findings import FINDINGS
 from ..runtime.files import read_text
 from .episodes import NEW_DEVICE, Alert
 

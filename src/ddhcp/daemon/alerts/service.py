@@ -17,9 +17,9 @@ from ...settings import Settings, schema
 from ...store import stored_files
 from ...system.clock import boot_time
 from ..api.arguments import RequestError
-from ..api.findings import FINDINGS
-from ..api.health import Problem, finding
-from ..api.redundancy import label
+from ..health.findings import FINDINGS
+from ..health.occurrences import Problem, finding
+from ..health.redundancy import label
 from ..hooks import Hooks
 from ..logs.event_log import EventLog
 from ..runtime.deferred import Deferred

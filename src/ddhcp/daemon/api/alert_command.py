@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import TYPE_CHECKING, Protocol
 
+from ..health.occurrences import Problem
 from ..runtime.deferred import Deferred, settled
 from .arguments import RequestError
-from .health import Problem
 
 if TYPE_CHECKING:
     from ...control_protocol.replies import AlertsTested

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from ipaddress import AddressValueError, IPv4Address
 from typing import Any
 
-from .rows import ETHERNET_SIZE, parse_mac
+from ..rows import ETHERNET_SIZE, parse_mac
 
 MAX_SEARCH = 64  # characters
 MAX_NUMBER = 1 << 53  # larger integers lose precision in some JSON parsers

@@ -16,6 +16,7 @@ from ...primitives.identifiers import Address, NodeIdentity
 from ...settings import dhcp
 from ..cluster.dispatcher import ClusterDispatcher
 from ..cluster.messages import Client
+from ..rows import binding_fields, hostname_text, mac_text, node_text
 from ..runtime.deferred import Deferred, both, settled
 from ..shared_config import edits, labels
 from ..shared_config.entries import DENY
@@ -32,7 +33,6 @@ from .delays import release_warning
 from .families import leasable_argument
 from .host_arguments import device_argument, host_argument, label_argument, reserved_argument, subnet_argument
 from .reservation_list import ReservationList
-from .rows import binding_fields, hostname_text, mac_text, node_text
 
 if TYPE_CHECKING:
     from ...control_protocol import replies

@@ -21,10 +21,10 @@ from ..cluster.dispatcher import ClusterDispatcher
 from ..cluster.lease_details import lease_of
 from ..cluster.lease_query import ReportedLease
 from ..cluster.messages import UNKNOWN_S
+from ..rows import ETHERNET_SIZE, address_text, hostname_text, lease_row
 from ..runtime.deferred import Deferred
 from .families import cursor_text
 from .lease_list import LeaseList
-from .rows import ETHERNET_SIZE, address_text, hostname_text, lease_row
 
 if TYPE_CHECKING:
     from ...control_protocol import replies

@@ -28,8 +28,14 @@ from ...settings.addresses import read_ipv4
 from ...system.clock import boot_time
 from ..cluster.dispatcher import ClusterDispatcher
 from ..cluster.reports import Complaint
+from ..health.findings import FAILING
+from ..health.local_settings import Tokens, describe
+from ..health.occurrences import Problem
+from ..health.subnet_redundancy import SubnetRedundancy
+from ..health.subnets import subnet_rows
 from ..host_names import HostNames
 from ..logs.recent import RecentEvents
+from ..rows import address_text, block_row, parse_mac, peer_row
 from ..runtime.deferred import Deferred
 from .alert_command import AlertSender, send_test_alert
 from .arguments import (
@@ -38,28 +44,17 @@ from .arguments import (
     RequestError,
     int_argument,
 )
+from .failover_commands import declare_peer_down, end_waits, retire_peer
 from .families import asks_for_ipv6, cursor_argument, cursor_text, leasable_argument, prefix_argument
-from .findings import FAILING
-from .health import Problem
 from .host import Host
 from .key_command import rotate_key
 from .lease_list import LeaseList
-from .local_settings import Tokens, describe
 from .option_commands import OptionCommands
-from .rows import (
-    address_text,
-    block_row,
-    parse_mac,
-    peer_row,
-)
 from .status import StatusReport
-from .subnet_redundancy import SubnetRedundancy
-from .subnets import subnet_rows
-from .verdicts import declare_peer_down, end_waits, retire_peer
 
 if TYPE_CHECKING:
     from ...control_protocol import replies
-    from .check import Check
+    from ..health.check import Check
     from .client_commands import ClientCommands
     from .client_list import ClientList
     from .config_commands import ConfigCommands
@@ -169,7 +164,7 @@ class Api:
 
     @cached_property
     def _check(self) -> Check:
-        from .check import Check
+        from ..health.check import Check
 
         return Check(self._node, self.cluster.evidence, self._redundancy, self.findings, self._clock)
 
@@ -272,7 +267,7 @@ class Api:
         judged = {network: each.as_json(now) for network, each in self._redundancy.judgements(now).items()}
         rows6 = []
         if node.config.policy.subnets6:
-            from .dhcp6.subnets import subnet6_rows
+            from ..health.subnets6 import subnet6_rows
 
             rows6 = subnet6_rows(node, judged, now)
         return {"subnets": subnet_rows(node, judged, now), "subnets6": rows6}

@@ -19,6 +19,9 @@ from ...settings.options6 import DNS_SERVERS
 from ...settings.value_types import excerpt
 from ..cluster.confirmation import CONFIRMED, Confirmations, PeerResult
 from ..cluster.evidence import Evidence
+from ..health.config_status import HOST_KEYS, config_status
+from ..health.subnets import node_name
+from ..rows import address_text
 from ..runtime.deferred import Deferred, both, settled
 from ..shared_config import change_log, document, edits, entries, labels
 from ..shared_config.change_log import Change, Difference, Origin
@@ -31,10 +34,7 @@ from .arguments import (
     Arguments,
     RequestError,
 )
-from .config_status import HOST_KEYS, config_status
 from .delays import Effects, edit_warning, effects_of
-from .rows import address_text
-from .subnets import node_name
 from .upload import Upload
 
 if TYPE_CHECKING:

@@ -23,12 +23,12 @@ from ...core.pool import FIRST_SLOT
 from ...core.state.address_plan import AddressPlan
 from ...core.views import ReplicaPeerView
 from ...primitives.identifiers import Address, ScopeNumber
+from ..health.occurrences import counted, listed
+from ..health.redundancy import label, labels
+from ..health.remedies import Remedy
+from ..health.waits import advice, describe_waits, running_waits
+from ..rows import address_text, leased_text
 from .applied_config import AppliedConfig
-from .health import counted, listed
-from .redundancy import label, labels
-from .remedies import Remedy
-from .rows import address_text, leased_text
-from .waits import advice, describe_waits, running_waits
 
 MAX_FORECASTS: Final = 2000  # new reservations of one edit; each takes time in the main loop
 

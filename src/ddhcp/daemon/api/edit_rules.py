@@ -19,10 +19,10 @@ from ...settings import dhcp, failover
 from ...settings.families import is_inside
 from ...settings.value_types import excerpt
 from ...swarm import MAX_NAME_BYTES
+from ..health.occurrences import listed
 from ..shared_config.entries import RESERVATION, is_equivalent, reserved_address, try_parse
 from ..shared_config.records import IPV6, Changes, Values
 from .arguments import RequestError
-from .health import listed
 
 _SUBNET: Final = f"{dhcp.SUBNET.name} "
 

@@ -19,9 +19,9 @@ from ...core.state.decision_log import Decision
 from ...core.views import BlockView, Totals
 from ...dhcp import keys
 from ...primitives.identifiers import NO_ADDRESS, Address, BlockIndex
-from .health import listed
-from .rows import address_text, block_row, holder_text, mac_text, node_text
-from .waits import why_reserved_is_withheld, why_withheld
+from ..health.occurrences import listed
+from ..health.waits import why_reserved_is_withheld, why_withheld
+from ..rows import address_text, block_row, holder_text, mac_text, node_text
 
 if TYPE_CHECKING:
     from ...control_protocol import replies

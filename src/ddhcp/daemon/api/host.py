@@ -5,12 +5,12 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Protocol
 
 from ...core import events as e
+from ..health.daemon_checks import DaemonState
 from ..runtime.deferred import Deferred
 from ..shared_config.manager import ConfigManager
 from .arguments import (
     Arguments,
 )
-from .health import DaemonState
 
 if TYPE_CHECKING:
     from ...control_protocol import replies

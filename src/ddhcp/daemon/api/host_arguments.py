@@ -13,9 +13,9 @@ from ...settings.addresses6 import is_ipv6
 from ...settings.labels import read_label
 from ...settings.options import is_option
 from ...settings.value_types import MAX_TEXT, BadValue, excerpt
+from ..rows import HOST_FIELDS
 from ..shared_config.edits import HostEdit, Network, Reserved
 from .arguments import MAX_SEARCH, Arguments, RequestError, address_argument, mac_argument, string_argument
-from .rows import HOST_FIELDS
 
 _EMPTY: Final[tuple[object, ...]] = ("", [], {})
 

@@ -8,10 +8,10 @@ from ...core import Node
 from ...primitives.identifiers import NodeIdentity
 from ..cluster.key_rotation import KeyRotation
 from ..cluster.messages import KeyReply, KeyStep
+from ..health.occurrences import Problem, finding
+from ..rows import node_text
 from ..runtime.deferred import Deferred, settled
 from .arguments import RequestError
-from .health import Problem, finding
-from .rows import node_text
 
 if TYPE_CHECKING:
     from ...control_protocol.replies import KeyRotated

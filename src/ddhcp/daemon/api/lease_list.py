@@ -13,7 +13,7 @@ from ...core.records import StoredLease
 from ...dhcp import keys
 from ...primitives.identifiers import NO_PEER
 from ..host_names import HostNames
-from .rows import ETHERNET_SIZE, binding_fields, hostname_text, lease_row
+from ..rows import ETHERNET_SIZE, binding_fields, hostname_text, lease_row
 
 if TYPE_CHECKING:
     from ...control_protocol import replies

@@ -45,7 +45,7 @@ class OptionCommands:
         """Return the options that the clients of each network get."""
         options, networks6 = self._node.options(), []
         if self._node.config.policy.subnets6:
-            from .dhcp6.subnets import option_rows
+            from ..health.subnets6 import option_rows
 
             networks6 = option_rows(self._node, self._clock())
         return {

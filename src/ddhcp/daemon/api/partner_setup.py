@@ -11,10 +11,10 @@ from ...primitives.identifiers import NO_PEER, NodeIdentity
 from ...settings import schema
 from ..cluster.dispatcher import ClusterDispatcher
 from ..cluster.evidence import Dated
+from ..health.local_settings import ON, values_in
+from ..health.subnets import node_name
+from ..rows import address_text
 from ..runtime.deferred import Deferred
-from .local_settings import ON, values_in
-from .rows import address_text
-from .subnets import node_name
 
 if TYPE_CHECKING:
     from ...control_protocol import replies

@@ -6,10 +6,10 @@ from typing import TYPE_CHECKING
 
 from ...core import Node
 from ...core.state.decision_log import Decision
+from ..rows import hostname_text, mac_text
 from .arguments import Arguments
 from .dhcp6.explain import reason_text6
 from .explain import reason_text
-from .rows import hostname_text, mac_text
 
 if TYPE_CHECKING:
     from ...control_protocol import replies

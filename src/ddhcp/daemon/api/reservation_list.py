@@ -21,7 +21,9 @@ from ...primitives.identifiers import Address
 from ...settings import dhcp
 from ...settings.addresses import read_ipv4, read_mac
 from ...settings.labels import LABELS
+from ..health.waits import why_reserved_is_withheld
 from ..logs.recent import RecentEvents
+from ..rows import ETHERNET_SIZE, host_fields, hostname_text, mac_text, reservation_row
 from ..shared_config import labels
 from ..shared_config.edits import Network
 from ..shared_config.entries import DENY, RESERVATION, reserved_address
@@ -30,8 +32,6 @@ from ..shared_config.manager import ConfigManager
 from ..shared_config.records import IPV6, LABEL
 from .arguments import RequestError
 from .edit_rules import as_reserved
-from .rows import ETHERNET_SIZE, host_fields, hostname_text, mac_text, reservation_row
-from .waits import why_reserved_is_withheld
 
 if TYPE_CHECKING:
     from ...control_protocol import replies

@@ -8,25 +8,24 @@ from ... import __version__, build
 from ...core import Node
 from ...core.views import PeerView
 from ..cluster.dispatcher import ClusterDispatcher
+from ..health.config_status import config_problems, config_status
+from ..health.daemon_checks import problems
+from ..health.findings import FAILING
+from ..health.local_settings import setting_problems
+from ..health.muted import known_while_muted
+from ..health.occurrences import Problem, worst_level
+from ..health.own_address import own_address_problems
+from ..health.redundancy import is_off, redundancy_problems, redundancy_status
+from ..health.rivals import rival_problems
+from ..health.stop_safety import stop_safety
+from ..health.subnet_redundancy import SubnetRedundancy
+from ..health.subnets import disagreements, subnet_problems
+from ..health.unserved_clients import service_problems
 from ..logs.recent import RecentEvents
+from ..rows import address_text
 from .alert_command import AlertSender
-from .config_status import config_problems, config_status
-from .findings import FAILING
-from .health import Problem, problems, worst_level
 from .host import Host
 from .key_command import rotation_problems
-from .local_settings import setting_problems
-from .muted import known_while_muted
-from .own_address import own_address_problems
-from .redundancy import is_off, redundancy_problems, redundancy_status
-from .rivals import rival_problems
-from .rows import (
-    address_text,
-)
-from .service import service_problems
-from .stop_safety import stop_safety
-from .subnet_redundancy import SubnetRedundancy
-from .subnets import disagreements, subnet_problems
 
 if TYPE_CHECKING:
     from ...control_protocol import replies
@@ -71,7 +70,7 @@ class StatusReport:
         found += [*service_problems(node, redundancy, now), *redundancy_problems(redundancy)]
         ipv6 = None
         if totals.ipv6 is not None:
-            from .dhcp6.status import ignored_clients, ipv6_status
+            from ..health.status6 import ignored_clients, ipv6_status
 
             ipv6, ipv6_problems = ipv6_status(node, totals.ipv6, daemon.dhcp6.routes, redundancy, now)
             found += [*ipv6_problems, *ignored_clients(node, self._recent, now)]

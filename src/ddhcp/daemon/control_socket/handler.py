@@ -13,9 +13,9 @@ from ...core import events as e
 from ...system.clock import boot_time
 from ..api.arguments import Answer, Arguments
 from ..api.commands import Api
-from ..api.health import DaemonState
 from ..api.option_commands import check_option
 from ..effect_runner import EffectRunner
+from ..health.daemon_checks import DaemonState
 from ..hooks import Hooks
 from ..links.links import Links
 from ..links.own_addresses import OwnAddresses

@@ -13,9 +13,9 @@ from prometheus_client.registry import Collector
 
 from ...control_protocol import replies
 from ...primitives.histogram import Histogram
-from ..api.findings import FAILING, STATUS_FINDINGS
-from ..api.redundancy import PHASES
-from ..api.subnet_redundancy import UNUSED
+from ..health.findings import FAILING, STATUS_FINDINGS
+from ..health.redundancy import PHASES
+from ..health.subnet_redundancy import UNUSED
 
 CONTENT_TYPE = CONTENT_TYPE_LATEST
 

@@ -10,7 +10,7 @@ from importlib.util import find_spec
 
 from .privileges import Identity
 
-_PACKAGES = ("core", "dhcp6", "settings", "daemon.api", "daemon.links")
+_PACKAGES = ("core", "dhcp6", "settings", "daemon.api", "daemon.health", "daemon.links")
 _MODULES = (
     "difflib",
     "tomllib",

@@ -21,11 +21,11 @@ from ....core.state.blocks import BlockState
 from ....core.state.decision_log import Decision
 from ....core.state.relation import is_listed6
 from ....primitives.identifiers import Address
+from ...health.occurrences import listed
+from ...health.waits import why_reserved_is_withheld, why_withheld
+from ...rows import mac_text, node_text
 from ..arguments import RequestError
 from ..explain import OUTCOMES, decision_fields, decisions_for_address, describe_decision, describe_lease, reason_text
-from ..health import listed
-from ..rows import mac_text, node_text
-from ..waits import why_reserved_is_withheld, why_withheld
 
 if TYPE_CHECKING:
     from ....control_protocol import replies

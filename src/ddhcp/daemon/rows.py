@@ -7,26 +7,26 @@ from collections.abc import Mapping
 from ipaddress import IPv4Address
 from typing import TYPE_CHECKING, Any, Final
 
-from ...control_protocol import client_ids
-from ...control_protocol.classic_responses import STATE_NAMES
-from ...core import Pool, dotted
-from ...core.identity import peer
-from ...core.inspection.tables import Inspection
-from ...core.ipv6.binding import Binding6
-from ...core.ipv6.prefix import Prefix
-from ...core.policy import Reservation
-from ...core.pool import FIRST_SLOT
-from ...core.records import StoredLease
-from ...core.views import BlockView, PeerView, Sighting
-from ...dhcp import keys
-from ...primitives.identifiers import NO_PEER, Address, NodeIdentity
-from ...settings import Setting, dhcp
-from ...settings.addresses import read_mac
-from ...settings.options6 import ipv6_servers
-from ...settings.render import to_toml_value
+from ..control_protocol import client_ids
+from ..control_protocol.classic_responses import STATE_NAMES
+from ..core import Pool, dotted
+from ..core.identity import peer
+from ..core.inspection.tables import Inspection
+from ..core.ipv6.binding import Binding6
+from ..core.ipv6.prefix import Prefix
+from ..core.policy import Reservation
+from ..core.pool import FIRST_SLOT
+from ..core.records import StoredLease
+from ..core.views import BlockView, PeerView, Sighting
+from ..dhcp import keys
+from ..primitives.identifiers import NO_PEER, Address, NodeIdentity
+from ..settings import Setting, dhcp
+from ..settings.addresses import read_mac
+from ..settings.options6 import ipv6_servers
+from ..settings.render import to_toml_value
 
 if TYPE_CHECKING:
-    from ...control_protocol import replies
+    from ..control_protocol import replies
 
 UNKNOWN = bytes(16)
 ETHERNET_SIZE = 6

@@ -14,10 +14,10 @@ from ...core.inspection.redundancy import UNCONFIRMED
 from ...core.inspection.tables import Inspection
 from ...core.views import RedundancyView, ReplicaPeerView, WaitView
 from ...primitives.identifiers import Address
-from .health import MAX_NAMED, Problem, finding, listed
+from ..rows import address_text, leased_text, node_text
 from .muted import MUTED
+from .occurrences import MAX_NAMED, Problem, finding, listed
 from .remedies import Remedy
-from .rows import address_text, leased_text, node_text
 
 if TYPE_CHECKING:
     from ...control_protocol import replies

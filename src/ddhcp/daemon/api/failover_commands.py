@@ -16,12 +16,12 @@ from ...core.views import ReplicaPeerView
 from ...primitives.identifiers import NodeIdentity
 from ..cluster.evidence import Evidence
 from ..cluster.reports import Absentee
+from ..health.muted import MUTED
+from ..health.occurrences import MAX_NAMED
+from ..health.redundancy import label, labels, takeover_needs, wait_s
+from ..health.waits import verdict_text, wait_rows
+from ..rows import address_text
 from .arguments import Arguments, RequestError
-from .health import MAX_NAMED
-from .muted import MUTED
-from .redundancy import label, labels, takeover_needs, wait_s
-from .rows import address_text
-from .waits import verdict_text, wait_rows
 
 if TYPE_CHECKING:
     from ...control_protocol import replies

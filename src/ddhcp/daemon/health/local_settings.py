@@ -14,7 +14,7 @@ from ..cluster.evidence import Evidence
 from ..cluster.reports import LocalSetting, Report
 from ..shared_config.manager import ConfigManager
 from .config_status import HOST_KEYS
-from .health import Problem, counted, finding, listed
+from .occurrences import Problem, counted, finding, listed
 from .subnets import node_name
 
 ON: Final = "on"

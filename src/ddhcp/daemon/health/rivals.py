@@ -8,7 +8,7 @@ from ...core import Node, dotted
 from ...core.membership.foreign_servers import MAX_WINS, ForeignServerView, server_text
 from ...core.membership.rivals import RivalView
 from .device_names import device_text
-from .health import MAX_NAMED, Problem, counted, finding, listed
+from .occurrences import MAX_NAMED, Problem, counted, finding, listed
 
 _PORTS = "UDP ports 1234 and 1235"
 _ROUTED_PORT = "UDP port 1236 (swarm.routed-port)"

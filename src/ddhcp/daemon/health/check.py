@@ -14,7 +14,7 @@ from ..cluster.reports import Offered, Trial
 from ..links.other_servers import THIS_MACHINE
 from ..runtime.deferred import Deferred
 from .findings import FAILING, WARNING
-from .health import MAX_NAMED, Problem, finding, listed, worst_level
+from .occurrences import MAX_NAMED, Problem, finding, listed, worst_level
 from .subnet_redundancy import Judgement, SubnetRedundancy, is_from
 from .subnets import node_name
 

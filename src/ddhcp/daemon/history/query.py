@@ -16,16 +16,16 @@ from ...core.ipv6.holder import read_holder
 from ...core.pool import FIRST_SLOT
 from ...primitives.identifiers import NodeIdentity
 from ...store.history import LATEST, MAX_ROWS, HistoryQuery, HistoryRow, last_entry_before, read_periods
+from ..api.arguments import Arguments, RequestError
+from ..api.families import prefix_argument
 from ..cluster.dispatcher import ClusterDispatcher
 from ..cluster.history_exchange import Histories
+from ..rows import ETHERNET_SIZE, address_text, binding_fields, hostname_text, mac_text, parse_mac
 from ..runtime.deferred import Deferred, both, settled
 from ..runtime.one_at_a_time import OneAtATime
-from .arguments import Arguments, RequestError
-from .families import prefix_argument
-from .history_backfill import HistoryBackfill
-from .history_periods import Period, combined
-from .history_recorder import HistoryRecorder
-from .rows import ETHERNET_SIZE, address_text, binding_fields, hostname_text, mac_text, parse_mac
+from .backfill import HistoryBackfill
+from .periods import Period, combined
+from .recorder import HistoryRecorder
 
 if TYPE_CHECKING:
     from ...control_protocol import replies

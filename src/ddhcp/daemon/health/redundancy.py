@@ -13,10 +13,10 @@ from ...core.authority.standing import DEMOTED
 from ...core.inspection.redundancy import RECOVERING, UNCONFIRMED
 from ...core.views import RedundancyView, ReplicaPeerView
 from ...primitives.identifiers import NodeIdentity
-from .health import Problem, finding, listed
+from ..rows import address_text
 from .muted import MUTED
+from .occurrences import Problem, finding, listed
 from .remedies import Remedy
-from .rows import address_text
 from .waits import time_left, wait_problems, wait_rows
 
 if TYPE_CHECKING:

@@ -22,7 +22,7 @@ from ...dhcp import suboptions
 from ...primitives.identifiers import Address, NodeIdentity
 from ...store.history import HistoryRow
 from ..host_names import HostNames
-from .rows import ETHERNET_SIZE
+from ..rows import ETHERNET_SIZE
 
 WRITE_INTERVAL_S: Final = 600.0  # minimum interval between history writes for a renewing client
 PRUNE_INTERVAL_S: Final = 3600.0

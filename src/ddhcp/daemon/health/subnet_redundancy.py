@@ -19,8 +19,8 @@ from ...primitives.identifiers import NO_PEER, NodeIdentity
 from ...settings import Settings, dhcp
 from ..cluster.evidence import SETTLE_S, TRIAL_S, Dated, Evidence
 from ..cluster.reports import NEVER, Answer, SubnetReport
-from .health import MAX_NAMED, Problem, counted, finding, listed
 from .muted import MUTED
+from .occurrences import MAX_NAMED, Problem, counted, finding, listed
 from .subnets import node_name
 
 if TYPE_CHECKING:

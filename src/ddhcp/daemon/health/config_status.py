@@ -8,7 +8,7 @@ from ...core import Node
 from ..shared_config import entries
 from ..shared_config.manager import ConfigManager
 from ..shared_config.records import IPV6
-from .health import Problem, finding
+from .occurrences import Problem, finding
 
 if TYPE_CHECKING:
     from ...control_protocol import replies

@@ -10,8 +10,8 @@ from ...core.inspection.room import Room
 from ...core.pool import dotted
 from ...core.views import RedundancyView
 from ...primitives.identifiers import NodeIdentity
-from .health import MAX_NAMED, Problem, counted, finding, listed
-from .rows import address_text
+from ..rows import address_text
+from .occurrences import MAX_NAMED, Problem, counted, finding, listed
 from .waits import ended_wait_text
 
 if TYPE_CHECKING:

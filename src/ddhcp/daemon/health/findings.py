@@ -16,7 +16,7 @@ FAILING: Final = "failing"
 
 @dataclass(frozen=True, slots=True)
 class Finding:
-    """The definition of a finding. :func:`.health.finding` reports an occurrence, with its particulars."""
+    """The definition of a finding. :func:`.occurrences.finding` reports an occurrence, with its particulars."""
 
     name: str
     title: str

@@ -17,7 +17,7 @@ from ..cluster.config_sync import SMALL_SWARM
 from ..cluster.dispatcher import ClusterDispatcher
 from ..cluster.requests import Outcome
 from ..runtime.deferred import Deferred, settled
-from .history_recorder import HistoryRecorder
+from .recorder import HistoryRecorder
 
 CHECK_INTERVAL_S: Final = 10.0
 MAX_RETRY_S: Final = 3600.0  # a node of version 0.3 never answers

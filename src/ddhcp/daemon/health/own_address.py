@@ -9,7 +9,7 @@ from itertools import islice
 from ...core import Node
 from ...primitives.identifiers import Address
 from ..links.own_addresses import OwnAddress
-from .health import MAX_NAMED, Problem, finding
+from .occurrences import MAX_NAMED, Problem, finding
 
 
 def own_address_problems(node: Node, addresses: Sequence[OwnAddress]) -> Iterator[Problem]:

@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING
 
-from ....core import Node
-from ....core.inspection.subnets6 import PoolUsage
-from ....core.ipv6.prefix import address_text
-from ....dhcp6.constants import OPT_DNS_SERVERS
-from ..subnets import node_name
+from ...core import Node
+from ...core.inspection.subnets6 import PoolUsage
+from ...core.ipv6.prefix import address_text
+from ...dhcp6.constants import OPT_DNS_SERVERS
+from .subnets import node_name
 
 if TYPE_CHECKING:
-    from ....control_protocol import replies
+    from ...control_protocol import replies
 
 _ADDRESS_SIZE = 16
 

@@ -6,18 +6,18 @@ import time
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from ....core import Node
-from ....core.inspection.prefix_pools import prefix_pool_faults
-from ....core.ipv6.prefix import BITS
-from ....core.views import RedundancyView, SlotTotals
-from ...logs.recent import RecentEvents
-from ..health import MAX_NAMED, Problem, finding, listed
-from ..service import service_problems
-from ..subnets import exhaustion
-from .subnets import usage_fields
+from ...core import Node
+from ...core.inspection.prefix_pools import prefix_pool_faults
+from ...core.ipv6.prefix import BITS
+from ...core.views import RedundancyView, SlotTotals
+from ..logs.recent import RecentEvents
+from .occurrences import MAX_NAMED, Problem, finding, listed
+from .subnets import exhaustion
+from .subnets6 import usage_fields
+from .unserved_clients import service_problems
 
 if TYPE_CHECKING:
-    from ....control_protocol import replies
+    from ...control_protocol import replies
 
 IGNORED_WITHIN_S = 600.0  # how long a message that matched no subnet is reported
 

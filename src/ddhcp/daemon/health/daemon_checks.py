@@ -1,4 +1,4 @@
-"""Health checks: detect a node's problems and describe their remedies."""
+"""The findings about the daemon itself: its links, store, registry, hooks and name services."""
 
 from __future__ import annotations
 
@@ -6,7 +6,6 @@ import time
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from ipaddress import IPv6Address
-from typing import TYPE_CHECKING
 
 from ...console.durations import duration
 from ...core.pool import Pool
@@ -16,71 +15,13 @@ from ...primitives.identifiers import NodeIdentity
 from ..links.dhcp6_status import Dhcp6Status
 from ..links.own_addresses import OwnAddress
 from ..logs.recent import RecentEvents
-from .findings import FAILING, FINDINGS, WARNING
-from .remedies import Remedy
-from .rows import UNKNOWN, address_text
-
-if TYPE_CHECKING:
-    from ...control_protocol import replies
+from ..rows import UNKNOWN, address_text
+from .findings import FAILING
+from .occurrences import MAX_NAMED, Problem, counted, finding, listed
 
 DISPUTED_WITHIN_S = 600.0  # how long a lost block is reported
 REPLACED_WITHIN_S = 86400.0  # how long a corrupt store is reported, unless a peer refills it
-MAX_NAMED = 4  # subnets, peers or clients in one message
 SILENT_AFTER = 3  # block timeouts of silence until a peer counts as absent
-
-
-@dataclass(frozen=True, slots=True)
-class Problem:
-    """An occurrence of a finding. ``name`` is that of the catalogue; ``text`` gives the cause and remedy.
-
-    ``example`` names clients, so it is left out of the ``summary``, which is shown without a token. ``subjects``: the
-    servers, interfaces or subnets concerned; alerts follow each separately. ``remedies`` and ``subnets``: the commands
-    and networks that the text names. ``server``: the peer that has the problem, in a check.
-    """
-
-    name: str
-    level: str
-    text: str
-    example: str = ""
-    subjects: tuple[str, ...] = ()
-    remedies: tuple[Remedy, ...] = ()
-    subnets: tuple[str, ...] = ()
-    server: str | None = None
-
-    def as_json(self) -> replies.Problem:
-        """Return the health problem in the API's format."""
-        text = f"{self.text} {self.example}".rstrip()
-        return {
-            "name": self.name,
-            "level": self.level,
-            "text": text,
-            "summary": self.text,
-            "remedies": [each.as_json() for each in self.remedies],
-            "subnets": list(self.subnets),
-            "server": self.server,
-        }
-
-
-def finding(
-    name: str,
-    text: str,
-    example: str = "",
-    *,
-    is_failing: bool = False,
-    subjects: Iterable[str] = (),
-    remedies: Iterable[Remedy] = (),
-    subnets: Iterable[str] = (),
-) -> Problem:
-    """Report an occurrence of a finding in the catalogue. ``is_failing``: its ``failing_if`` applies."""
-    return Problem(
-        name,
-        FAILING if is_failing else FINDINGS[name].level,
-        text,
-        example,
-        subjects=tuple(subjects),
-        remedies=tuple(remedies)[:MAX_NAMED],
-        subnets=tuple(dict.fromkeys(subnets))[:MAX_NAMED],
-    )
 
 
 @dataclass(frozen=True, slots=True)
@@ -116,23 +57,6 @@ class DaemonState:
     held_back: Mapping[str, Sequence[str]] = field(default_factory=dict)  # foreign DHCP servers, by interface
     http_file_errors: tuple[str, ...] = ()
     client_faults: Mapping[str, str] = field(default_factory=dict)  # why each of ``clients_missing`` is unusable
-
-
-def counted(number: int, singular: str, plural: str = "") -> str:
-    """Format a number with its noun: "1 client", "1,200 clients"."""
-    return f"{number:,} {singular if number == 1 else plural or singular + 's'}"
-
-
-def listed(names: Sequence[str], total: int = 0) -> str:
-    """Join the first few of ``total`` names, and count the others."""
-    more = max(total, len(names)) - MAX_NAMED
-    return ", ".join(names[:MAX_NAMED]) + (f" and {more:,} more" if more > 0 else "")
-
-
-def worst_level(problems: Iterable[Problem]) -> str:
-    """Return the worst level among ``problems``: "ok", "warning" or "failing"."""
-    levels = {problem.level for problem in problems}
-    return FAILING if FAILING in levels else WARNING if WARNING in levels else "ok"
 
 
 def problems(

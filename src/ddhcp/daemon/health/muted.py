@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final
 
-from .health import Problem
+from .occurrences import Problem
 
 MUTED: Final = "This server cannot write to its disk, and sends nothing to its partners until the disk is repaired."
 

@@ -13,10 +13,10 @@ from ...core.inspection.service import ContestedAddress, Unserved
 from ...core.pool import FIRST_SLOT
 from ...core.views import RedundancyView
 from ...primitives.identifiers import Address
-from .health import MAX_NAMED, Problem, counted, finding, listed
+from ..rows import mac_text
+from .occurrences import MAX_NAMED, Problem, counted, finding, listed
 from .redundancy import label, partners_waits
 from .remedies import Remedy
-from .rows import mac_text
 from .subnets import cure_for, networks_of, room_of
 from .waits import WHEN_TO_END, can_be_ended, time_left
 

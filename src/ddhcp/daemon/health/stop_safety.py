@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 from ...core import Node
 from ...core.authority.partners import NORMAL
 from ...core.views import RedundancyView
-from .health import counted, listed
 from .muted import MUTED
+from .occurrences import counted, listed
 from .redundancy import labels, wait_s
 from .subnet_redundancy import PROVEN, UNPROVEN, Judgement
 

@@ -1,0 +1,1 @@
+"""The findings about a server and its partners, and what they mean for devices."""

@@ -1,0 +1,1 @@
+"""The lease history: recording it, copying it from partners, and querying it."""
