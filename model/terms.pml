@@ -1,4 +1,4 @@
-/* The ledger of terms and losses (docs/explanation/protocol.md, "Terms and holds").
+/* The ledger of terms and losses (docs/explanation/protocol.md, "Terms and waits").
  *
  * Property: the address is never leased to two clients at once (the assertion in the heirs' last step).
  *
