@@ -77,7 +77,6 @@ nav:
       - reference/support.md
       - reference/limits.md
       - reference/import-rules.md
-      - reference/older-versions.md
       - reference/glossary.md
   - Explanation:
       - explanation/how-it-works.md
@@ -88,5 +87,4 @@ nav:
   - Development:
       - development/index.md
       - development/simulator.md
-      - development/fuzzing.md
       - development/evaluation.md

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from support import releases
+
 RECURSIVE = "it runs this very test"
 WHEEL_FILE = "./ddhcp-0.8.0-py3-none-manylinux_2_36_x86_64.whl"
 WHEEL = "tests/packaging/test_wheel.py takes it from the page and runs it"
@@ -75,7 +77,9 @@ NOT_RUN = {
     f"UV_TOOL_DIR=/opt/uv UV_TOOL_BIN_DIR=/usr/local/bin uv tool install '{WHEEL_FILE}[http,notify]'": WHEEL,
     "PIPX_HOME=/opt/pipx PIPX_BIN_DIR=/usr/local/bin pipx install '.[http,notify]'": WHEEL,
     "ddhcp-install": WHEEL,
+    "ddhcp backup /root/before-upgrade.backup": WHEEL,
     "git pull": WHEEL,
+    f"git reset --keep {releases.COMMITS[releases.LATEST]}": WHEEL,
     "rm -rf build/lib*": WHEEL,
     "PIPX_HOME=/opt/pipx PIPX_BIN_DIR=/usr/local/bin pipx install --force '.[http,notify]'": WHEEL,
     "ddhcpctl retire attic": WHEEL,
@@ -118,6 +122,7 @@ RUN_INSTEAD = {
     ),
     "ddhcp join 192.168.1.2 ddhcp1.TOKEN": "second $(ddhcp init --json | field join_command)",
     "ddhcp init --from /mnt/usb/ddhcp.backup": "lose_both_servers; ddhcp init --from /mnt/usb/ddhcp.backup",
+    "tar -C / -xf /mnt/usb/ddhcp.tar": "rm -r /etc/ddhcp/* /var/lib/ddhcp/*; tar -C / -xf /mnt/usb/ddhcp.tar",
     "ddhcpctl retire cellar": "eventually ddhcpctl retire cellar",
     "ssh NODE ddhcp rotate-key ddhcp1.TOKEN": "second ddhcp rotate-key $(ddhcp rotate-key --json | field join_token)",
     "ssh NODE ddhcp rotate-key --force ddhcp1.TOKEN": (

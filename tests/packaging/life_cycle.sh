@@ -77,9 +77,28 @@ sh -ec "$INSTALL"
 $JOIN
 reports env "s['version'] == '$LAST_RELEASE'"
 serves_alone 2
+sh -ec "$BACKUP"
 sh -ec "$UPGRADE"
 sh -ec "$RESTART"
 reports env "s['version'] == '$(partner ddhcpctl status --json | field version)'"
 eventually has_partner env
 serves_alone 2
 diff -rq --exclude=__pycache__ src/ddhcp /opt/pipx/venvs/ddhcp/lib/*/site-packages/ddhcp
+
+: Downgrade with the partner out of reach, so that leases and configuration come from the disk alone
+ddhcpctl reserve 02:00:5e:10:00:02 192.168.1.9
+ddhcpctl config set peer-down-after=never
+PHONE=$(address_of 03)
+grep ^ip= <<<"$PHONE" >>/root/leased
+eventually reports env 's["stop"]["safe"]'
+outside ip link set 2-eth0 nomaster
+sh -ec "$DOWNGRADE"
+sh -ec "$RESTART"
+reports env "s['version'] == '$LAST_RELEASE'"
+[ "$(address_of 03)" = "$PHONE" ]
+address_of 02 | grep "^ip='192.168.1.9'"
+ddhcpctl config show --effective | grep 'peer-down-after = "never"'
+outside ip link set 2-eth0 master eth0
+eventually has_partner env
+serves_alone 2
+serves_alone 3

@@ -73,6 +73,7 @@ def make_clone(machine: Machine, checkout: Path) -> None:
     releases.extract(releases.LATEST, origin, SOURCES)
     run(*git, "add", ".")
     run(*git, "commit", "-m", "The last release")
+    run(*git, "tag", releases.COMMITS[releases.LATEST])  # the manual names the release by its commit
     run(*git, f"--work-tree={ROOT}", "add", "--all", *SOURCES)
     run(*git, "commit", "-m", "The working tree")
     machine.run("git", "clone", "/root/origin", str(checkout))
@@ -98,7 +99,9 @@ def test_the_procedures_of_the_manual_work_after_the_installation_of_the_readme(
     programs = str(Path(sys.executable).parent)
     variables = {"ROOT": str(ROOT), "PATH": f"{PATH}:{programs}", "PARTNER_PROGRAMS": programs, "INSTALL": command}
     variables["LAST_RELEASE"] = releases.LATEST
-    variables["UPGRADE"], variables["RESTART"] = commands_under("upgrade.md", "Upgrade")
+    variables["BACKUP"], variables["UPGRADE"], variables["RESTART"] = commands_under("upgrade.md", "Upgrade")
+    (go_back,) = commands_under("upgrade.md", "Downgrade")
+    variables["DOWNGRADE"] = variables["UPGRADE"].replace("git pull\n", go_back)
     variables["UNINSTALL"], variables["RETIRE"], variables["PURGE"] = commands_under("install.md", "Uninstall")
     (variables["REPLACE"],) = commands_under("two-servers.md", "Replace a server")
     with closing(WebServer()) as web, closing(MailServer()) as mail:
