@@ -19,6 +19,7 @@ FANOUT: Final = 4  # peers that are notified of a change; each passes it on
 SMALL_SWARM: Final = 8  # up to this many peers, every one is followed up until it has caught up
 STARTUP_S: Final = 15.0  # during which a node checks often, to be configured before it serves clients
 STARTUP_INTERVAL_S: Final = 0.25
+STARTUP_PEERS: Final = 2  # asked at a time; a node that has heard few peers so far may be in a large mesh
 SMALL_INTERVAL_S: Final = 4.0
 LARGE_INTERVAL_S: Final = 30.0
 IDLE_INTERVAL_S: Final = 3600.0  # between comparisons with a random peer while nothing changes
@@ -158,6 +159,8 @@ class ConfigSync:
         if not self._manager.is_enabled or not peers:
             return
         targets = self._likely_to_differ(peers, returned, is_urgent=is_starting or now < self._changed_at + RECENT_S)
+        if is_starting and len(targets) > STARTUP_PEERS:
+            targets = self._rng.sample(targets, STARTUP_PEERS)
         if targets or now >= self._compare_at:
             self._compare_at = now + IDLE_INTERVAL_S * self._rng.uniform(0.5, 1.5)
             for peer in targets or [self._rng.choice(peers)]:
