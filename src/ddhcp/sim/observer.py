@@ -89,7 +89,7 @@ class Observer:
 
     The callbacks are ``on_inquire(node, blocks)``, ``on_claims(node, [(block, timeout_s)])``, ``on_ack(node, message,
     granter)`` for a DHCPACK and ``on_lease_ack(node, address, lease_s)`` for a LEASEACK.
-    ``on_unicast(node, receiver)`` sees every unicast.
+    ``on_unicast(node, receiver)`` sees every unicast, and ``on_sent(node, data, receiver or None)`` every datagram.
     """
 
     def __init__(self, engine: Engine, setup: Setup, file: Sink | None = None) -> None:
@@ -101,6 +101,7 @@ class Observer:
         self.sent: dict[str, int] = {}
         self.multicasts = 0  # excluding those of foreign swarms
         self.discovers = 0
+        self.on_sent: list[Callable[[int, bytes, bytes | None], None]] = []
         self.on_unicast: list[Callable[[int, bytes], None]] = []
         self.on_inquire: list[Callable[[int, list[int]], None]] = []
         self.on_claims: list[Callable[[int, list[tuple[int, int]]], None]] = []
@@ -150,6 +151,8 @@ class Observer:
         if self.trace.is_text:
             to = "*" if receiver is None else describe(receiver)
             self.trace.log(f"n{number} > {to} {name} {self._describe(command, data)}")
+        for on_sent in self.on_sent:
+            on_sent(number, data, receiver)
         if receiver is not None:
             for on_unicast in self.on_unicast:
                 on_unicast(number, receiver)

@@ -1,0 +1,167 @@
+"""The lived-in mesh: devices come, roam and go, while nodes reboot, die, lose power and are cut off.
+
+The seed alone decides what happens and when, so each kind of swarm meets the same events.
+"""
+
+from __future__ import annotations
+
+import math
+import statistics
+from collections import Counter
+from dataclasses import dataclass
+
+from ..addresses import as_text
+from ..client import Client
+from .duplicates import CAUSES, cause_of
+from .mesh import LONG_WAIT_S, Mesh, Run
+
+REBOOT_S = 60.0
+CLEAN_SHARE = 0.75  # of the reboots; the others are crashes
+DEAD_SHARE = 0.1
+DISTRICT_SHARE = 0.25
+ONE_WAY_SHARE = 0.25  # of the nodes, each of which one other node does not hear
+MOVE_S = 900.0  # the mean time until a visitor roams, or leaves and is replaced
+RECONNECT_S = 10.0  # within which a device notices that its node has gone or returned
+AFTERMATH_S = 600.0  # without new faults, at the end
+
+
+@dataclass(frozen=True)
+class Plan:
+    """How long the phase with faults and each fault last. ``islands``: the length and the share of the nodes."""
+
+    faults_s: float
+    islands: tuple[tuple[float, float], ...]
+    power_cut_s: float
+    one_way_s: float
+
+
+FULL = Plan(10200, ((60, 0.5), (300, 0.05), (1500, 0.25), (7200, 0.1)), power_cut_s=1800, one_way_s=1200)
+SHORT = Plan(2400, ((60, 0.5), (1800, 0.2)), power_cut_s=400, one_way_s=300)
+
+
+class LivedIn:
+    """Plays a plan on a mesh. Half of the devices are residents, which stay with their node; the others visit."""
+
+    def __init__(self, mesh: Mesh, plan: Plan) -> None:
+        self._mesh = mesh
+        self._plan = plan
+        self._rng = mesh.stream("lived-in")
+        self._nodes = range(mesh.setup.nodes)
+        self._outages = Counter[int]()  # by node: how many faults keep it off
+
+    def play(self) -> None:
+        """Run the faults and their aftermath."""
+        plan = self._plan
+        after = self._mesh.engine.after
+        for seconds, share in plan.islands:
+            after(self._beginning(seconds), self._mesh.split, self._some(share), seconds)
+        for node in self._nodes:
+            after(self._beginning(REBOOT_S), self._switch_off, node, REBOOT_S, self._rng.random() < CLEAN_SHARE)
+        for node in self._some(DEAD_SHARE):
+            after(self._beginning(0), self._die, node)
+        for node in self._some(ONE_WAY_SHARE):
+            after(self._beginning(plan.one_way_s), self._cut_one_way, node)
+        power_cut_at = self._beginning(plan.power_cut_s)
+        for node in self._some(DISTRICT_SHARE):
+            after(power_cut_at, self._switch_off, node, plan.power_cut_s + self._rng.uniform(0, 5), False)
+        for client in filter(self._is_visitor, self._mesh.clients.values()):
+            self._plan_move(client)
+        self._mesh.run_for(plan.faults_s + AFTERMATH_S)
+
+    def _beginning(self, seconds: float) -> float:
+        return self._rng.uniform(0, self._plan.faults_s - seconds)
+
+    def _some(self, share: float) -> list[int]:
+        return self._rng.sample(self._nodes, math.ceil(share * len(self._nodes)))
+
+    def _is_visitor(self, client: Client) -> bool:
+        return client.number >= len(self._mesh.clients) // 2
+
+    def _running_node(self) -> int:
+        running = [node for node in self._nodes if not self._outages[node]]
+        return self._rng.choice(running or self._nodes)
+
+    def _plan_move(self, client: Client) -> None:
+        self._mesh.engine.after(self._rng.expovariate(1 / MOVE_S), self._move, client)
+
+    def _move(self, client: Client) -> None:
+        move = self._rng.choice((self._mesh.connect, self._mesh.replace_device))
+        move(client, self._running_node())
+        self._plan_move(client)
+
+    def _roam_soon(self, client: Client) -> None:
+        mesh = self._mesh
+        mesh.engine.after(self._rng.uniform(1, RECONNECT_S), lambda: mesh.connect(client, self._running_node()))
+
+    def _switch_off(self, node: int, seconds: float, is_clean: bool) -> None:
+        mesh = self._mesh
+        self._outages[node] += 1
+        if is_clean:
+            mesh.note(f"n{node} stops for {seconds:.0f} s")
+            mesh.stop(node)
+        else:
+            mesh.note(f"n{node} crashes for {seconds:.0f} s")
+            mesh.crash(node)
+        for client in mesh.clients_at(node):
+            client.go_off()
+            if self._is_visitor(client):
+                self._roam_soon(client)
+        mesh.engine.after(seconds, self._switch_on, node)
+
+    def _switch_on(self, node: int) -> None:
+        self._outages[node] -= 1
+        if self._outages[node]:
+            return
+        self._mesh.boot_diskless(node)
+        for client in self._mesh.clients_at(node):
+            self._mesh.engine.after(self._rng.uniform(1, RECONNECT_S), self._reconnect, client, node)
+
+    def _reconnect(self, client: Client, node: int) -> None:
+        if not self._outages[node]:
+            self._mesh.connect(client, node)
+
+    def _die(self, node: int) -> None:
+        self._outages[node] += 1
+        self._mesh.kill(node)
+        for client in self._mesh.clients_at(node):
+            client.go_off()
+            self._roam_soon(client)
+
+    def _cut_one_way(self, node: int) -> None:
+        mesh = self._mesh
+        deaf = self._rng.choice([other for other in self._nodes if other != node] or [node])
+        mesh.note(f"n{deaf} does not hear n{node} for {self._plan.one_way_s:.0f} s")
+        mesh.network.cuts[node] = lambda sender, receiver: sender == node and receiver == deaf
+        mesh.engine.after(self._plan.one_way_s, mesh.network.cuts.pop, node)
+
+
+def lived_in(run: Run, plan: Plan = FULL) -> dict[str, float]:
+    """Return what the devices of a lived-in mesh notice, and the traffic per second."""
+    mesh = Mesh(run)
+    mesh.start()
+    mesh.populate()
+    mesh.take_traffic()
+    LivedIn(mesh, plan).play()
+    return service_figures(mesh) | mesh.take_traffic().figures(per=plan.faults_s + AFTERMATH_S)
+
+
+def service_figures(mesh: Mesh) -> dict[str, float]:
+    """Return the duplicates, renumbered devices and waits of a run so far."""
+    waits_s = mesh.waits_s()
+    figures = {
+        "duplicates": len(mesh.addresses.duplicates),
+        **dict.fromkeys(CAUSES, 0),
+        "duplicate seconds": mesh.addresses.duplicate_seconds,
+        "renumbered": mesh.renumbered,
+        "waits": len(waits_s),
+        "long waits": sum(wait_s > LONG_WAIT_S for wait_s in waits_s),
+        "median wait": statistics.median(waits_s),
+        "longest wait": waits_s[-1],
+        "seconds waited": sum(waits_s),
+    }
+    for duplicate in mesh.addresses.duplicates:
+        cause = cause_of(duplicate, mesh.splits, mesh.setup)
+        figures[cause] += 1
+        holders = f"{duplicate.first_then.text()}; {duplicate.second_then.text()}"
+        mesh.note(f"duplicate {as_text(duplicate.address)} for {duplicate.seconds:.0f} s, {cause}: {holders}")
+    return figures

@@ -1,0 +1,196 @@
+"""A simulated mesh of diskless nodes with the mesh guide's flags, which records what devices and radios notice."""
+
+from __future__ import annotations
+
+import math
+from collections import defaultdict
+from collections.abc import Iterable
+from dataclasses import dataclass
+
+from ...core.config import DEFAULT_BLOCK_TIMEOUT_S, DEFAULT_SPARE_LEASES
+from ..addresses import as_text
+from ..client import Client
+from ..machine import Host
+from ..setup import Setup
+from ..simulation import Simulation
+from ..trace import Sink
+from .duplicates import Split
+from .traffic import Traffic
+
+KINDS = {"ours": 0.0, "classic": 1.0, "mixed": 0.5}  # the share of classic nodes
+CLIENTS_PER_NODE = 4
+POOL_FACTOR = 4
+BOOT_S = 60.0  # within which the nodes start
+START_S = 180.0  # after which even a classic node has a block
+ARRIVAL_S = 120.0
+SETTLE_S = 60.0
+LONG_WAIT_S = 10.0
+_BROKEN_CORE = ("I10", "I20", "I22")  # it raised, spun, or broke its tables
+
+
+@dataclass(frozen=True)
+class Run:
+    """What to simulate. ``clients``: per node. ``loss``: of multicasts and unicasts between nodes."""
+
+    kind: str
+    nodes: int
+    loss: float = 0.0
+    seed: int = 1
+    clients: int = CLIENTS_PER_NODE
+    trace: Sink | None = None
+
+    def setup(self) -> Setup:
+        """Return the setup, with the pool that is nearest to four times the devices and the nodes' spare leases."""
+        need = self.nodes * (self.clients + DEFAULT_SPARE_LEASES)
+        return Setup(
+            nodes=self.nodes,
+            clients=self.clients * self.nodes,
+            classic=KINDS[self.kind],
+            pool_prefix_len=32 - round(math.log2(POOL_FACTOR * need)),
+            block_bits=2,
+            tentative_timeout_s=15,
+            lone_start_s=DEFAULT_BLOCK_TIMEOUT_S,  # as on batman-adv
+            loss=self.loss,
+            faults=(),
+            acts_randomly=False,
+            commit_s=0.002,
+        )
+
+
+class Mesh(Simulation):
+    """A mesh that a scenario drives. ``changes`` replace fields of the run's setup.
+
+    ``renumbered``: how often a device got another address, although it had not let its lease end while it was off.
+    """
+
+    def __init__(self, run: Run, **changes: object) -> None:
+        super().__init__(run.setup().replaced(**changes), run.seed, trace=run.trace)
+        self.network.unicast_faults.loss = run.loss
+        self.splits: list[Split] = []
+        self.renumbered = 0
+        self.unicasts_to_dead = 0
+        self._waits_s: list[float] = []
+        self._waiting_since: dict[int, float] = {}  # by client; unlike the client's own, a NAK does not reset it
+        self._last_address: dict[bytes, int] = {}  # by hardware address
+        self._sent: defaultdict[int, Traffic] = defaultdict(Traffic)
+        self.observer.on_sent.append(self._count)
+
+    # --- what a scenario does ---------------------------------------------------------------------
+
+    def start(self) -> None:
+        """Boot the nodes, and wait until each has a block."""
+        self.start_all(BOOT_S)
+        self.run_for(START_S)
+
+    def populate(self) -> None:
+        """Let the same number of devices arrive at each node."""
+        self.let_arrive(self.clients.values(), ARRIVAL_S)
+        self.run_for(ARRIVAL_S + SETTLE_S)
+
+    def let_arrive(self, clients: Iterable[Client], within_s: float) -> None:
+        """Schedule the arrival of devices, spread evenly over the nodes."""
+        rng = self.stream("arrivals")
+        for client in clients:
+            self.engine.after(rng.uniform(0, within_s), self.connect, client, client.number % self.setup.nodes)
+
+    def connect(self, client: Client, node: int) -> None:
+        """Connect a device to a node's client network."""
+        has_slept_too_long = not client.holds_address and client.number not in self._waiting_since
+        if has_slept_too_long:
+            self._last_address.pop(client.chaddr, None)
+        self._begin_wait(client)
+        client.join(self.hosts[node])
+
+    def replace_device(self, client: Client, node: int) -> None:
+        """Let a device leave without a RELEASE, and a new device arrive at a node."""
+        client.go_off()
+        self._begin_wait(client)
+        client.replace_device(self.hosts[node])
+
+    def clients_at(self, node: int) -> list[Client]:
+        """Return the devices that last connected to a node."""
+        return [client for client in self.clients.values() if client.host is self.hosts[node]]
+
+    def boot_diskless(self, node: int) -> None:
+        """Start a node with an empty store."""
+        self.crash(node, wipe=True)
+        self.restart(node)
+
+    def kill(self, node: int) -> None:
+        """Let a node fail for good."""
+        self.note(f"n{node} dies")
+        self.crash(node)
+        self.gone.add(node)
+
+    def split(self, island: Iterable[int], seconds: float) -> None:
+        """Cut some nodes off from the others for a time."""
+        owned = frozenset(index for host in self.hosts.values() for index in host.owned_blocks())
+        split = Split(frozenset(island), self.now, self.now + seconds, owned)
+        self.note(f"{sorted(split.island)} are an island for {seconds:.0f} s")
+        self.splits.append(split)
+        self.network.cuts[split] = split.separates
+        self.engine.after(seconds, self.network.cuts.pop, split)
+
+    def run_for(self, seconds: float) -> None:
+        """Advance virtual time. Raises RuntimeError if a core is broken, because the figures would then mislead."""
+        super().run_for(seconds)
+        for violation in self.observer.violations:
+            if violation.invariant in _BROKEN_CORE:
+                heading = f"seed {self.seed}, at {violation.at:.1f} s: {violation.text}"
+                raise RuntimeError("\n".join([heading, *violation.context]))
+
+    def note(self, text: str) -> None:
+        """Write a marked line to the trace."""
+        self.observer.trace.log(f"### {text}")
+
+    # --- what the radios notice -------------------------------------------------------------------
+
+    def take_traffic(self, *, without: int | None = None) -> Traffic:
+        """Return what the nodes have sent since the last call, optionally leaving out one node."""
+        total = Traffic()
+        for node, traffic in self._sent.items():
+            if node != without:
+                total.add(traffic)
+        self._sent.clear()
+        return total
+
+    def _count(self, node: int, data: bytes, receiver: bytes | None) -> None:
+        self._sent[node].count(data, is_multicast=receiver is None)
+        self.unicasts_to_dead += any(self.hosts[dead].address == receiver for dead in self.gone)
+
+    # --- what the devices notice ------------------------------------------------------------------
+
+    def waits_s(self) -> list[float]:
+        """Return the sorted waits for an ACK, including those that a device gave up and those that still last."""
+        return sorted([*self._waits_s, *(self.now - since for since in self._waiting_since.values())])
+
+    def acknowledged(self, client: Client, host: Host, granter: int, client_state: str) -> None:
+        super().acknowledged(client, host, granter, client_state)
+        self._end_wait(client)
+        former = self._last_address.get(client.chaddr, client.address)
+        self._last_address[client.chaddr] = client.address
+        if former != client.address:
+            self.renumbered += 1
+            self.note(f"c{client.number} is renumbered at n{host.number}, from {as_text(former)}")
+
+    def refused(self, client: Client, address: int, host: Host, is_valid: bool) -> None:
+        super().refused(client, address, host, is_valid)
+        self._begin_wait(client)
+
+    def expired(self, client: Client) -> None:
+        self._begin_wait(client)
+
+    def went_off(self, client: Client) -> None:
+        super().went_off(client)
+        self._end_wait(client)
+
+    def _begin_wait(self, client: Client) -> None:
+        self._waiting_since.setdefault(client.number, self.now)
+
+    def _end_wait(self, client: Client) -> None:
+        since = self._waiting_since.pop(client.number, None)
+        if since is None:
+            return
+        self._waits_s.append(self.now - since)
+        if self.now - since > LONG_WAIT_S:
+            self.note(f"c{client.number} has waited {self.now - since:.0f} s")

@@ -1,0 +1,28 @@
+"""The evaluation's scenarios by name. Each takes a run, and returns named figures."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+
+from ...core.config import DEFAULT_BLOCK_BITS
+from . import single_events
+from .lived_in import SHORT, lived_in
+from .mesh import Run
+
+_LARGE_BLOCKS = {"block_bits": DEFAULT_BLOCK_BITS, "pool_prefix_len": 16}
+
+SCENARIOS: dict[str, Callable[[Run], dict[str, float]]] = {
+    "lived-in": lived_in,
+    "short": partial(lived_in, plan=SHORT),
+    "life-cycle": single_events.life_cycle,
+    "renewals": single_events.renewals,
+    "renewals-b5": partial(single_events.renewals, **_LARGE_BLOCKS),
+    "lease": single_events.lease,
+    "lease-b5": partial(single_events.lease, **_LARGE_BLOCKS),
+    "reboot": single_events.reboot,
+    "death": single_events.death,
+    "wave": single_events.reboot_wave,
+    "island": single_events.island,
+    "common-boot": single_events.common_boot,
+}

@@ -1,0 +1,113 @@
+"""Measure one event at a time, in a mesh in which nothing else happens."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from ..client_behaviour import ORDERLY
+from .lived_in import service_figures
+from .mesh import ARRIVAL_S, SETTLE_S, Mesh, Run
+
+QUIET_S = 600.0  # four renewals of each device
+DOWN_S = 20.0  # of a reboot
+REBOOT_S = 120.0  # from the stop until even a classic node has a block again
+TIMER_S = 1200.0  # longer than it takes to declare a silent node down and to wait for its leases
+WAVE_S = 180.0
+WAVE_LEASE_S = 60
+WAVE_CLIENTS_PER_NODE = 5.5
+NEWCOMERS = 40
+TOGETHER_S = 2.0  # within which all nodes boot after a power cut
+
+
+def _settled(run: Run, **changes: object) -> Mesh:
+    mesh = Mesh(run, **changes)
+    mesh.start()
+    mesh.populate()
+    mesh.take_traffic()
+    return mesh
+
+
+def life_cycle(run: Run) -> dict[str, float]:
+    """Return the traffic per second of a constant number of nodes without clients."""
+    return renewals(run, clients=0)
+
+
+def renewals(run: Run, **changes: object) -> dict[str, float]:
+    """Return the traffic per second while the devices only renew."""
+    mesh = _settled(run, **changes)
+    mesh.run_for(QUIET_S)
+    return mesh.take_traffic().figures(per=QUIET_S)
+
+
+def lease(run: Run, **changes: object) -> dict[str, float]:
+    """Return all traffic of the minutes in which the devices arrive, per lease."""
+    mesh = Mesh(run, **changes)
+    mesh.start()
+    mesh.take_traffic()
+    mesh.populate()
+    return service_figures(mesh) | mesh.take_traffic().figures(per=max(1, mesh.allocations))
+
+
+def _reboot(mesh: Mesh, node: int) -> None:
+    mesh.note(f"n{node} stops")
+    mesh.stop(node)
+    mesh.engine.after(DOWN_S, mesh.boot_diskless, node)
+
+
+def _cost(run: Run, event: Callable[[Mesh, int], None], seconds: float) -> dict[str, float]:
+    """Return what one node sends after an event, and what the others send more than in the same run without it."""
+    undisturbed = _settled(Run(run.kind, run.nodes, run.loss, run.seed, run.clients))
+    undisturbed.run_for(seconds)
+    mesh = _settled(run)
+    event(mesh, 0)
+    mesh.run_for(seconds)
+    traffic = mesh.take_traffic()
+    traffic.subtract(undisturbed.take_traffic(without=0))
+    return {"unicasts to the dead": mesh.unicasts_to_dead, **traffic.figures()}
+
+
+def reboot(run: Run) -> dict[str, float]:
+    """Return the cost of one node's clean stop and its start with an empty store."""
+    return _cost(run, _reboot, REBOOT_S)
+
+
+def death(run: Run) -> dict[str, float]:
+    """Return the cost of a node that fails for good, and whose devices are not heard again."""
+    return _cost(run, Mesh.kill, TIMER_S)
+
+
+def reboot_wave(run: Run) -> dict[str, float]:
+    """Reboot all nodes within three minutes, with short leases. Returns all traffic until two minutes later."""
+    mesh = _settled(run, lease_s=WAVE_LEASE_S, clients=round(WAVE_CLIENTS_PER_NODE * run.nodes))
+    rng = mesh.stream("wave")
+    for node in mesh.hosts:
+        mesh.engine.after(rng.uniform(0, WAVE_S - DOWN_S), _reboot, mesh, node)
+    mesh.run_for(WAVE_S + REBOOT_S)
+    return service_figures(mesh) | mesh.take_traffic().figures()
+
+
+def island(run: Run) -> dict[str, float]:
+    """Cut a quarter of the nodes off in a /17, and let newcomers arrive on both sides once the timers have run out.
+
+    The traffic is that of the five minutes after the split has healed.
+    """
+    mesh = _settled(run, pool_prefix_len=17)
+    mesh.split(range(max(1, run.nodes // 4)), TIMER_S + ARRIVAL_S + SETTLE_S)
+    mesh.run_for(TIMER_S)
+    numbers = range(len(mesh.clients), len(mesh.clients) + NEWCOMERS)
+    newcomers = [mesh.add_client(number, mesh.stream(f"client {number}"), ORDERLY) for number in numbers]
+    mesh.let_arrive(newcomers, ARRIVAL_S)
+    mesh.run_for(ARRIVAL_S + SETTLE_S)
+    mesh.take_traffic()
+    mesh.run_for(mesh.setup.lease_s)
+    return service_figures(mesh) | mesh.take_traffic().figures()
+
+
+def common_boot(run: Run) -> dict[str, float]:
+    """Boot all nodes at once, as after a power cut, while their devices ask."""
+    mesh = Mesh(run)
+    mesh.start_all(TOGETHER_S)
+    mesh.run_for(TOGETHER_S)
+    mesh.let_arrive(mesh.clients.values(), TOGETHER_S)
+    mesh.run_for(mesh.setup.lease_s)
+    return service_figures(mesh) | mesh.take_traffic().figures()

@@ -1,0 +1,68 @@
+"""Count the packets and bytes between nodes, by message type."""
+
+from __future__ import annotations
+
+from collections import Counter
+from dataclasses import dataclass, field
+
+from ...swarm import constants
+from ...swarm.identity import is_enveloped, open_envelope
+
+FRAME_OVERHEAD = 62  # the Ethernet, IPv6 and UDP headers
+MULTICAST = " multicast"  # follows the name of a message type
+_COMMAND_AT = 14
+_COMMANDS = (
+    "UPDATECLAIM INQUIRE RENEWLEASE LEASEACK LEASENAK RELEASE HELLO LOOKUP FOUND LOCATE REDIRECT SURRENDER "
+    "SURRENDER_ACK HEARSAY MEMO SYNC SUBNETS ROSTER CLONE_CHECK"
+)
+_NAMES = {getattr(constants, name): name.replace("_", "-") for name in _COMMANDS.split()}
+
+
+@dataclass
+class Traffic:
+    """The packets and the bytes of each message type. A multicast counts once."""
+
+    packets: Counter[str] = field(default_factory=Counter)
+    octets: Counter[str] = field(default_factory=Counter)
+
+    def count(self, data: bytes, *, is_multicast: bool) -> None:
+        """Add one datagram, with the size of its Ethernet frame."""
+        name = _type_of(data)
+        if is_multicast:
+            name += MULTICAST
+        self.packets[name] += 1
+        self.octets[name] += len(data) + FRAME_OVERHEAD
+
+    def add(self, other: Traffic) -> None:
+        """Add another count."""
+        self.packets.update(other.packets)
+        self.octets.update(other.octets)
+
+    def subtract(self, other: Traffic) -> None:
+        """Subtract another count. The results may be negative."""
+        self.packets.subtract(other.packets)
+        self.octets.subtract(other.octets)
+
+    def figures(self, per: float = 1.0) -> dict[str, float]:
+        """Return the totals and the counts of each message type, all divided by ``per``."""
+        counts = {
+            "packets": self.packets.total(),
+            "bytes": self.octets.total(),
+            "multicasts": _of_multicasts(self.packets),
+            "multicast bytes": _of_multicasts(self.octets),
+        }
+        for name, octets in self.octets.most_common():
+            counts[f"packets of {name}"] = self.packets[name]
+            counts[f"bytes of {name}"] = octets
+        return {name: count / per for name, count in counts.items()}
+
+
+def _type_of(data: bytes) -> str:
+    if is_enveloped(data):
+        data = open_envelope(data)[0]
+    command = data[_COMMAND_AT] % constants.WIDE
+    return _NAMES.get(command, f"command {command}")
+
+
+def _of_multicasts(counts: Counter[str]) -> int:
+    return sum(count for name, count in counts.items() if name.endswith(MULTICAST))
