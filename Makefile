@@ -255,8 +255,8 @@ flood: venv-dev ## send a daemon a million malformed packets (PACKETS=20000 for 
 
 soak: venv-dev ## run a mesh and a pair under faults for an hour each (SOAK_ARGS="--minutes 5" for a short one)
 	@tools/unpack test
-	@$(BIN)/python -m ddhcp.testbed.soak $(SOAK_ARGS)
-	@$(BIN)/python -m ddhcp.testbed.soak --pair $(SOAK_ARGS)
+	@PYTHONPATH=$(CURDIR)/tests $(BIN)/python -m support.soak $(SOAK_ARGS)
+	@PYTHONPATH=$(CURDIR)/tests $(BIN)/python -m support.soak --pair $(SOAK_ARGS)
 
 $(VENV)/docs.stamp: requirements/docs.lock $(VENV)/dev.stamp
 	@$(BIN)/pip install --quiet --disable-pip-version-check --require-hashes -r requirements/docs.lock

@@ -12,9 +12,10 @@ import time
 from contextlib import closing
 from pathlib import Path
 
+from tests.support.emulated.machine import Machine
+from tests.support.emulated.radio import NEXT_NODE, Air, Router
+
 from ddhcp.swarm import MULTICAST_PORT
-from ddhcp.testbed.emulated.machine import Machine
-from ddhcp.testbed.emulated.radio import NEXT_NODE, Air, Router
 from ddhcp.testbed.lifecycle import CLASSIC_PERIODS_IN_T
 
 BLOCK_TIMEOUT_S = 300  # this and the flags are the defaults of the OpenWrt package

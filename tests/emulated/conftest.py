@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from ddhcp.testbed.emulated.machine import Machine
+from support.emulated.machine import Machine
 
 
 @pytest.fixture(scope="session")

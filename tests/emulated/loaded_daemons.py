@@ -16,7 +16,7 @@ from unittest import mock
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
 from ddhcp.testbed import kernel
-from ddhcp.testbed.emulated import agent
+from support.emulated import agent
 
 IN_FLIGHT = 8
 RETRY_S = 1.0

@@ -7,9 +7,9 @@ from ipaddress import IPv4Address, IPv4Network
 import pytest
 
 from ddhcp.core.membership.startup_learning import POLL_S
-from ddhcp.testbed.emulated.gluon import GluonRouter
-from ddhcp.testbed.emulated.machine import Client
-from ddhcp.testbed.emulated.radio import NEXT_NODE, Air, Router
+from support.emulated.gluon import GluonRouter
+from support.emulated.machine import Client
+from support.emulated.radio import NEXT_NODE, Air, Router
 from support.openwrt import ROOT, configure_gluon, ebtables_rules, firewall_rules, started
 
 pytestmark = [pytest.mark.slow, pytest.mark.emulated]

@@ -26,7 +26,7 @@ Leases = set[tuple[int, bytes]]  # address and chaddr
 def acknowledged_until_the_cut(images: list[Path]) -> list[Leases]:
     compileall.compile_dir(ROOT / "src", quiet=1)  # or the machine would, slowly
     disks = [word for image in images for word in ("--disk", image)]
-    environment = [f"PATH=/usr/bin:/usr/sbin:{ROOT}/build/programs/bin", f"PYTHONPATH={ROOT}/src"]
+    environment = [f"PATH=/usr/bin:/usr/sbin:{ROOT}/build/programs/bin", f"PYTHONPATH={ROOT}/src:{ROOT}/tests"]
     program = [sys.executable, Path(__file__).with_name("loaded_daemons.py")]
     acknowledged: dict[str, Leases] = {"vda": set(), "vdb": set()}
     is_cut = False

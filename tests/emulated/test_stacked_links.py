@@ -6,7 +6,7 @@ import base64
 
 import pytest
 
-from ddhcp.testbed.emulated.machine import Client, Host
+from support.emulated.machine import Client, Host
 
 pytestmark = [pytest.mark.slow, pytest.mark.emulated]
 

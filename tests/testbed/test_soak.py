@@ -12,9 +12,9 @@ from pathlib import Path
 import pytest
 
 from ddhcp.testbed.audit import LeaseRecord
-from ddhcp.testbed.soak.failures import FailureLog, LeaseTracker
-from ddhcp.testbed.soak.nodes import GROWTH_BYTES, GROWTH_FILES, LOG_PROBLEM, ResourceSamples
-from ddhcp.testbed.soak.outages import lease_losses
+from support.soak.failures import FailureLog, LeaseTracker
+from support.soak.nodes import GROWTH_BYTES, GROWTH_FILES, LOG_PROBLEM, ResourceSamples
+from support.soak.outages import lease_losses
 
 ROOT = Path(__file__).resolve().parents[2]
 MINE, YOURS = "10.0.0.8", "10.0.0.9"
@@ -154,8 +154,8 @@ def test_log_warnings_and_errors_are_recognized(line: str, trouble: bool) -> Non
 
 
 def run(*arguments: str) -> subprocess.CompletedProcess[str]:
-    command = [sys.executable, "-m", "ddhcp.testbed.soak", *arguments]
-    return subprocess.run(command, capture_output=True, text=True, cwd=ROOT / "src", timeout=120)
+    command = [sys.executable, "-m", "support.soak", *arguments]
+    return subprocess.run(command, capture_output=True, text=True, cwd=ROOT / "tests", timeout=120)
 
 
 @pytest.mark.netns

@@ -9,10 +9,10 @@ from collections import Counter, defaultdict
 from dataclasses import dataclass
 
 from ddhcp.core.pool import dotted
+from ddhcp.testbed import audit, layout
+from ddhcp.testbed.dhcpclient import ClientGroup, DhcpClient, LeaseChange
+from ddhcp.testbed.mesh import GRANTED
 
-from .. import audit, layout
-from ..dhcpclient import ClientGroup, DhcpClient, LeaseChange
-from ..mesh import GRANTED
 from . import LEASE_TIMEOUT_S, REALMS
 from .failures import FailureLog, LeaseTracker
 

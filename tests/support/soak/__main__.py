@@ -1,4 +1,4 @@
-"""The command line of the soak tests: ``python -m ddhcp.testbed.soak``."""
+"""The command line of the soak tests: ``make soak``."""
 
 from __future__ import annotations
 
@@ -12,11 +12,12 @@ import time
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
-from .. import audit, hook, kernel
-from ..links import Netlink
-from ..mesh import Mesh
-from ..network import TestbedError
-from ..pair import DdhcpPair
+from ddhcp.testbed import audit, hook, kernel
+from ddhcp.testbed.links import Netlink
+from ddhcp.testbed.mesh import Mesh
+from ddhcp.testbed.network import TestbedError
+from ddhcp.testbed.pair import DdhcpPair
+
 from . import REALMS
 from .failures import FailureLog, LeaseTracker
 from .nodes import RESTARTED_REALM, START_TIMEOUT_S, Nodes

@@ -13,14 +13,14 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any, TypeVar
 
-from .. import kernel
-from ..network import TestbedError
+from ddhcp.testbed import kernel
+from ddhcp.testbed.network import TestbedError
 
 PATIENCE_S = 480.0  # on the machine's clock, which also runs while it waits for files of this host
 FILES = "/run/hosts"  # in the machine: a directory for each host
 _CALL_S = 900.0  # on this host's clock; the first call includes the boot
 _POLL_S = 1.0
-_PACKAGE = Path(__file__).resolve().parents[2]
+_ROOT = Path(__file__).resolve().parents[3]
 _GRANTED = ("bound", "renew")
 _CLIENT_SCRIPT = """#!/bin/sh
 case $1 in
@@ -38,13 +38,13 @@ class Machine:
 
     def __init__(self, tool: Path, *, skips_waits: bool = True) -> None:
         self.hosts: list[Host] = []
-        compileall.compile_dir(_PACKAGE, quiet=1)  # or the machine would, slowly
+        compileall.compile_dir(_ROOT / "src", quiet=1)  # or the machine would, slowly
         subprocess.run([tool], check=True)
         # Looking for a program in a directory of the host is slow, so the PATH is short.
         path = f"PATH=/usr/bin:/usr/sbin:{tool.parents[1]}/build/programs/bin:{Path(sys.executable).parent}"
-        agent = (sys.executable, "-m", f"{__package__}.agent")
+        agent = (sys.executable, "-m", "support.emulated.agent")
         self._process = subprocess.Popen(
-            [tool, *["--virtual-time"] * skips_waits, "env", path, f"PYTHONPATH={_PACKAGE.parent}", *agent],
+            [tool, *["--virtual-time"] * skips_waits, "env", path, f"PYTHONPATH={_ROOT}/src:{_ROOT}/tests", *agent],
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, preexec_fn=kernel.die_with_parent,
         )  # fmt: skip
 

@@ -10,10 +10,11 @@ import random
 import time
 from collections.abc import Callable, Sequence
 
-from .. import audit, faults, programs
-from ..dhcpclient import DhcpClient
-from ..mesh import GRANTED
-from ..pair import SERVERS, DdhcpPair
+from ddhcp.testbed import audit, faults, programs
+from ddhcp.testbed.dhcpclient import DhcpClient
+from ddhcp.testbed.mesh import GRANTED
+from ddhcp.testbed.pair import SERVERS, DdhcpPair
+
 from .failures import FailureLog
 
 LEASE_S = 120  # leaves clients 15 s between T2 and expiry

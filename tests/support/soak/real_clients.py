@@ -5,9 +5,10 @@ from __future__ import annotations
 import random
 import time
 
-from .. import programs
-from ..mesh import GRANTED, Mesh
-from ..programs import DHCLIENT, Program
+from ddhcp.testbed import programs
+from ddhcp.testbed.mesh import GRANTED, Mesh
+from ddhcp.testbed.programs import DHCLIENT, Program
+
 from . import LEASE_S, LEASE_TIMEOUT_S, REALMS
 from .failures import FailureLog, LeaseTracker
 

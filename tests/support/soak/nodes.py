@@ -13,11 +13,11 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from ddhcp.core.state.context import CLAIM_SLACK_S
+from ddhcp.testbed.faults import WallClock
+from ddhcp.testbed.mesh import Mesh
+from ddhcp.testbed.nodes import Node
+from ddhcp.testbed.waiting import wait_until
 
-from ..faults import WallClock
-from ..mesh import Mesh
-from ..nodes import Node
-from ..waiting import wait_until
 from . import LEASE_S, REALMS
 from .failures import FailureLog
 from .fault_injection import FaultInjector

@@ -16,8 +16,7 @@ from pathlib import Path
 from ddhcp.control_protocol.protocol import Command, Request
 from ddhcp.ctl.connection import CtlError, ask
 from ddhcp.daemon.main import main as daemon
-
-from .. import kernel
+from ddhcp.testbed import kernel
 
 
 def _namespace(host: str) -> Path:
