@@ -1,15 +1,16 @@
-"""``network-test demo``: show a client keeping its address while it roams through three realms (client networks).
+"""``network-test demo``: a client keeps its address while it roams through three realms, and a node fails.
 
 The demo runs in private namespaces. Each step is verified on the client's interface and from its hook events.
+Where the system refuses namespaces, the same steps run in the simulator.
 """
 
 from __future__ import annotations
 
+import signal
 import sys
 import time
 from collections.abc import Callable
 
-from rich.console import Console
 from rich.markup import escape
 from rich.padding import Padding
 from rich.table import Table
@@ -18,13 +19,13 @@ from ddhcp.ctl import main as ctl
 
 from . import hook, kernel, layout, programs
 from .clients import Clients, LeaseEvent
+from .demo_story import FAILURE, FIRST_MOVE, REALMS, SECOND_MOVE, DemoFailed, Narrator
 from .links import Netlink
 from .network import Network, TestbedError
 from .nodes import Node
 from .programs import Program
 from .waiting import wait_until
 
-REALMS = 3
 LEASE_S = 20  # renewal after 10 s keeps the demo short
 TENTATIVE_S = 2
 NODE_ARGUMENTS = ("-L", "-t", str(TENTATIVE_S), "-b", "3", "-o", f"51:4:0.0.0.{LEASE_S}")
@@ -35,19 +36,14 @@ _RENEW_TIMEOUT_S = LEASE_S + 5.0
 _SHOWN_LOG_LINES = 15
 
 
-class DemoFailed(Exception):
-    """A step of the demo failed."""
-
-
 def run(program: Program | None = None) -> int:
     """Run the demo with this DHCP client (None: the first available) and return the exit status."""
-    console = Console(highlight=False)
+    console = Narrator(highlight=False)
     started_at = time.monotonic()
     try:
         kernel.isolate()
     except OSError as error:
-        console.print(f"The demonstration needs root, or user namespaces, which this system refuses: {error}")
-        return 1
+        return _simulate(console, error)
     with Netlink() as main:
         main.set_up(main.links()["lo"].index)
     demo = Demo(console, program)
@@ -63,14 +59,32 @@ def run(program: Program | None = None) -> int:
     return 0
 
 
+def _simulate(console: Narrator, refusal: OSError) -> int:
+    from .simulated_demo import SimulatedDemo  # lazy: the real demo does not need the simulator
+
+    console.print(
+        f"This system refuses network namespaces ({refusal.strerror}), so the demo is simulated: "
+        "ddhcp's real core runs with a simulated network, client and clock.\n"
+        f"For real daemons and a real client, {kernel.namespace_remedy()}."
+    )
+    try:
+        SimulatedDemo(console).run_steps()
+    except DemoFailed as error:
+        console.print(f"\n[bold red]The simulated demo failed:[/] {escape(str(error))}")
+        return 1
+    console.print("\n[bold green]The simulated demo succeeded.[/]")
+    return 0
+
+
 class Demo:
     """The steps of the demo."""
 
-    def __init__(self, console: Console, program: Program | None) -> None:
+    def __init__(self, console: Narrator, program: Program | None) -> None:
         self._console = console
         self._network = Network()
         self._clients = Clients(self._network)
         self._nodes: list[Node] = []
+        self._killed: Node | None = None
         self._client: int | None = None
         self._program = program or programs.available()
         if program is None and self._program is programs.DHCPCD and not _maps_users():
@@ -82,9 +96,10 @@ class Demo:
         self._make_mesh()
         self._start_nodes()
         address = self._first_lease()
-        self._move(1, address, "The client moves to realm 1.")
-        self._move(2, address, "It moves on to realm 2.")
+        self._move(1, address, FIRST_MOVE)
         self._show_tables(address)
+        self._kill_first_node()
+        self._move(2, address, SECOND_MOVE)
         self._check_cleanup()
 
     def clean_up(self) -> None:
@@ -102,18 +117,15 @@ class Demo:
                 for line in path.read_text(errors="replace").splitlines()[-_SHOWN_LOG_LINES:]:
                     self._console.print(f"    {escape(line)}")
 
-    def _heading(self, text: str) -> None:
-        self._console.print(f"\n[bold]{text}[/]")
-
-    def _note(self, text: str) -> None:
-        self._console.print(Padding(text, (0, 0, 0, 2)))
+    def _survivors(self) -> list[Node]:
+        return [node for node in self._nodes if node is not self._killed]
 
     def _wait(self, what: str, condition: Callable[[], bool], timeout_s: float) -> float:
         """Wait for the condition and return the elapsed seconds. Raises :class:`DemoFailed` on timeout."""
         started_at = time.monotonic()
 
         def check() -> bool:
-            for node in self._nodes:
+            for node in self._survivors():
                 if not node.running:
                     raise DemoFailed(f"the node of realm {node.realm} exited with status {node.process.returncode}")
             return condition()
@@ -128,7 +140,7 @@ class Demo:
     # -- the steps --------------------------------------------------------------------------------------
 
     def _make_mesh(self) -> None:
-        self._heading(f"A mesh of {REALMS} realms, in network namespaces on this machine.")
+        self._console.heading(f"A mesh of {REALMS} realms, in network namespaces on this machine.")
         self._network.ensure(REALMS)
         table = Table("realm", "node namespace", "server interface", "client interface")
         for number in range(REALMS):
@@ -142,35 +154,36 @@ class Demo:
                 f"{layout.CLIENT_INTERFACE} {layout.GATEWAY}/{layout.PREFIX_LEN}",
             )
         self._console.print(Padding(table, (0, 0, 0, 2)))
-        self._note(f"Every realm has the same gateway address, {layout.GATEWAY}, and no realm sees another's clients.")
+        self._console.note(
+            f"Every realm has the same gateway address, {layout.GATEWAY}, and no realm sees another's clients."
+        )
 
     def _start_nodes(self) -> None:
-        self._heading("A node starts in each realm. The nodes divide the pool without a leader.")
-        self._note(f"$ ddhcp {' '.join(NODE_ARGUMENTS)}")
+        self._console.heading("A node starts in each realm. The nodes divide the pool without a leader.")
+        self._console.note(f"$ ddhcp {' '.join(NODE_ARGUMENTS)}")
         self._nodes += [Node(self._network, realm, NODE_ARGUMENTS) for realm in range(REALMS)]
         took_s = self._wait(
             "a block for every node", lambda: all(node.blocks() for node in self._nodes), _BLOCK_TIMEOUT_S
         )
-        owned = {node.realm: sorted(node.blocks()) for node in self._nodes}
-        blocks = [block for mine in owned.values() for block in mine]
-        if len(blocks) != len(set(blocks)):
-            raise DemoFailed(f"two nodes claim the same block: {owned}")
-        for realm, mine in owned.items():
-            self._note(f"node {realm} owns block{'s' * (len(mine) > 1)} {', '.join(map(str, mine))}")
-        self._note(f"That took {took_s:.1f} s.")
+        self._console.blocks({node.realm: sorted(node.blocks()) for node in self._nodes})
+        self._console.note(f"That took {took_s:.1f} s.")
 
     def _first_lease(self) -> str:
         if self._program is programs.BUILTIN:
-            self._heading("A client in realm 0. (No usable DHCP client is installed, so it runs the testbed's own.)")
+            self._console.heading(
+                "A client in realm 0. (No usable DHCP client is installed, so it runs the testbed's own.)"
+            )
         else:
-            self._heading(f"A client in realm 0. It runs {self._program.name}, unmodified ({self._program.path()}).")
+            self._console.heading(
+                f"A client in realm 0. It runs {self._program.name}, unmodified ({self._program.path()})."
+            )
         self._client = client = self._clients.add(0)
         self._clients.start(client, self._program, tied=True)
         took_s = self._wait("lease", lambda: self._lease() is not None, _LEASE_TIMEOUT_S)
         event, address = self._lease(), self._clients.address(client)
         if event is None or address is None or event.address != address:
             raise DemoFailed("the client's interface does not have the address that its DHCP program announced")
-        self._note(
+        self._console.note(
             f"{layout.client_mac(client)} has [bold cyan]{address}[/] for {event.lease_s} s, after {took_s:.2f} s."
         )
         return address
@@ -186,11 +199,11 @@ class Demo:
     def _move(self, realm: int, address: str, headline: str) -> None:
         client = self._client
         assert client is not None
-        self._heading(headline)
+        self._console.heading(headline)
         before = len(self._clients.events(client))
         acknowledged = self._nodes[realm].statistics().get("dhcp.send_ack", 0)
         self._clients.roam(client, realm)
-        self._note("Its cable is in the other realm now; the interface and the program on it are the same.")
+        self._console.note("Its cable is in the other realm now; the interface and the program on it are the same.")
         if self._program.renew_signal is not None and self._program is not programs.DHCPCD:
             self._clients.renew(client)  # the program's minimum lease time is too long to wait for
         took_s = self._wait(
@@ -205,23 +218,28 @@ class Demo:
         event = self._lease(before)
         if event is None or event.address != address or lost:
             raise DemoFailed(f"the client should have kept {address}, but its events were {lost} and {event}")
-        self._note(
+        self._console.note(
             f"After {took_s:.1f} s its DHCP program reports {event.reason}: it still has [bold cyan]{address}[/]. "
             f"Node {realm} renewed it from its replica."
         )
 
     def _show_tables(self, address: str) -> None:
-        self._heading("The nodes' leases and address blocks.")
+        self._console.heading("The nodes' leases and address blocks.")
         for realm, *command in ((REALMS - 1, "leases"), (0, "blocks"), (0, "explain", address)):
             self._console.print()
-            self._note(f"$ ddhcpctl {' '.join(command)}        (realm {realm})")
+            self._console.note(f"$ ddhcpctl {' '.join(command)}        (realm {realm})")
             ctl.main(["-C", str(self._nodes[realm].socket), *command])
         if not all(node.statistics().get("swarm.replica_leases", 0) for node in self._nodes[1:]):
             raise DemoFailed(f"the lease of {address} was not replicated to both other nodes")
 
+    def _kill_first_node(self) -> None:
+        self._console.heading(FAILURE)
+        self._killed = self._nodes[0]
+        self._killed.stop(signal.SIGKILL)
+
     def _check_cleanup(self) -> None:
-        self._heading("Cleaning up.")
-        for node in self._nodes:
+        self._console.heading("Cleaning up.")
+        for node in self._survivors():
             status = node.stop()
             if status != 0:
                 raise DemoFailed(f"the node of realm {node.realm} exited with status {status} when asked to stop")
@@ -230,7 +248,7 @@ class Demo:
             links = set(main.links())
         if left or links != {"lo"} or self._network.namespaces.names():
             raise DemoFailed(f"left behind: {[*links, *self._network.namespaces.names(), *left]}")
-        self._note("Nodes and client stopped; namespaces and interfaces are gone.")
+        self._console.note("Nodes and client stopped; namespaces and interfaces are gone.")
 
 
 def _maps_users() -> bool:

@@ -27,6 +27,14 @@ MNT_DETACH = 2
 CAP_NET_ADMIN = 12
 CAP_SYS_ADMIN = 21
 
+_CONTAINER_MARKS = ("/.dockerenv", "/run/.containerenv")
+# The name of a sysctl, the value that refuses user namespaces, and a value that allows them.
+_NAMESPACE_SWITCHES = (
+    ("kernel.apparmor_restrict_unprivileged_userns", 1, 0),  # Ubuntu
+    ("kernel.unprivileged_userns_clone", 0, 1),  # Debian
+    ("user.max_user_namespaces", 0, 10000),
+)
+
 _SIOCETHTOOL = 0x8946
 _ETHTOOL_STXCSUM = 0x17
 
@@ -153,6 +161,17 @@ def isolate() -> None:
     Path("/run/netns").mkdir()
     for switch in Path("/proc/sys/net/bridge").glob("bridge-nf-call-*"):
         switch.write_text("0")  # the host's firewall rules must not filter these bridges
+
+
+def namespace_remedy() -> str:
+    """After :func:`isolate` has failed, return what would let it succeed on this system."""
+    if any(map(os.path.exists, _CONTAINER_MARKS)):
+        return "start the container with `--privileged`"
+    for name, refusing, allowing in _NAMESPACE_SWITCHES:
+        with contextlib.suppress(OSError):
+            if int(Path("/proc/sys", *name.split(".")).read_text()) == refusing:
+                return f"run `sudo sysctl {name}={allowing}`"
+    return "run the command with `sudo`, or in a container started with `--privileged`"
 
 
 def keep_mounts_private() -> None:
