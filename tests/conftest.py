@@ -15,6 +15,8 @@ from ddhcp.testbed import kernel
 from ddhcp.testbed.links import Netlink
 from ddhcp.testbed.mesh import Mesh
 
+pytest_plugins = ["support.write_guard"]
+
 PROGRAMS = Path(__file__).resolve().parents[1] / "build" / "programs" / "bin"  # filled by tools/unpack
 os.environ["PATH"] = f"{PROGRAMS}:{os.environ['PATH']}:/usr/sbin:/sbin"
 os.environ.pop("PYTHONDONTWRITEBYTECODE", None)  # or every daemon that a test starts compiles all its modules

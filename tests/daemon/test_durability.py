@@ -245,6 +245,7 @@ def test_a_rotation_durably_replaces_the_token_and_then_the_key(
         path.write_bytes(content)
     settings = parse(f'swarm.key-file = "{key}"\nhttp.token-file = "{token}"'.encode(), "lan.toml")
     monkeypatch.setattr(Instance, "settings", lambda self: settings)
+    monkeypatch.setattr(Instance, "file", lambda self, suffix: tmp_path / f"{self.name}.{suffix}")
     disk = SyncedFiles(tmp_path, monkeypatch)
     Rotation(argparse.Namespace(instance="lan"))._install(new)
     assert disk.renamed[-2:] == [token, key]

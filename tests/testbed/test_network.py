@@ -366,7 +366,7 @@ def test_a_process_in_a_chroot_can_be_isolated(isolated: None, tmp_path: Path) -
         status = 1
         try:
             kernel.unshare(kernel.CLONE_NEWNS)
-            kernel.mount("proc", str(tmp_path / "proc"), "proc", 0)
+            kernel.mount("/proc", str(tmp_path / "proc"), "none", kernel.MS_BIND | kernel.MS_REC)
             os.chroot(tmp_path)
             os.chdir("/")
             kernel.isolate()
