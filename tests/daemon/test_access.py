@@ -5,6 +5,7 @@ from __future__ import annotations
 import base64
 import hmac
 import json
+import os
 import re
 from pathlib import Path
 
@@ -22,6 +23,7 @@ from ddhcp.daemon.shared_config.entries import RESERVATION, is_basic_record, try
 from ddhcp.daemon.shared_config.records import BUCKETS, Record
 from ddhcp.settings import parse
 from ddhcp.swarm import Memo
+from ddhcp.testbed.waiting import wait_until
 from support import keyed_swarm
 from support.api_host import CONFIG, client, lease
 from support.cluster import Cluster, pass_time, reload
@@ -43,6 +45,25 @@ def test_only_the_whole_token_counts(given: str) -> None:
     for header in (f"Bearer {given}", basic(given), f"Digest {WRITE}", WRITE):
         caller = ACCESS.caller(header)
         assert (caller.may_read, caller.may_change, caller.has_write_token) == (False, False, False)
+
+
+def test_an_overwritten_token_is_revoked(tmp_path: Path) -> None:
+    """As after `cp -p`, the file keeps its inode, its size and its time of modification."""
+    old = "o" * 32
+    new = "n" * 32
+    path = token_file(tmp_path, old)
+    access = load_access(parse(f'http.listen = "127.0.0.1:8067"\nhttp.token-file = "{path}"'.encode(), "lan.toml"))
+    assert access.caller(f"Bearer {old}").may_change
+    before = os.stat(path)
+
+    def overwrite() -> bool:
+        token_file(tmp_path, new)
+        os.utime(path, ns=(before.st_atime_ns, before.st_mtime_ns))
+        return os.stat(path).st_ctime_ns != before.st_ctime_ns
+
+    wait_until(overwrite, 5, "a tick of the file system's clock")
+    assert not access.caller(f"Bearer {old}").may_change
+    assert access.caller(f"Bearer {new}").may_change
 
 
 def test_every_token_is_compared_in_constant_time(monkeypatch: pytest.MonkeyPatch) -> None:

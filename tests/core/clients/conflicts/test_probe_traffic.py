@@ -149,6 +149,18 @@ def test_a_late_answer_does_not_end_an_older_lease():
     assert wire.ask(request(1, ciaddr=bound)).kind == c.ACK
 
 
+def test_a_late_conflict_withholds_a_leased_address_until_the_lease_ends():
+    """The client has its ACK, and may use the address for longer than the probation lasts."""
+    wire = Wire(probation_s=10)
+    bound = wire.lease(1)
+    wire.feed(e.AddressProbed("client0", bound, True, PRINTER))
+    assert wire.logged("address-in-use")
+    wire.pass_time(wire.node.config.lease_time_s - 20)
+    assert wire.ask(discover(2, o50=bound)).address != bound
+    wire.pass_time(wire.node.config.lease_time_s)
+    assert wire.ask(discover(3, o50=bound)).address == bound
+
+
 def test_a_slow_arp_proxy_does_not_free_the_addresses_of_clients():
     wire = Wire()
     bound = [wire.lease(client) for client in (1, 2, 3)]
