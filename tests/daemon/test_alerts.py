@@ -35,10 +35,10 @@ class Site:
     def _attach(self, number):
         host = self.hosts[number] = Host(self.lan, number)
         log, store = EventLog(logging.NullHandler(), logging.INFO), self.directory / f"leases{number}"
-        host.api.alerts = service.Alerts(
-            host.node, host.api.findings, log, None, lambda work: settled(work()), store, lambda: self.lan.now
+        host.api.health.alerts = service.Alerts(
+            host.node, host.api.health.findings, log, None, lambda work: settled(work()), store, lambda: self.lan.now
         )
-        host.api.alerts.configure(parse(f'alerts.url-file = "{self.urls}"'.encode(), "lan.toml"))
+        host.api.health.alerts.configure(parse(f'alerts.url-file = "{self.urls}"'.encode(), "lan.toml"))
 
     def deliver(self, jobs):
         for url, message in jobs:
@@ -61,7 +61,7 @@ class Site:
             self.lan.run_for(5.001)
             for host in self.hosts.values():
                 host.uptime_s += 5
-                host.api.alerts.run(self.lan.now)
+                host.api.health.alerts.run(self.lan.now)
         return [each.title.partition(": ")[2].partition(" (")[0] for each in self.inbox[PHONE][before:]]
 
 

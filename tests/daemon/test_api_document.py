@@ -4,13 +4,10 @@ from __future__ import annotations
 
 import re
 from pathlib import Path
-from typing import cast
 
-from ddhcp.core import Node
-from ddhcp.daemon.api.commands import Api
-from ddhcp.daemon.api.host import Host
 from ddhcp.daemon.http.openapi import description
-from ddhcp.daemon.logs.recent import RecentEvents
+from support.api_host import CONFIG, Host
+from support.virtual_swarm import VirtualSwarm
 
 TEXT = (Path(__file__).parents[2] / "docs/reference/api.md").read_text()
 
@@ -34,5 +31,5 @@ def test_every_command_is_documented_and_no_other() -> None:
         for commands in re.findall(r"^\| (?:`[^|]+ \| [A-Z, ]+ |\| )\| ([^|]*) \|", TEXT, re.MULTILINE)
         for name in re.findall(r"`([a-z-]+)`", commands)
     }
-    api = Api(cast(Node, None), cast(Host, None), RecentEvents())
+    api = Host(VirtualSwarm(1, CONFIG), 0).api
     assert documented == set(api.commands)

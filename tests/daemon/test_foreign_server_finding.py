@@ -70,7 +70,7 @@ def test_both_partners_name_the_server_and_its_devices_whatever_its_range(lived_
 
 def test_the_alert_names_a_device_in_plain_words(lived_in):
     win(lived_in, Device("<!channel> [a](b.example) `c`", 0x99))
-    changes = Episodes().observe(lived_in.servers[0].api.findings(), 0, 0, 0)
+    changes = Episodes().observe(lived_in.servers[0].api.health.findings(), 0, 0, 0)
     (alert,) = [each for each in changes.to_send if each.subject == ROUTER]
     assert alert.text.endswith('Devices: "channel a b example c" (02:00:5E:10:00:99).')
 

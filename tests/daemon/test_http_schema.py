@@ -22,7 +22,7 @@ from schemathesis.specs.openapi.checks import (
 from ddhcp.core import Node, NodeConfig, Pool
 from ddhcp.core import events as e
 from ddhcp.daemon.api.arguments import RequestError
-from ddhcp.daemon.api.commands import Answer, Api
+from ddhcp.daemon.api.commands import Answer
 from ddhcp.daemon.api.request_queue import RequestQueue
 from ddhcp.daemon.health.daemon_checks import DaemonState
 from ddhcp.daemon.http.access import Access
@@ -31,6 +31,7 @@ from ddhcp.daemon.http.service import HttpServer
 from ddhcp.daemon.http.watched_files import Watched
 from ddhcp.daemon.logs.event_log import EventLog
 from ddhcp.daemon.runtime.deferred import Deferred
+from ddhcp.daemon.wiring import build_api
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
 from ddhcp.primitives.histogram import COMMIT_BOUNDS_S, HANDLING_BOUNDS_S, Histogram
@@ -53,7 +54,7 @@ class Daemon:
         self._node = Node(NodeConfig(Pool(0x0A000000, 20, 32), learning_phase=False, keys=KEYED.keys), random.Random(1))
         self._lease()
         self.shared_config = config_manager(self._node, self.feed_event)
-        self._request_queue = RequestQueue(Api(self._node, self, self._log.recent, clock=lambda: 40.0))
+        self._request_queue = RequestQueue(build_api(self._node, self, self._log.recent, clock=lambda: 40.0))
         histograms = {"handling": Histogram(HANDLING_BOUNDS_S), "commit": Histogram(COMMIT_BOUNDS_S)}
         self._http = HttpServer(
             parse_listen("127.0.0.1:0"), self._request_queue, self._log, histograms, names=(), access=ACCESS

@@ -20,6 +20,7 @@ from ddhcp.daemon.logs.event_log import EventLog
 from ddhcp.daemon.logs.setup import make_handler
 from ddhcp.daemon.loop import Loop
 from ddhcp.daemon.runtime.timer import BootTimer
+from ddhcp.daemon.wiring import Parts
 from ddhcp.store.committer import Committer
 from ddhcp.store.database import MemoryStore, SqliteStore
 from ddhcp.store.writer import Writer
@@ -75,7 +76,7 @@ class RecordingStore(MemoryStore):
 def test_a_failing_timer_handler_is_logged_once_and_retried(tmp_path: Path) -> None:
     log = EventLog(make_handler(file=str(tmp_path / "log"), syslog=False, as_json=False), logging.INFO)
     node, store = FailingNode(failures=2), RecordingStore()
-    loop = Loop(
+    parts = Parts(
         cast(Node, node),
         log,
         store,
@@ -84,6 +85,7 @@ def test_a_failing_timer_handler_is_logged_once_and_retried(tmp_path: Path) -> N
         hooks=None,
         config=unstarted_manager(),
     )
+    loop = Loop(parts)
     loop.run()
     text = (tmp_path / "log").read_text()
     assert node.woken == 3
@@ -100,11 +102,12 @@ def test_a_failing_timer_handler_is_logged_once_and_retried(tmp_path: Path) -> N
 def test_the_daemon_exits_when_the_store_writer_dies(tmp_path: Path) -> None:
     log = EventLog(make_handler(file=str(tmp_path / "log"), syslog=False, as_json=False), logging.INFO)
     writer = Writer()
-    loop = Loop(
+    parts = Parts(
         cast(Node, FailingNode(failures=0)), log, SqliteStore(tmp_path / "leases.sqlite"),
         server_interface="no-such-link", client_interfaces=["no-such-link"], hooks=None,
         config=unstarted_manager(), writer=writer,
     )  # fmt: skip
+    loop = Loop(parts)
     os.kill(writer.pid, signal.SIGKILL)
     assert not loop.run()
     loop.close()
@@ -124,11 +127,12 @@ def test_a_clock_step_soon_after_boot_is_not_taken_for_a_suspend(
 ) -> None:
     log = EventLog(make_handler(file=str(tmp_path / "log"), syslog=False, as_json=False), logging.INFO)
     node = FailingNode(failures=0)
-    loop = Loop(
+    parts = Parts(
         cast(Node, node), log, RecordingStore(), server_interface="no-such-link",
         client_interfaces=["no-such-link"], hooks=None,
         config=unstarted_manager(),
     )  # fmt: skip
+    loop = Loop(parts)
     loop._wall_minus_boot -= 3600
     loop._detect_clock_jump(booted_s)
     assert [type(event) for event in node.events] == [e.ClockStoodStill] * is_reported
@@ -137,18 +141,19 @@ def test_a_clock_step_soon_after_boot_is_not_taken_for_a_suspend(
 @pytest.mark.parametrize("is_busy", [True, False])
 def test_a_timer_that_was_set_between_two_surveys_runs(is_busy: bool, tmp_path: Path) -> None:
     log = EventLog(make_handler(file=str(tmp_path / "log"), syslog=False, as_json=False), logging.INFO)
-    loop = Loop(
+    parts = Parts(
         cast(Node, FailingNode(failures=-1)), log, MemoryStore(), server_interface="no-such-link",
         client_interfaces=["no-such-link"], hooks=None, config=unstarted_manager(),
     )  # fmt: skip
+    loop = Loop(parts)
     always_ready, give_up = os.eventfd(1), BootTimer()
     give_up_at = boot_time() + 30
     give_up.arm(give_up_at)
-    loop._watch(give_up.fileno(), lambda now: None)
-    loop._watch(always_ready, lambda now: None)
+    parts.watch(give_up.fileno(), lambda now: None)
+    parts.watch(always_ready, lambda now: None)
     loop._iterate()
     if not is_busy:
-        loop._unwatch(always_ready)
+        parts.unwatch(always_ready)
     loop._links._rescan_at = boot_time()
     while "server-link-down" not in (tmp_path / "log").read_text():
         loop._iterate()
@@ -161,14 +166,15 @@ def test_a_timer_that_was_set_between_two_surveys_runs(is_busy: bool, tmp_path: 
 def test_interfaces_are_checked_in_the_iteration_that_brings_a_policy(tmp_path: Path) -> None:
     log = EventLog(make_handler(file=str(tmp_path / "log"), syslog=False, as_json=False), logging.INFO)
     node, manager = Node(NodeConfig(Pool(0x0A000000, 24, 32)), random.Random(0)), unstarted_manager()
-    loop = Loop(
+    parts = Parts(
         node, log, MemoryStore(), server_interface="no-such-link", client_interfaces=["no-such-link"], hooks=None,
         config=manager,
     )  # fmt: skip
+    loop = Loop(parts)
     loop._links.rescan(boot_time())
-    loop._unwatch(loop._timer.fileno())  # or a timer that is due would check them
+    parts.unwatch(loop._timer.fileno())  # or a timer that is due would check them
     due_at, ready = loop._links._rescan_at, os.eventfd(1)
-    loop._watch(ready, lambda now: manager._activate(manager.effective))
+    parts.watch(ready, lambda now: manager._activate(manager.effective))
     loop._iterate()
     assert loop._links._rescan_at > due_at  # each check of a missing interface sets the time of the next
     loop.close()

@@ -60,7 +60,7 @@ def test_a_failing_disk_does_not_end_the_alert_about_a_missing_partner(lived_in)
     episodes = Episodes()
 
     def messages():
-        changes = episodes.observe(lived_in.servers[0].api.findings(), 0, lived_in.now, lived_in.now)
+        changes = episodes.observe(lived_in.servers[0].api.health.findings(), 0, lived_in.now, lived_in.now)
         return [(each.name, each.has_ended) for each in changes.to_send]
 
     lived_in.kill(1)

@@ -2,23 +2,19 @@
 
 from __future__ import annotations
 
-import random
 import select
 import time
 
 import pytest
 
-from ddhcp.core import Node, NodeConfig, Pool
-from ddhcp.daemon.api.commands import Api
 from ddhcp.daemon.api.request_queue import MAX_WAITING, Busy, RequestQueue
-from ddhcp.daemon.logs.recent import RecentEvents
 from ddhcp.system.clock import boot_time
-from support.bridged import BridgedNode
+from support.api_host import CONFIG, Host
+from support.virtual_swarm import VirtualSwarm
 
 
 def empty_queue() -> RequestQueue:
-    node = Node(NodeConfig(Pool(0x0A000000, 20, 32)), random.Random(1))
-    return RequestQueue(Api(node, BridgedNode, RecentEvents()))  # type: ignore[arg-type]
+    return RequestQueue(Host(VirtualSwarm(1, CONFIG), 0).api)
 
 
 def test_the_request_queue_rejects_requests_when_full_or_closed() -> None:

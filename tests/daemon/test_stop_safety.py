@@ -2,7 +2,7 @@
 
 import pytest
 
-from ddhcp.daemon.api.commands import Api
+from ddhcp.daemon.wiring import build_api
 from ddhcp.sim.disk import Disk
 from support.subnet_redundancy import compare, discover, lan  # noqa: F401
 
@@ -26,7 +26,7 @@ def is_stop_harmless(pair):
 
 def restart_partner(pair, *disk):
     pair.restart(1, *disk)
-    pair.servers[1].api = Api(pair.nodes[1], pair.servers[1], pair.servers[1].log.recent, pair.time)
+    pair.servers[1].api = build_api(pair.nodes[1], pair.servers[1], pair.servers[1].log.recent, pair.time)
 
 
 def test_one_of_a_healthy_pair_can_be_stopped(pair):

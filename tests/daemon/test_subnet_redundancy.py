@@ -14,7 +14,6 @@ from hypothesis import strategies as st
 
 from ddhcp.core import events as e
 from ddhcp.core.policy import AddressRange, Network, Profile, Subnet, Subnet6
-from ddhcp.daemon.api.commands import Api
 from ddhcp.daemon.cluster import reports
 from ddhcp.daemon.health.daemon_checks import DaemonState
 from ddhcp.daemon.health.subnet_redundancy import EVIDENCE_LASTS_S
@@ -23,6 +22,7 @@ from ddhcp.daemon.links.examination import Results
 from ddhcp.daemon.links.own_addresses import OwnAddress
 from ddhcp.daemon.links.trial import ATTEMPTS, REPEAT_S
 from ddhcp.daemon.runtime.deferred import Deferred, settled
+from ddhcp.daemon.wiring import build_api
 from ddhcp.dhcp import constants as c
 from ddhcp.dhcp6 import Relay
 from ddhcp.dhcp6 import constants as c6
@@ -280,7 +280,7 @@ def test_a_server_that_returns_alone_does_not_blame_its_partners_interfaces(lan)
     lan.stop(0)
     lan.kill(1)
     lan.restart(0)
-    lan.servers[0].api = Api(lan.nodes[0], lan.servers[0], lan.servers[0].log.recent, lan.time)
+    lan.servers[0].api = build_api(lan.nodes[0], lan.servers[0], lan.servers[0].log.recent, lan.time)
     for _ in range(15):
         lan.pass_time(1)
         assert not warnings(lan, "subnet-not-redundant")
@@ -380,7 +380,7 @@ def test_a_server_counts_only_with_free_addresses_of_its_own(lan):
     lan.arrive(70)
     lan.kill(1)
     lan.restart(1, Disk())
-    lan.servers[1].api = Api(lan.nodes[1], lan.servers[1], lan.servers[1].log.recent, lan.time)
+    lan.servers[1].api = build_api(lan.nodes[1], lan.servers[1], lan.servers[1].log.recent, lan.time)
     for _ in range(3):
         discover(lan, BOTH)
         compare(lan)

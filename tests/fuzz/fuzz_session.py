@@ -33,12 +33,12 @@ from ddhcp.core.policy import (
 )
 from ddhcp.core.state.lease import LEASED, Lease
 from ddhcp.core.state.relation import relation
-from ddhcp.daemon.api.commands import Api
 from ddhcp.daemon.health.daemon_checks import DaemonState
 from ddhcp.daemon.logs.recent import RecentEvents
 from ddhcp.daemon.logs.setup import EventFormatter
 from ddhcp.daemon.names.exchange import NameExchange
 from ddhcp.daemon.names.leases import LocalLeases
+from ddhcp.daemon.wiring import build_api
 from ddhcp.dhcp import constants as c
 from ddhcp.sim.disk import Disk
 from ddhcp.swarm.identity import is_enveloped, open_envelope, put_in_envelope
@@ -138,7 +138,7 @@ class Session:
     def _begin(self) -> None:
         self.node = Node(self.config, random.Random(1))
         self.shared_config = config_manager(self.node, self.feed_event)
-        self.api = Api(self.node, self, self.recent, clock=lambda: self.now)
+        self.api = build_api(self.node, self, self.recent, clock=lambda: self.now)
         leases = LocalLeases(self.node, lambda lease: self.api.host_names().configured(lease), lambda: self.now)
         self.names = NameExchange(self.node, leases, self.feed_event, lambda: True)
         self._feed(e.ClientLinkUp(LINK))

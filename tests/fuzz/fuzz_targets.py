@@ -28,12 +28,14 @@ from ddhcp.core import events as e
 from ddhcp.daemon.control_socket.handler import ControlHandler
 from ddhcp.daemon.core_config import node_config
 from ddhcp.daemon.effect_runner import EffectRunner
-from ddhcp.daemon.links.dhcp6_status import Dhcp6Status
+from ddhcp.daemon.health.daemon_checks import DaemonState
 from ddhcp.daemon.logs.event_log import EventLog
 from ddhcp.daemon.logs.setup import EventFormatter
+from ddhcp.daemon.wiring import build_api
 from ddhcp.settings import Settings, loader, schema
 from ddhcp.store.committer import Committer
 from ddhcp.store.database import MemoryStore
+from ddhcp.system.clock import boot_time
 from support.segment import POOL, Segment
 from support.shared_config import config_manager
 
@@ -138,29 +140,6 @@ class _Lines(logging.Handler):
         assert FORMATTER.format(record).isprintable()
 
 
-class _Links:
-    """A stub for the daemon's network interfaces."""
-
-    peers = SimpleNamespace(name="server0", is_up=True, error="", port_error="", unresolved=tuple)
-    client_names = ("client0",)
-    auto = None
-
-    def clients_without_policy(self) -> list[str]:
-        return []
-
-    def clients_up(self) -> list[str]:
-        return ["client0"]
-
-    def client_faults(self) -> dict[str, str]:
-        return {}
-
-    def clients_missing(self) -> list[str]:
-        return []
-
-    def dhcp6_status(self) -> Dhcp6Status:
-        return Dhcp6Status()
-
-
 class ControlTarget:
     """Fuzzes the control socket's request handling, keeping state between inputs."""
 
@@ -174,11 +153,26 @@ class ControlTarget:
         self._effect_runner = EffectRunner(
             segment.node, store, Committer(store), log, None, counters, lambda effect, now: None, report=_raise
         )
+        host = SimpleNamespace(
+            shared_config=config_manager(segment.node, segment.feed),
+            feed_event=lambda event: self._effect_runner.feed(event, boot_time()),
+            statistics=segment.node.statistics,
+            daemon_state=lambda: DaemonState("server0", True, ("client0",), (), "memory", None, 1.0),
+            history=lambda arguments: {},
+            drain=lambda: None,
+            reload=lambda dry_run: {},
+        )
+        links = SimpleNamespace(client_names=("client0",))
+        api = build_api(segment.node, host, log.recent)
         self._operator = ControlHandler(
-            segment.node, log, _Links(), effect_runner=self._effect_runner, is_durable=False, counters=counters,  # type: ignore[arg-type]
-            hooks=None, statistics=segment.node.statistics, stop=lambda reason, now: None, reload=lambda _: {},
-            history=lambda arguments: {}, config=config_manager(segment.node, segment.feed),
-        )  # fmt: skip
+            segment.node,
+            log,
+            links,
+            api,
+            effect_runner=self._effect_runner,
+            counters=counters,
+            statistics=host.statistics,
+        )
 
     def __call__(self, data: bytes) -> None:
         """Check that a control request round-trips, and gets a response or a one-line error."""

@@ -8,10 +8,11 @@ from ipaddress import IPv4Address
 
 from ddhcp.core import NodeConfig, Pool
 from ddhcp.core import events as e
-from ddhcp.daemon.api.commands import API_VERSION, Answer, Api
+from ddhcp.daemon.api.commands import API_VERSION, Answer
 from ddhcp.daemon.health.daemon_checks import DaemonState
 from ddhcp.daemon.http.metrics import exposition
 from ddhcp.daemon.logs.recent import RecentEvents
+from ddhcp.daemon.wiring import build_api
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
 from ddhcp.primitives.histogram import COMMIT_BOUNDS_S, Histogram
@@ -36,7 +37,7 @@ class Host:
         self.store_error: str | None = None
         self.names_error: str | None = None
         self.shared_config = config_manager(self.node, self.feed_event)
-        self.api = Api(swarm.nodes[number], self, self.recent, clock=lambda: swarm.now)
+        self.api = build_api(swarm.nodes[number], self, self.recent, clock=lambda: swarm.now)
 
     def feed_event(self, event: e.Event) -> None:
         self.swarm.feed(self.number, event)

@@ -9,10 +9,11 @@ import threading
 
 from ddhcp.core import Node
 from ddhcp.core import events as e
-from ddhcp.daemon.api.commands import Answer, Api
+from ddhcp.daemon.api.commands import Answer
 from ddhcp.daemon.api.request_queue import RequestQueue
 from ddhcp.daemon.health.daemon_checks import DaemonState
 from ddhcp.daemon.logs.event_log import EventLog
+from ddhcp.daemon.wiring import build_api
 from support.shared_config import config_manager
 
 
@@ -26,7 +27,7 @@ class BridgedNode:
         self.drained = threading.Event()
         self.store_error: str | None = None
         self.shared_config = config_manager(self.node, self.feed_event)
-        self.api = Api(self.node, self, self.log.recent, clock=lambda: self.now)
+        self.api = build_api(self.node, self, self.log.recent, clock=lambda: self.now)
         self.request_queue = RequestQueue(self.api)
         self._ending = os.eventfd(0)
         self._thread = threading.Thread(target=self._run)

@@ -13,7 +13,6 @@ from ddhcp.control_protocol.protocol import Command
 from ddhcp.core import effects as f
 from ddhcp.core import events as e
 from ddhcp.ctl import main as ctl
-from ddhcp.daemon.api.commands import Api
 from ddhcp.daemon.api.request_queue import RequestQueue
 from ddhcp.daemon.control_socket import classic_output
 from ddhcp.daemon.health.daemon_checks import DaemonState
@@ -27,6 +26,7 @@ from ddhcp.daemon.http.service import HttpServer
 from ddhcp.daemon.http.watched_files import Watched
 from ddhcp.daemon.logs.event_log import EventLog
 from ddhcp.daemon.runtime.deferred import Deferred, settled
+from ddhcp.daemon.wiring import build_api
 from ddhcp.primitives.histogram import COMMIT_BOUNDS_S, Histogram
 from ddhcp.settings.listen_address import parse_listen
 from ddhcp.store.database import SqliteStore
@@ -47,7 +47,7 @@ class Server:
         self._lan, self._number, self._resources, self.node = lan, number, resources, lan.nodes[number]
         self.log = EventLog(logging.NullHandler(), logging.INFO, lan.time)
         self.shared_config = config_manager(self.node, self.feed_event)
-        self.api = Api(self.node, self, self.log.recent, lan.time)
+        self.api = build_api(self.node, self, self.log.recent, lan.time)
         self._store = resources.enter_context(contextlib.closing(SqliteStore(directory / f"store{number}")))
         self._recorder = HistoryRecorder(self.node, lambda x: self._store.commit([x]), self.api.host_names, lan.time)
         self._recorder.set_retention(86400, lan.now)

@@ -8,21 +8,19 @@ import importlib
 import inspect
 from collections.abc import Callable, Iterator
 from pathlib import Path
-from typing import cast
 
-from ddhcp.core import Node
 from ddhcp.ctl.main import build_parser as ctl
-from ddhcp.daemon.api.commands import Api, Host
 from ddhcp.daemon.cli import build_parser as daemon
 from ddhcp.daemon.health.findings import FINDINGS
 from ddhcp.daemon.http.openapi import description
 from ddhcp.daemon.logs.catalogue import BY_NAME
-from ddhcp.daemon.logs.recent import RecentEvents
 from ddhcp.install import build_parser as install
 from ddhcp.migrate.main import build_parser as importer
 from ddhcp.plan.main import build_parser as plan
 from ddhcp.settings.schema import ENTRIES, SETTINGS
 from ddhcp.setup.arguments import build_parser as setup
+from support.api_host import CONFIG, Host
+from support.virtual_swarm import VirtualSwarm
 
 _PARSERS = (
     ("ddhcp", daemon),
@@ -56,7 +54,7 @@ def setting_keys() -> set[str]:
 
 
 def control_commands() -> set[str]:
-    return set(Api(cast(Node, None), cast(Host, None), RecentEvents()).commands)
+    return set(Host(VirtualSwarm(1, CONFIG), 0).api.commands)
 
 
 def metric_labels() -> dict[str, list[str]]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from operator import attrgetter
 
+from ..core import Node
 from ..core.clients.classification.reservations import ReservationIndex
 from ..core.policy import Policy, Reservation, finder
 from ..core.pool import FIRST_SLOT
@@ -98,3 +99,20 @@ class HostNames:
     def of(self, lease: StoredLease) -> bytes:
         """Return the host name of a lease's client: the reserved one, else the one that it sent, else b""."""
         return self.configured(lease) or lease.hostname
+
+
+class CurrentHostNames:
+    """Keeps the host name lookup for a node's active configuration."""
+
+    def __init__(self, node: Node) -> None:
+        self._node = node
+        self._policy = Policy()
+        self._names = HostNames(self._policy)
+
+    def __call__(self) -> HostNames:
+        """Return the lookup, which is rebuilt after an edit."""
+        policy = self._node.config.policy
+        if policy is not self._policy:
+            self._policy = policy
+            self._names = HostNames(policy)
+        return self._names

@@ -36,6 +36,7 @@ from .links.server_link import check_at_start
 from .logs.event_log import EventLog
 from .logs.setup import make_handler
 from .loop import Loop
+from .optional_parts import OptionalParts
 from .process.daemonize import Daemonizer, PidFile, wait_for_termination
 from .process.memory import settle_heap
 from .process.open_files import raise_open_file_limit
@@ -46,6 +47,7 @@ from .reload import Reloader, level_number
 from .shared_config.manager import ConfigManager
 from .shared_config.overlay import Build, Effective, standing_alone
 from .shared_config.storage import ConfigFile
+from .wiring import Parts
 
 if TYPE_CHECKING:
     from .registry import RegistryClient
@@ -137,16 +139,17 @@ def _run(
             _preload_modules(settings, identity)
             drop_privileges(identity, changes_routes=settings[schema.ROUTE_PREFIXES])  # before there are threads
         reloader = _reloader(invocation, settings, shared)
-        loop = _make_loop(shared, config, store, hook, log, service, reloader, registry)
+        parts = _make_parts(shared, config, store, hook, log, service, reloader, registry)
+        loop = Loop(parts)
         stack.callback(shared_file.close)
         stack.callback(loop.close)
         if store is not None and not settings[schema.STORE_PATH]:
             link_legacy_store(store, store_name(settings))
-        loop.warn_about_networks(shared.effective.settings)
-        loop.report_option_sources(shared.effective.settings)
-        loop.open_control(control)
-        open_http(loop)
-        open_names(loop, store)
+        parts.warn_about_networks(shared.effective.settings)
+        parts.report_option_sources(shared.effective.settings)
+        parts.open_control(control)
+        open_http(parts.optional)
+        open_names(parts.optional, store)
         if server is not None:
             check_at_start(server)
         elif registry is None and not settings[schema.PEERS]:
@@ -154,17 +157,17 @@ def _run(
             log.write(logging.WARNING, "server-interface-missing", {"interface": name, "advice": advice})
             if background is not None:  # also warn on the terminal, in case the name is a typo
                 print(f"ddhcp: warning: there is no server interface {name!r} yet; {advice}", file=sys.stderr)
-        loop.open_routed_port()
+        parts.peers.open_port()
         for name in _missed_client_interfaces(shared.effective.settings, clients) if background is not None else ():
             print(
                 f"ddhcp: warning: client interface {name!r} is not ready yet; {_existing_interfaces_hint()}",
                 file=sys.stderr,
             )
         for interface in clients:
-            loop.adopt_client(open_at_start(interface))
-        loop.open_dhcp6()
+            parts.links.adopt_client(open_at_start(interface))
+        parts.links.open_dhcp6()
         if settings[schema.ROUTE_PREFIXES]:
-            loop.route_prefixes()
+            parts.optional.route_prefixes()
         loop.install_signal_handlers()
         report_start(settings, control, store, log)
         log.write(
@@ -177,7 +180,7 @@ def _run(
             },
         )
         is_clean_exit = loop.run(lambda: _on_ready(background, service))
-    if loop.stop_reason == "drain" and settings[schema.STAY_DRAINED]:
+    if parts.stop_reason == "drain" and settings[schema.STAY_DRAINED]:
         wait_for_termination()
     return 0 if is_clean_exit else 1
 
@@ -211,29 +214,29 @@ def _on_ready(background: Daemonizer | None, service: ServiceManager) -> None:
     settle_heap()
 
 
-def _http(settings: Settings) -> Callable[[Loop], None]:
+def _http(settings: Settings) -> Callable[[OptionalParts], None]:
     """Read the HTTP tokens before dropping privileges, and return a function that starts the server."""
     listen = settings[schema.HTTP_LISTEN]
     if listen is None:
-        return lambda loop: None
+        return lambda parts: None
     from ..settings.listen_address import parse_listen
     from .http.access import load_access  # lazy, for faster startup
 
     access = load_access(settings)
-    return lambda loop: loop.open_http(parse_listen(listen), settings[schema.HTTP_NAMES], access)
+    return lambda parts: parts.open_http(parse_listen(listen), settings[schema.HTTP_NAMES], access)
 
 
-def _names(settings: Settings) -> Callable[[Loop, Path | None], None]:
+def _names(settings: Settings) -> Callable[[OptionalParts, Path | None], None]:
     """Return a function that opens the host name publisher.
 
     Its modules and TSIG key are loaded now, with full privileges.
     """
     if not publishes_names(settings) and settings[DDNS_KEY_FILE] is None:
-        return lambda loop, store: loop.open_names(None, store)
+        return lambda parts, store: parts.open_names(None, store)
     from .names import config, service  # noqa: F401
 
     names = config.names_config(settings)
-    return lambda loop, store: loop.open_names(names, store)
+    return lambda parts, store: parts.open_names(names, store)
 
 
 def _log_handler(settings: Settings) -> logging.Handler:
@@ -296,7 +299,7 @@ def _reloader(invocation: Invocation, settings: Settings, shared: ConfigManager)
     )
 
 
-def _make_loop(
+def _make_parts(
     shared: ConfigManager,
     config: NodeConfig,
     store: Path | None,
@@ -305,11 +308,11 @@ def _make_loop(
     service: ServiceManager,
     reloader: Reloader | None,
     registry: RegistryClient | None,
-) -> Loop:
+) -> Parts:
     settings = shared.effective.local
     node = Node(config, random.Random(os.urandom(16)))
     writer = make_writer(node.subnets.pool.address_count) if store is not None else None  # before the leases are read
-    return Loop(
+    return Parts(
         node,
         log,
         SqliteStore(store, config.pool.including(config.policy.slot_spans())) if store is not None else MemoryStore(),

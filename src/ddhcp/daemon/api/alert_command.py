@@ -2,29 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING
 
-from ..health.occurrences import Problem
+from ..health.sources import AlertSender
 from ..runtime.deferred import Deferred, settled
 from .arguments import RequestError
 
 if TYPE_CHECKING:
     from ...control_protocol.replies import AlertsTested
-
-
-class AlertSender(Protocol):
-    """What the API needs of the alerts, which are loaded only if they are configured."""
-
-    @property
-    def urls(self) -> list[str]:
-        """Where messages go. These are secrets."""
-
-    def problems(self) -> Iterable[Problem]:
-        """Report why messages do not arrive."""
-
-    def send_test(self) -> Deferred[dict[str, str]]:
-        """Send a test message, and return an error or "" by destination."""
 
 
 def send_test_alert(alerts: AlertSender | None) -> Deferred[AlertsTested]:

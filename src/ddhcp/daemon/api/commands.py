@@ -9,7 +9,6 @@ The larger commands are imported at their first use, which keeps the idle daemon
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable, Mapping
 from functools import cached_property
 from ipaddress import AddressValueError, IPv4Address
@@ -25,19 +24,14 @@ from ...core.state.blocks import BlockState
 from ...dhcp.constants import CHADDR_SIZE
 from ...primitives.identifiers import Address
 from ...settings.addresses import read_ipv4
-from ...system.clock import boot_time
 from ..cluster.dispatcher import ClusterDispatcher
-from ..cluster.reports import Complaint
-from ..health.findings import FAILING
-from ..health.local_settings import Tokens, describe
-from ..health.occurrences import Problem
-from ..health.subnet_redundancy import SubnetRedundancy
+from ..health.status import Health
 from ..health.subnets import subnet_rows
 from ..host_names import HostNames
 from ..logs.recent import RecentEvents
 from ..rows import address_text, block_row, parse_mac, peer_row
 from ..runtime.deferred import Deferred
-from .alert_command import AlertSender, send_test_alert
+from .alert_command import send_test_alert
 from .arguments import (
     Answer,
     Arguments,
@@ -50,11 +44,9 @@ from .host import Host
 from .key_command import rotate_key
 from .lease_list import LeaseList
 from .option_commands import OptionCommands
-from .status import StatusReport
 
 if TYPE_CHECKING:
     from ...control_protocol import replies
-    from ..health.check import Check
     from .client_commands import ClientCommands
     from .client_list import ClientList
     from .config_commands import ConfigCommands
@@ -69,18 +61,27 @@ Handler = Callable[[Arguments], Reply | Deferred[Reply]]
 class Api:
     """Executes management commands on one node. Loop thread only; ``clock`` is the node's clock."""
 
-    def __init__(self, node: Node, host: Host, recent: RecentEvents, clock: Callable[[], float] = boot_time) -> None:
+    def __init__(
+        self,
+        node: Node,
+        host: Host,
+        recent: RecentEvents,
+        cluster: ClusterDispatcher,
+        health: Health,
+        host_names: Callable[[], HostNames],
+        clock: Callable[[], float],
+    ) -> None:
         self._node = node
         self._host = host
         self._recent = recent
         self._clock = clock
-        self._started_at = time.time()
+        self.cluster = cluster
+        self.health = health
+        self.host_names = host_names
         self.options = OptionCommands(node, lambda event: self._host.feed_event(event), clock)
-        self.alerts: AlertSender | None = None
-        self.tokens: Callable[[], Tokens] = dict  # of the HTTP server
         handlers = (
-            _serve(commands.STATUS, lambda arguments: self._status()[0]),
-            _serve(commands.CHECK, lambda arguments: self._check.run()),
+            _serve(commands.STATUS, lambda arguments: health.status()),
+            _serve(commands.CHECK, lambda arguments: health.check.run()),
             _serve(commands.STATISTICS, self._statistics),
             _serve(commands.BLOCKS, self._blocks),
             _serve(commands.MAP, self._map),
@@ -129,7 +130,7 @@ class Api:
             ),
             _serve(commands.END_WAIT, lambda arguments: end_waits(node, self._feed(arguments), clock())),
             _serve(commands.PARTNER_SETUP, self._partner_setup),
-            _serve(commands.TEST_ALERT, lambda arguments: send_test_alert(self.alerts)),
+            _serve(commands.TEST_ALERT, lambda arguments: send_test_alert(health.alerts)),
             _serve(
                 commands.ROTATE_KEY, lambda x: rotate_key(self._node, self.cluster.rotation, x["step"], self._clock())
             ),
@@ -144,33 +145,7 @@ class Api:
 
     @cached_property
     def _leases_of_node(self) -> LeaseList:
-        return LeaseList(self._node, self._pool, self._clock)
-
-    @cached_property
-    def cluster(self) -> ClusterDispatcher:
-        """The dispatcher of management messages between daemons."""
-        cluster = ClusterDispatcher(self._node, self._host.feed_event, self.host_names, self._host.shared_config)
-        cluster.evidence.problems = lambda: [
-            Complaint(x.name, x.level == FAILING, x.text, list(x.subnets)) for x in self.findings()
-        ]
-        cluster.alert_urls.urls = self._alert_urls
-        cluster.evidence.settings = lambda: describe(
-            self._host.shared_config, self._node.config.keys, self.tokens(), has_urls=bool(self._alert_urls())
-        )
-        return cluster
-
-    def _alert_urls(self) -> list[str]:
-        return [] if self.alerts is None else self.alerts.urls
-
-    @cached_property
-    def _check(self) -> Check:
-        from ..health.check import Check
-
-        return Check(self._node, self.cluster.evidence, self._redundancy, self.findings, self._clock)
-
-    @cached_property
-    def _redundancy(self) -> SubnetRedundancy:
-        return SubnetRedundancy(self._node, self.cluster.evidence)
+        return LeaseList(self._node, self._pool, self.host_names, self._clock)
 
     @cached_property
     def clients(self) -> ClientList:
@@ -232,10 +207,6 @@ class Api:
 
         return partner_setup(self._node, self.cluster, self._clock, with_alert_urls=bool(arguments.get("alert_urls")))
 
-    def host_names(self) -> HostNames:
-        """The host name lookup for the active configuration."""
-        return self._leases_of_node.names()
-
     @property
     def commands(self) -> tuple[str, ...]:
         """The names of all management API commands."""
@@ -251,20 +222,12 @@ class Api:
 
     # --- read-only commands ---------------------------------------------------------------------
 
-    def findings(self) -> list[Problem]:
-        """Return the health problems of the status, worst first."""
-        return self._status()[1]
-
-    def _status(self) -> tuple[replies.Status, list[Problem]]:
-        report = StatusReport(self._node, self._host, self._recent, self.cluster, self._redundancy, self._started_at)
-        return report.collect(self.alerts, self._clock())
-
     def _statistics(self, arguments: Arguments) -> replies.Statistics:
         return {"statistics": self._host.statistics()}
 
     def _subnets(self, arguments: Arguments) -> replies.Subnets:
         node, now = self._node, self._clock()
-        judged = {network: each.as_json(now) for network, each in self._redundancy.judgements(now).items()}
+        judged = {network: each.as_json(now) for network, each in self.health.subnets.judgements(now).items()}
         rows6 = []
         if node.config.policy.subnets6:
             from ..health.subnets6 import subnet6_rows

@@ -5,9 +5,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Protocol
 
 from ...core import events as e
-from ..health.daemon_checks import DaemonState
+from ..health.sources import Daemon
 from ..runtime.deferred import Deferred
-from ..shared_config.manager import ConfigManager
 from .arguments import (
     Arguments,
 )
@@ -16,22 +15,14 @@ if TYPE_CHECKING:
     from ...control_protocol import replies
 
 
-class Host(Protocol):
+class Host(Daemon, Protocol):
     """The daemon operations that the API depends on."""
-
-    shared_config: ConfigManager
 
     def feed_event(self, event: e.Event) -> None:
         """Pass an event to the node and execute the I/O actions that it requests."""
 
     def history(self, arguments: Arguments) -> Deferred[replies.History]:
         """Query the lease history by IP or MAC address."""
-
-    def statistics(self) -> dict[str, int]:
-        """All counters and gauges of the daemon."""
-
-    def daemon_state(self) -> DaemonState:
-        """Return the daemon state that health checks need."""
 
     def drain(self) -> None:
         """Send pending lease updates to the peers, then stop the daemon."""

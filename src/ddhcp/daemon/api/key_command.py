@@ -8,7 +8,6 @@ from ...core import Node
 from ...primitives.identifiers import NodeIdentity
 from ..cluster.key_rotation import KeyRotation
 from ..cluster.messages import KeyReply, KeyStep
-from ..health.occurrences import Problem, finding
 from ..rows import node_text
 from ..runtime.deferred import Deferred, settled
 from .arguments import RequestError
@@ -56,9 +55,3 @@ def _state(reply: KeyReply | None) -> str:
     if not reply.has_key:
         return "other-key"
     return "done" if reply.is_done else "failed"
-
-
-def rotation_problems(rotation: KeyRotation) -> list[Problem]:
-    """Warn while the former key is still accepted."""
-    text = "The former key is still accepted. Once every server has the new key, run: ddhcp rotate-key --finish"
-    return [finding("rotation-unfinished", text)] if rotation.is_unfinished else []

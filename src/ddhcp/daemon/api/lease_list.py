@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING
 
 from ...control_protocol import client_ids
 from ...core import Node, Pool, dotted
-from ...core.policy import Policy
 from ...core.records import StoredLease
 from ...dhcp import keys
 from ...primitives.identifiers import NO_PEER
@@ -24,19 +23,11 @@ LeaseFilter = Callable[[StoredLease], bool]
 class LeaseList:
     """A read-only, paginated view of the leases of ``node``. ``clock`` is the node's clock."""
 
-    def __init__(self, node: Node, pool: Pool, clock: Callable[[], float]) -> None:
+    def __init__(self, node: Node, pool: Pool, names: Callable[[], HostNames], clock: Callable[[], float]) -> None:
         self._node = node
         self._pool = pool
         self._clock = clock
-        self._policy = Policy()
-        self._host_names = HostNames(self._policy)
-
-    def names(self) -> HostNames:
-        """The host name lookup for the active configuration."""
-        policy = self._node.config.policy
-        if policy is not self._policy:
-            self._policy, self._host_names = policy, HostNames(policy)
-        return self._host_names
+        self.names = names
 
     def row(self, lease: StoredLease, *, is_replica: bool = False) -> replies.AnyLease:
         """Convert a lease to an API row. ``is_replica``: the lease belongs to a peer's address block."""

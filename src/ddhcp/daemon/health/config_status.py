@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from ...core import Node
+from ..cluster.key_rotation import KeyRotation
 from ..shared_config import entries
 from ..shared_config.manager import ConfigManager
 from ..shared_config.records import IPV6
@@ -61,3 +62,9 @@ def config_problems(manager: ConfigManager) -> list[Problem]:
             message = f"{what}: {len(reasons)} ({key}: {reasons[key]}). See: ddhcpctl config status"
             found.append(finding(name, message))
     return found
+
+
+def rotation_problems(rotation: KeyRotation) -> list[Problem]:
+    """Warn while the former key is still accepted."""
+    text = "The former key is still accepted. Once every server has the new key, run: ddhcp rotate-key --finish"
+    return [finding("rotation-unfinished", text)] if rotation.is_unfinished else []

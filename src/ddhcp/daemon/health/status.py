@@ -2,56 +2,83 @@
 
 from __future__ import annotations
 
+import time
+from collections.abc import Callable
+from functools import cached_property
 from typing import TYPE_CHECKING
 
 from ... import __version__, build
 from ...core import Node
 from ...core.views import PeerView
 from ..cluster.dispatcher import ClusterDispatcher
-from ..health.config_status import config_problems, config_status
-from ..health.daemon_checks import problems
-from ..health.findings import FAILING
-from ..health.local_settings import setting_problems
-from ..health.muted import known_while_muted
-from ..health.occurrences import Problem, worst_level
-from ..health.own_address import own_address_problems
-from ..health.redundancy import is_off, redundancy_problems, redundancy_status
-from ..health.rivals import rival_problems
-from ..health.stop_safety import stop_safety
-from ..health.subnet_redundancy import SubnetRedundancy
-from ..health.subnets import disagreements, subnet_problems
-from ..health.unserved_clients import service_problems
+from ..cluster.reports import Complaint, LocalSetting
 from ..logs.recent import RecentEvents
 from ..rows import address_text
-from .alert_command import AlertSender
-from .host import Host
-from .key_command import rotation_problems
+from .config_status import config_problems, config_status, rotation_problems
+from .daemon_checks import problems
+from .findings import FAILING
+from .local_settings import Tokens, describe, setting_problems
+from .muted import known_while_muted
+from .occurrences import Problem, worst_level
+from .own_address import own_address_problems
+from .redundancy import is_off, redundancy_problems, redundancy_status
+from .rivals import rival_problems
+from .sources import AlertSender, Daemon
+from .stop_safety import stop_safety
+from .subnet_redundancy import SubnetRedundancy
+from .subnets import disagreements, subnet_problems
+from .unserved_clients import service_problems
 
 if TYPE_CHECKING:
     from ...control_protocol import replies
+    from .check import Check
 
 
-class StatusReport:
-    """Collects both from the node, the daemon and the partners' reports."""
+class Health:
+    """Judges one server by its node, its daemon and its partners' reports. ``clock`` is the node's clock."""
 
     def __init__(
-        self,
-        node: Node,
-        host: Host,
-        recent: RecentEvents,
-        cluster: ClusterDispatcher,
-        redundancy: SubnetRedundancy,
-        started_at: float,
+        self, node: Node, host: Daemon, recent: RecentEvents, cluster: ClusterDispatcher, clock: Callable[[], float]
     ) -> None:
         self._node = node
         self._host = host
         self._recent = recent
         self._cluster = cluster
-        self._redundancy = redundancy
-        self._started_at = started_at
+        self._clock = clock
+        self._started_at = time.time()
+        self.subnets = SubnetRedundancy(node, cluster.evidence)
+        self.alerts: AlertSender | None = None
+        self.tokens: Callable[[], Tokens] = dict  # of the HTTP server
 
-    def collect(self, alerts: AlertSender | None, now: float) -> tuple[replies.Status, list[Problem]]:
-        """Return the status, and the health problems in it."""
+    @cached_property
+    def check(self) -> Check:
+        """The ``check`` command, which is imported at its first use."""
+        from .check import Check
+
+        return Check(self._node, self._cluster.evidence, self.subnets, self.findings, self._clock)
+
+    def complaints(self) -> list[Complaint]:
+        """Return the findings for another server's check."""
+        return [Complaint(x.name, x.level == FAILING, x.text, list(x.subnets)) for x in self.findings()]
+
+    def alert_urls(self) -> list[str]:
+        """Return where alerts go. These are secrets."""
+        return [] if self.alerts is None else self.alerts.urls
+
+    def compared_settings(self) -> list[LocalSetting]:
+        """Return the settings that partners compare."""
+        has_urls = bool(self.alert_urls())
+        return describe(self._host.shared_config, self._node.config.keys, self.tokens(), has_urls=has_urls)
+
+    def status(self) -> replies.Status:
+        """Return the answer to ``status``."""
+        return self._collect(self._clock())[0]
+
+    def findings(self) -> list[Problem]:
+        """Return the findings of the status, worst first."""
+        return self._collect(self._clock())[1]
+
+    def _collect(self, now: float) -> tuple[replies.Status, list[Problem]]:
         node = self._node
         inspect = node.inspect
         pool = node.subnets.pool
@@ -66,16 +93,16 @@ class StatusReport:
         found += config_problems(self._host.shared_config) + subnet_problems(node, redundancy, now)
         found += [*disagreements(node, now), *setting_problems(node, self._cluster.evidence, now)]
         found += [*rival_problems(node, now), *own_address_problems(node, daemon.addresses)]
-        found += self._redundancy.problems(self._host.shared_config.effective.settings, now)
+        found += self.subnets.problems(self._host.shared_config.effective.settings, now)
         found += [*service_problems(node, redundancy, now), *redundancy_problems(redundancy)]
         ipv6 = None
         if totals.ipv6 is not None:
-            from ..health.status6 import ignored_clients, ipv6_status
+            from .status6 import ignored_clients, ipv6_status
 
             ipv6, ipv6_problems = ipv6_status(node, totals.ipv6, daemon.dhcp6.routes, redundancy, now)
             found += [*ipv6_problems, *ignored_clients(node, self._recent, now)]
-        if alerts is not None:
-            found += alerts.problems()
+        if self.alerts is not None:
+            found += self.alerts.problems()
         if inspect.is_muted:
             found = known_while_muted(found)
         found.sort(key=lambda problem: problem.level != FAILING)
@@ -125,9 +152,9 @@ class StatusReport:
             "ipv6": ipv6,
             "peers": _peer_counts(peers),
             "redundancy": redundancy_status(redundancy, inspect.client_address, is_muted=inspect.is_muted),
-            "subnet_redundancy": self._redundancy.counts(now),
-            "stop": stop_safety(node, redundancy, self._redundancy.judgements(now).values()),
-            "subnets_lacking_redundancy": self._redundancy.lacking(self._host.shared_config.effective.settings, now),
+            "subnet_redundancy": self.subnets.counts(now),
+            "stop": stop_safety(node, redundancy, self.subnets.judgements(now).values()),
+            "subnets_lacking_redundancy": self.subnets.lacking(self._host.shared_config.effective.settings, now),
             "registry": None
             if registry is None
             else {

@@ -1,0 +1,195 @@
+"""The parts that a daemon imports and builds only if its settings ask for them."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Callable
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from ..core import Node
+from ..settings import Settings, schema
+from ..settings.names import publishes_names
+from ..store import stored_files
+from ..store.committer import Committer
+from ..store.database import Store
+from ..system.clock import boot_time
+from .api.commands import Api
+from .api.request_queue import RequestQueue
+from .effect_runner import EffectRunner
+from .hooks import Hooks
+from .links.links import Links
+from .logs.event_log import EventLog
+from .names.exchange import NameExchange
+from .runtime.exception_guard import Callback
+from .runtime.guarded_node import GuardedNode
+from .runtime.timed_parts import TimedParts
+from .shared_config.manager import ConfigManager
+
+if TYPE_CHECKING:  # optional components are imported on first use
+    from ..settings.listen_address import ListenAddress
+    from .alerts.new_devices import NewDevices
+    from .alerts.service import Alerts
+    from .http.access import Access
+    from .http.service import HttpServer
+    from .links.dhcp6.prefix_routes import PrefixRoutes
+    from .names.config import NamesConfig
+    from .names.service import NameService
+
+
+class OptionalParts:
+    """HTTP, host names, alerts and prefix routes. Each is None until it is opened."""
+
+    def __init__(
+        self,
+        node: Node,
+        log: EventLog,
+        store: Store,
+        config: ConfigManager,
+        api: Api,
+        *,
+        guarded: GuardedNode,
+        committer: Committer,
+        effect_runner: EffectRunner,
+        links: Links,
+        name_exchange: NameExchange,
+        hooks: Hooks | None,
+        timed: TimedParts,
+        watch: Callable[[int, Callback], None],
+    ) -> None:
+        self._node = node
+        self._log = log
+        self._store = store
+        self._config = config
+        self._api = api
+        self._guarded = guarded
+        self._committer = committer
+        self._effect_runner = effect_runner
+        self._links = links
+        self._name_exchange = name_exchange
+        self._hooks = hooks
+        self._timed = timed
+        self._watch = watch
+        self.request_queue: RequestQueue | None = None
+        self._http: HttpServer | None = None
+        self.names: NameService | None = None
+        self._alerts: Alerts | None = None
+        self._new_devices: NewDevices | None = None
+        self.routes: PrefixRoutes | None = None
+        self._names_store: Path | None = None
+        self.access: Access | None = None
+
+    def start(self) -> None:
+        """Start the parts that the settings ask for, once the node is restored."""
+        if self._http is not None:
+            self._http.start()
+        self.configure_names(self._config.effective.settings)
+        self.configure_alerts(self._config.effective.settings)
+
+    def close(self) -> None:
+        """Release the resources of the open parts."""
+        for part in (self._http, self.names, self.routes, self.request_queue):
+            if part is not None:
+                part.close()
+
+    def route_prefixes(self) -> None:
+        """Keep kernel routes to delegated prefixes."""
+        from .links.dhcp6.prefix_routes import PrefixRoutes
+        from .links.dhcp6.route_table import RouteTable
+
+        node = self._node
+        routes = PrefixRoutes(RouteTable(), node.lease_at, lambda: node.config.policy, self._log)
+        self.routes = self._links.prefix_routes = routes
+        self._effect_runner.row_listeners.append(routes.on_row)
+        self._effect_runner.listeners.append(routes.on_hook)
+
+        def deadline() -> float | None:
+            return None if self._guarded.is_broken else routes.deadline()
+
+        def run(now: float) -> None:
+            if not self._guarded.is_broken:
+                routes.run(now)
+
+        self._timed.add(deadline, run)
+
+    def open_http(self, listen: ListenAddress, names: tuple[str, ...], access: Access) -> None:
+        """Start the HTTP server. Raises :class:`~ddhcp.console.errors.StartError`."""
+        from .http.own_names import OwnNames
+        from .http.service import HttpServer
+
+        own = OwnNames(names, lambda: self._config.effective.settings, access.certificate_names)
+        request_queue = self._open_request_queue()
+        histograms = {"handling": self._effect_runner.handling, "commit": self._committer.durations}
+        http = self._http = HttpServer(listen, request_queue, self._log, histograms, names=own, access=access)
+        self._api.cluster.evidence.dashboard = lambda: http.url(self._links.client_names)
+        self.access = access
+        self._api.health.tokens = access.tokens
+
+    def open_names(self, config: NamesConfig | None, store: Path | None) -> None:
+        """Publish the clients' host names; without ``config``, as soon as a change of the settings asks for it.
+
+        Their state is persisted beside the lease store at ``store``. Raises :class:`~ddhcp.console.errors.StartError`.
+        """
+        self._names_store = store
+        if config is None:
+            return
+        from .names.service import NameService
+
+        self._effect_runner.listeners.append(self._name_exchange.leases.note_hook)
+        self.names = NameService(
+            config, self._node, self._name_exchange, store=store, request_queue=self._open_request_queue(),
+            log=self._log, clock=boot_time,
+        )  # fmt: skip
+        self._timed.add(self.names.deadline, self.names.run)
+
+    def configure_names(self, settings: Settings) -> None:
+        """Apply the settings for host names."""
+        if self.names is None and publishes_names(settings):
+            from .names.config import NamesConfig
+
+            self.open_names(NamesConfig(), self._names_store)
+        if self.names is not None:
+            self.names.configure(settings)
+            self.names.start()
+
+    def configure_alerts(self, settings: Settings) -> None:
+        """Apply the settings for alerts."""
+        if self._alerts is None and schema.wants_alerts(settings):
+            from .alerts.service import Alerts
+
+            health = self._api.health
+            background = self._config.runtime.background
+            dashboard = self._api.cluster.evidence.dashboard
+            self._alerts = Alerts(
+                self._node, health.findings, self._log, self._hooks, background, self._store.path, dashboard=dashboard
+            )
+            health.alerts = self._alerts
+            self._timed.add(self._alerts.deadline, self._alerts.run)
+        if self._alerts is not None:
+            self._alerts.configure(settings)
+        self.configure_new_devices(self._config.effective.settings)
+
+    def configure_new_devices(self, settings: Settings) -> None:
+        """Apply the settings for notices of new devices."""
+        path = self._store.path and stored_files.DEVICES.beside(self._store.path)
+        is_wanted = settings[schema.NEW_DEVICES] or "new-device" in settings[schema.HOOK_EVENTS]
+        if self._new_devices is None and self._alerts is not None and is_wanted:
+            from .alerts.new_devices import NewDevices
+
+            self._new_devices = NewDevices(
+                self._node, self._api.cluster.evidence, self._alerts, self._config.runtime.background, path, boot_time
+            )
+            self._effect_runner.row_listeners.append(self._new_devices.on_row)
+            self._timed.add(self._new_devices.deadline, self._new_devices.run)
+        if self._new_devices is not None:
+            self._new_devices.configure(settings)
+        elif path is not None and not is_wanted:
+            with contextlib.suppress(OSError):
+                path.unlink()  # nothing would let its entries expire
+
+    def _open_request_queue(self) -> RequestQueue:
+        if self.request_queue is None:
+            self.request_queue = RequestQueue(self._api)
+            self._watch(self.request_queue.fileno(), self.request_queue.run)
+            self._timed.add(self.request_queue.deadline, self.request_queue.run)
+        return self.request_queue

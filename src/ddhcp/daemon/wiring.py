@@ -1,0 +1,369 @@
+"""Build the daemon's parts and connect them: store and links, then cluster, health and API, then the transports."""
+
+from __future__ import annotations
+
+import logging
+import random
+import selectors
+from collections.abc import Callable, Iterable
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from ..core import Node, NodeConfig
+from ..core import effects as f
+from ..core import events as e
+from ..settings import Settings, locate_problems, schema
+from ..store.committer import Committer
+from ..store.database import Store
+from ..store.writer import Writer
+from ..system.clock import boot_time
+from .api.arguments import Arguments
+from .api.commands import Api
+from .api.host import Host
+from .cluster.dispatcher import ClusterDispatcher
+from .cluster.group_check import GroupCheck
+from .control_socket.handler import ControlHandler
+from .control_socket.server import ControlSocket
+from .core_config import for_mesh, network_mismatches, network_warnings
+from .effect_runner import EffectRunner
+from .health.daemon_checks import DaemonState
+from .health.status import Health
+from .history.query import History
+from .history.recorder import HistoryRecorder
+from .history.registered_addresses import RegisteredAddresses
+from .hooks import Hooks
+from .host_names import CurrentHostNames
+from .links.examination import Examination, Results
+from .links.families import as_served, is_ipv6_only
+from .links.interfaces import Interface, interfaces_with_ipv4
+from .links.links import Links
+from .links.own_addresses import OwnAddresses
+from .links.peer_links import PeerLinks
+from .logs.event_log import EventLog
+from .logs.recent import RecentEvents
+from .names.exchange import NameExchange
+from .names.leases import LocalLeases
+from .optional_parts import OptionalParts
+from .process.sd_notify import ServiceManager
+from .reload import Change, Reloader, ReloadRunner
+from .runtime.background_task import BackgroundTasks
+from .runtime.deferred import Deferred
+from .runtime.exception_guard import Callback, ExceptionGuard
+from .runtime.guarded_node import GuardedNode
+from .runtime.timed_parts import TimedParts
+from .shared_config.manager import ConfigManager, Runtime
+from .shared_config.readiness import lacks_policy
+
+if TYPE_CHECKING:
+    from ..control_protocol import replies
+    from .registry import RegistryClient
+
+STOP_TIMEOUT_S = 5.0  # for flushing leases to replicas and to the store
+
+_COUNTERS = tuple(
+    f"daemon.{name}"
+    for name in (
+        "exceptions",
+        "receive_errors",
+        "oversized",
+        "send_errors",
+        "commit_errors",
+        "answers_withheld",
+        "foreign_sources",
+        "crowded_out",
+        "muted_packets",
+        "invariant_checks",
+        "rebuilds",
+    )
+)
+
+
+def _examine(wanted: Examination) -> Results:
+    from .links.trial import examine  # lazy, for less memory
+
+    return examine(wanted)
+
+
+def build_api(node: Node, host: Host, recent: RecentEvents, clock: Callable[[], float] = boot_time) -> Api:
+    """Build the management side of a node, which needs no socket."""
+    host_names = CurrentHostNames(node)
+    cluster = ClusterDispatcher(node, host.feed_event, host_names, host.shared_config)
+    health = Health(node, host, recent, cluster, clock)
+    # The health depends on the partners' reports, and is part of this server's own.
+    cluster.evidence.problems = health.complaints
+    cluster.evidence.settings = health.compared_settings
+    cluster.alert_urls.urls = health.alert_urls
+    return Api(node, host, recent, cluster, health, host_names, clock)
+
+
+class Parts:
+    """The parts of one daemon, which the loop drives. ``stored``: the store's contents, until the node has them."""
+
+    def __init__(
+        self,
+        node: Node,
+        log: EventLog,
+        store: Store,
+        *,
+        server_interface: str,
+        client_interfaces: Iterable[str],
+        hooks: Hooks | None,
+        config: ConfigManager,
+        reloader: Reloader | None = None,
+        service: ServiceManager | None = None,
+        writer: Writer | None = None,
+        registry: RegistryClient | None = None,
+        shares_clients: bool = True,
+        detect_defaults: Callable[[Interface], e.Surroundings] | None = None,
+        routed_port: int = 0,
+    ) -> None:
+        self.node = node
+        self.service = service or ServiceManager({})
+        self.log = log
+        self.store = store
+        self.stored = store.load()
+        self._was_store_corrupt = self.stored.set_aside is not None
+        self.shared_config = config
+        self._counters = dict.fromkeys(_COUNTERS, 0)
+        self.guard = ExceptionGuard(log, self._counters)
+        self.guarded = GuardedNode(node, log, self._counters)
+        self.committer = Committer(store, writer)
+        self.hooks = hooks
+        self.selector = selectors.DefaultSelector()
+        self.timed = TimedParts(self.guard)
+        self._warned: set[str] = set()
+        self.effect_runner = EffectRunner(
+            self.guarded, store, self.committer, log, hooks, self._counters,
+            lambda effect, now: self.links.send(effect, now), self.guard.report,
+        )  # fmt: skip
+        feed = self.effect_runner.feed_guarded
+        tasks = BackgroundTasks(self.watch, self.unwatch)
+        self.peers = PeerLinks(
+            self.selector, log, self._counters, feed, interface=server_interface, registry=registry,
+            routed_port=routed_port, run_in_thread=tasks.run,
+            on_mesh=lambda now: feed(e.Reconfigure(for_mesh(node.config)), now),
+        )  # fmt: skip
+        self.peers.name_peers(config.effective.settings[schema.PEERS], boot_time())
+        self.links: Links = Links(
+            self.selector, log, feed, peers=self.peers, client_interfaces=client_interfaces,
+            counters=self._counters, detect_defaults=detect_defaults, is_known=lambda event: node.is_known(event),
+            on_network=self._on_network, policy=lambda: node.config.policy,
+            lacks_policy=lambda interface: lacks_policy(config.effective, interface),
+            is_ipv6_only=lambda name, has_ipv4: is_ipv6_only(config.effective.settings, name, has_ipv4),
+            as_served=lambda interface: as_served(config.effective.settings, interface),
+        )  # fmt: skip
+        self.effect_runner.transmit = self.links.send  # saves a call for each datagram
+        self.reloads = ReloadRunner(
+            reloader, log, self.service, watch=self.watch, unwatch=self.unwatch, apply=self._apply_change
+        )
+        self._began_at = boot_time()
+        self.api = build_api(node, self, log.recent)
+        self.cluster = self.api.cluster
+        self._groups = GroupCheck(node, feed, self.peers, random.Random(), boot_time())
+        self.recorder = HistoryRecorder(node, self.effect_runner.store, self.api.host_names, boot_time)
+        self._history = History(node, self.recorder, store.path, tasks.run, self.cluster, boot_time)
+        self.effect_runner.listeners.append(self.recorder.on_hook)
+        self.registered = RegisteredAddresses(node, store.path, self.recorder.record, tasks.run)
+        self.effect_runner.on_rows = self.recorder.on_rows
+        self.cluster.shares_leases = shares_clients
+        self._addresses = OwnAddresses(lambda: self.links.client_names)
+        self.cluster.evidence.addresses = self._addresses.of_machine
+        self.cluster.evidence.examine = lambda wanted: tasks.run(partial(_examine, wanted))
+        self.watch(self._addresses.fileno(), lambda now: self._addresses.refresh())
+        config.start(Runtime(node, tasks.run, self._activate_shared, log.write, self._on_shared_active))
+        leases = LocalLeases(node, lambda lease: self.api.host_names().configured(lease), boot_time)
+        self.name_exchange = NameExchange(
+            node,
+            leases,
+            self.feed_event,
+            lambda: self.cluster.shares_leases,
+            lambda: self.links.client_names,
+        )
+        self._configure_interfaces(config.effective.settings)
+        self.effect_runner.on_memo = self._on_memo
+        self._control: ControlSocket | None = None
+        self.optional = OptionalParts(
+            node, log, store, config, self.api, guarded=self.guarded, committer=self.committer,
+            effect_runner=self.effect_runner, links=self.links, name_exchange=self.name_exchange, hooks=hooks,
+            timed=self.timed, watch=self.watch,
+        )  # fmt: skip
+        for part in (self.cluster, self._history, self.registered, self._groups):
+            self.timed.add(part.deadline, part.run)
+        self.timed.add(self.links.deadline, self._rescan_if_due)
+        if hooks is not None:
+            self.timed.add(hooks.deadline, hooks.kill_overdue)
+        self.stop_by: float | None = None
+        self.stop_reason = ""
+
+    def open_control(self, path: Path) -> None:
+        """Listen for control requests. Raises :class:`~ddhcp.console.errors.StartError`."""
+        handler = ControlHandler(
+            self.node,
+            self.log,
+            self.links,
+            self.api,
+            effect_runner=self.effect_runner,
+            counters=self._counters,
+            statistics=self.statistics,
+        )
+        self._control = ControlSocket(path, self.selector, handler.answer)
+        self.timed.add(self._control.deadline, self._control.close_overdue)
+
+    def watch(self, descriptor: int, callback: Callback) -> None:
+        """Have the loop call back whenever a descriptor is readable."""
+        self.selector.register(descriptor, selectors.EVENT_READ, callback)
+
+    def unwatch(self, descriptor: int) -> None:
+        """Stop watching a descriptor."""
+        self.selector.unregister(descriptor)
+
+    def _on_memo(self, memo: f.HeardMemo, now: float) -> None:
+        self.timed.survey_soon()  # a transfer must not lose time with each of its messages
+        if not self.name_exchange.receive(memo, now) and not self._groups.receive(memo, now):
+            self.cluster.receive(memo, now)
+
+    def stop(self, reason: str, now: float) -> None:
+        """Begin a graceful shutdown and log ``reason``."""
+        if self.stop_by is None:
+            self.log.write(logging.INFO, "stopping", {"signal": reason})
+            self.stop_reason = reason
+            self.service.stopping()
+            self.stop_by = now + STOP_TIMEOUT_S
+            self.effect_runner.feed(e.Stop(), now)
+
+    def _rescan_if_due(self, now: float) -> None:
+        if self.links.deadline() <= now:
+            self.links.rescan(now)
+
+    def close(self) -> None:
+        """Flush pending writes and release all resources."""
+        if self._control is not None:
+            self._control.close()
+        self.optional.close()
+        self.registered.close(boot_time())
+        self.committer.close()
+        self.links.close()
+        self._addresses.close()
+        self.selector.close()
+
+    # --- the API's Host protocol ----------------------------------------------------------------
+
+    def statistics(self) -> dict[str, int]:
+        """The node's counters and the daemon's own."""
+        dropped = {
+            "daemon.answers_dropped": self.committer.dropped,
+            "daemon.hooks_dropped": self.hooks.dropped if self.hooks is not None else 0,
+        }
+        names = self.optional.names.statistics() if self.optional.names is not None else {}
+        return self.node.statistics() | self._counters | dropped | names
+
+    def feed_event(self, event: e.Event) -> None:
+        """Pass an operator's command to the core as an event."""
+        self.effect_runner.feed(event, boot_time())
+
+    def daemon_state(self) -> DaemonState:
+        """Return the daemon state that health checks need."""
+        names = self.optional.names
+        access = self.optional.access
+        return DaemonState(
+            server_interface=self.links.peers.name,
+            server_link_up=self.links.peers.is_up,
+            server_link_error=self.links.peers.error,
+            routed_port_error=self.links.peers.port_error,
+            unheard_groups=tuple(self._groups.unheard(boot_time())),
+            peers_unresolved=self.links.peers.unresolved(),
+            client_interfaces=tuple(self.links.clients_up()),
+            clients_missing=tuple(self.links.clients_missing()),
+            client_faults=self.links.client_faults(),
+            clients_without_policy=tuple(self.links.clients_without_policy()),
+            store="sqlite" if self.store.is_durable else "memory",
+            dhcp6=self.links.dhcp6_status(),
+            addresses=self._addresses.of_clients(),
+            store_error=self.effect_runner.store_error,
+            is_broken=self.guarded.is_broken,
+            was_store_corrupt=self._was_store_corrupt,
+            uptime_s=boot_time() - self._began_at,
+            hooks_dropped=self.hooks.dropped_recently() if self.hooks is not None else 0,
+            hook_error=self.hooks.error if self.hooks is not None else None,
+            ddns_error=names.ddns.error if names is not None else None,
+            ddns_backlog=names.ddns.backlog if names is not None else 0,
+            held_back={} if self.links.auto is None else self.links.auto.held_back(),
+            http_file_errors=() if access is None else access.file_errors(),
+            names_error=names.error if names is not None else None,
+        )
+
+    def drain(self) -> None:
+        """Send pending lease updates to the peers, then stop the daemon."""
+        self.stop("drain", boot_time())
+
+    def reload(self, *, dry_run: bool = False) -> Deferred[replies.Reloaded]:
+        """Reload the configuration and report which changes took effect."""
+        return self.reloads.start(dry_run)
+
+    def history(self, arguments: Arguments) -> Deferred[replies.History]:
+        """Query the lease history by IP or MAC address."""
+        return self._history.answer(arguments)
+
+    # --- passing settings to the parts ----------------------------------------------------------
+
+    def report_option_sources(self, settings: Settings) -> None:
+        """Pass the source (flag or file line) of each DHCP option to the API."""
+        self.api.options.set_sources(settings.option_source)
+
+    def warn_about_networks(self, settings: Settings) -> None:
+        """Log each warning about the configured routers and client interfaces once."""
+        problems = network_warnings(settings, self.node.config, interfaces_with_ipv4(schema.ipv4_interfaces(settings)))
+        for line in locate_problems(settings, [problem for problem in problems if str(problem) not in self._warned]):
+            self.log.write(logging.WARNING, "config-warning", {"warning": line})
+        self._warned = set(map(str, problems))
+
+    def _on_network(self, interface: Interface) -> None:
+        """Warn if a client interface's new address does not fit the address pool."""
+        for mismatch in network_mismatches(self.node.config, [interface], len(self.links.client_names)):
+            self.log.write(logging.WARNING, mismatch.event, mismatch.fields)
+
+    def _activate_shared(self, settings: Settings, config: NodeConfig) -> None:
+        self._reconfigure(settings, replace(config, keys=self.node.config.keys), boot_time())
+
+    def _on_shared_active(self) -> None:
+        self.guard.run(self.links.rescan, boot_time())  # an interface may have waited for the configuration
+
+    def _reconfigure(self, settings: Settings, config: NodeConfig, now: float) -> None:
+        if config.options != self.node.config.options:
+            self.report_option_sources(settings)
+        self.effect_runner.feed(e.Reconfigure(for_mesh(config) if self.peers.is_mesh else config), now)
+        self.recorder.set_retention(settings[schema.HISTORY], now)
+        self.warn_about_networks(settings)
+        self.optional.configure_names(settings)
+        self.optional.configure_new_devices(settings)
+
+    def _apply_change(self, change: Change, now: float) -> None:
+        """Apply a reloaded configuration."""
+        self.shared_config.finish_reload()
+        keys = self.cluster.rotation.configure(change.config.keys)
+        self._reconfigure(self.shared_config.effective.settings, replace(change.config, keys=keys), now)
+        self.cluster.shares_leases = change.settings[schema.SHARE_CLIENTS]
+        if self.hooks is not None:
+            self.hooks.command = change.hook
+            self.hooks.events = frozenset(change.settings[schema.HOOK_EVENTS])
+        if change.handler is not None:
+            self.log.redirect(change.handler)
+        if schema.LOG_LEVEL.key in change.applied:
+            self.log.level = change.log_level
+        self.peers.name_peers(change.settings[schema.PEERS], now)
+        self.optional.configure_alerts(change.settings)
+        self._configure_interfaces(change.settings)
+        self.links.serve(change.settings[schema.CLIENT_INTERFACES], now)  # also detects the default options again
+
+    def _configure_interfaces(self, settings: Settings) -> None:
+        if not (settings[schema.AUTO_INTERFACES] and settings[schema.CLIENT_INTERFACES]):
+            self.links.auto = None
+        elif self.links.auto is None:
+            from .links.auto_interfaces import AutoInterfaces
+
+            self.links.auto = AutoInterfaces(
+                self.node, self.log, self.name_exchange, self.shared_config.runtime.background,
+                lambda name: name in self.shared_config.effective.settings[schema.IPV6_ONLY_INTERFACES],
+            )  # fmt: skip
