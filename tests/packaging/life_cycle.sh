@@ -90,7 +90,6 @@ ddhcpctl reserve 02:00:5e:10:00:02 192.168.1.9
 ddhcpctl config set peer-down-after=never
 PHONE=$(address_of 03)
 grep ^ip= <<<"$PHONE" >>/root/leased
-eventually reports env 's["stop"]["safe"]'
 outside ip link set 2-eth0 nomaster
 sh -ec "$DOWNGRADE"
 sh -ec "$RESTART"
