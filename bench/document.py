@@ -60,8 +60,9 @@ def fill(text: str, results: Results) -> str:
 
 
 def report(results: Results) -> str:
-    """Return all sections, for the terminal."""
-    return "\n\n".join(make(results) for make in SECTIONS.values())
+    """Return the pages' sections and the figures that only help tuning, for the terminal."""
+    sections = [make(results) for make in SECTIONS.values()]
+    return "\n\n".join([*sections, _waiting(results), _errors(results, results["runs"])]).strip()
 
 
 def _table(heads: Sequence[str], lines: Iterable[Sequence[str]]) -> str:
@@ -90,7 +91,15 @@ def _both(results: Results, scenario: Scenario, *path: str) -> list[str]:
 
 
 def _ratio(results: Results, scenario: Scenario, phase: str, ours: str = DDHCP, theirs: str = "") -> Spread | None:
-    return ratios(*(_values(results, f"{scenario.name} {x}", phase, "per_s") for x in (ours, theirs or scenario.rival)))
+    """Return the ratio of the median rates, which the tables print, with the extremes of the rounds' own ratios."""
+    our_rates = _values(results, f"{scenario.name} {ours}", phase, "per_s")
+    their_rates = _values(results, f"{scenario.name} {theirs or scenario.rival}", phase, "per_s")
+    by_round = ratios(our_rates, their_rates)
+    our_rate = spread(our_rates)
+    their_rate = spread(their_rates)
+    if not (by_round and our_rate and their_rate and their_rate.median):
+        return None
+    return by_round._replace(median=our_rate.median / their_rate.median)
 
 
 def _times(value: float) -> str:
@@ -169,15 +178,26 @@ def _conditions(results: Results) -> str:
     return text
 
 
-def _errors(results: Results) -> str:
-    """Name the exchanges that went wrong, since a rate means little if there are any."""
+def _errors(results: Results, jobs: Iterable[str]) -> str:
+    """Name the exchanges of these jobs that went wrong, since a rate means little if there are any."""
     found = [
         f"{key}: {count:,.0f} {what}"
-        for key, runs in results["runs"].items()
+        for key in jobs
         for figure, what in _ERRORS.items()
-        if (count := sum(x.get(figure, 0) for run in runs for x in (run or {}).values() if isinstance(x, dict)))
+        if (count := _total(results, key, figure))
     ]
-    return f"Errors in all runs together: {'; '.join(found)}." if found else "No exchange failed or was refused."
+    return f"Errors in all runs together: {'; '.join(found)}." if found else ""
+
+
+def _total(results: Results, key: str, figure: str) -> float:
+    phases = (phase for run in results["runs"][key] if run for phase in run.values())
+    return float(sum(phase.get(figure, 0) for phase in phases if isinstance(phase, dict)))
+
+
+def _machine(results: Results) -> str:
+    """Describe the machine and the conditions, with any errors but those of the other servers."""
+    own_jobs = [key for key in results["runs"] if DDHCP in key or " " not in key]  # a comparison is "SCENARIO PROGRAM"
+    return _paragraph(f"{describe(results['machine'])} {_conditions(results)} {_errors(results, own_jobs)}")
 
 
 def _variants(results: Results) -> str:
@@ -294,30 +314,26 @@ def _has_longer_wait(results: Results, scenario: Scenario, case: str) -> bool:
     return ours is not None and theirs is not None and ours.median > theirs.median
 
 
-def _place(scenario: Scenario) -> str:
+def _lead_of_kea(scenario: Scenario) -> str:
+    rival = "A single Kea server" if scenario.servers == 1 else "Kea's pair"
+    work = "DHCPv6" if scenario.is_ipv6 else "DHCPv4"
     if scenario.is_brief:
-        return "for renewals that need no write"
-    kind = "for DHCPv6" if scenario.is_ipv6 else "behind relays" if scenario.is_relayed else ""
-    if scenario.servers == 1:
-        return kind or "on one server"
-    return "as a distant pair" if scenario.is_routed else f"as a pair {kind}".strip()
+        work = "renewals that need no write"
+    elif scenario.is_routed:
+        work += " across two locations"
+    elif scenario.is_relayed:
+        work += " behind relays"
+    return f"{rival} is faster at {work}."
 
 
 def _where_kea_leads(results: Results) -> str:
-    """Say in one sentence where Kea has the higher rate in all rounds, or the shorter median wait."""
-    leads = []
-    for each in _DHCP:
-        place = _place(each)
-        if any(_has_lower_rate(results, each, phase) for phase in ("acquire", "renew")):
-            leads.append(place)
-        elif any(_has_longer_wait(results, each, case) for case in _WAITS.get(each.name, ())):
-            leads.append(f"to answer the first clients {place}")
-    if _has_lower_rate(results, SINGLE, "ramp"):
-        leads.append("at the start of a rush")
-    if not leads:
-        return "Kea is ahead in none of the measured cases."
-    *others, last = sorted(dict.fromkeys(leads), key=lambda lead: lead.startswith("to "))  # or it governs the rest
-    return _paragraph(f"Kea is faster {', '.join(others)} and {last}." if others else f"Kea is faster {last}.")
+    """Say where Kea has the higher rate in all rounds, and whether it is quicker when clients arrive suddenly."""
+    slower = [each for each in _DHCP if any(_has_lower_rate(results, each, phase) for phase in ("acquire", "renew"))]
+    sentences = [_lead_of_kea(each) for each in slower]
+    waits_longer = any(_has_longer_wait(results, each, case) for each in _DHCP for case in _WAITS.get(each.name, ()))
+    if waits_longer or _has_lower_rate(results, SINGLE, "ramp"):
+        sentences.append("Kea answers a sudden burst sooner.")
+    return _paragraph(" ".join(sentences)) or "Kea is ahead in none of the measured cases."
 
 
 def _headlines(results: Results) -> str:
@@ -350,13 +366,12 @@ def _headlines(results: Results) -> str:
 
 
 SECTIONS: Mapping[str, Callable[[Results], str]] = {
-    "machine": lambda results: _paragraph(f"{describe(results['machine'])} {_conditions(results)} {_errors(results)}"),
+    "machine": _machine,
     "new clients": lambda results: _comparisons(results, _FULL, "acquire"),
     "written renewals": _written_renewals,
     "renewals": lambda results: _comparisons(results, _UNWRITTEN, "renew"),
     "bursts": _bursts,
     "first clients": _first_clients,
-    "waiting": _waiting,
     "variants": _variants,
     "others": _others,
     "dns": lambda results: _comparisons(results, [DNS], "answers"),

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from typing import Any
 
 import pytest
@@ -65,6 +66,19 @@ def test_only_what_exceeds_the_spread_is_claimed(rates: tuple[float | None, ...]
     assert row in SECTIONS["new clients"](results(*rates)).splitlines()[2]
 
 
+def test_a_ratio_is_that_of_the_rates_beside_it() -> None:
+    found = results(1200, 1500, 2400)
+    found["runs"]["single kea"] = [{"other_load": 0.0, "acquire": {"per_s": rate}} for rate in (1000, 2000, 2000)]
+    assert "| 1,500 | 2,000 | 0.75 (0.75 to 1.20) | a tie |" in SECTIONS["new clients"](found)
+
+
+def test_the_published_ratios_agree_with_their_rates() -> None:
+    published = re.findall(r"\| (\d+) \| (\d+) \| ([\d.]+) \(.*?\) \| [a-z]", PAGES[0].read_text().replace(",", ""))
+    assert published
+    for ours, theirs, ratio in published:
+        assert float(ratio) == pytest.approx(int(ours) / int(theirs), rel=0.05)
+
+
 def test_the_headlines_name_the_build_pure_python_and_where_kea_is_ahead(write) -> None:
     found = complete()
     for run in found["runs"]["ipv6 ddhcp"]:
@@ -75,9 +89,8 @@ def test_the_headlines_name_the_build_pure_python_and_where_kea_is_ahead(write) 
     assert status == 0
     assert "are for the compiled build of ddhcp 0.5.0, beside Kea 3.0.4" in page
     assert "| one server in pure Python | 2,000 (2.0 " in page
-    assert "Kea is faster for DHCPv6, at the start of a rush, to answer the first clients" in page
-    assert "and to answer the first clients behind relays." in page
-    assert "as a pair" not in page
+    assert "A single Kea server is faster at DHCPv6. Kea answers a sudden burst sooner." in page
+    assert "pair is faster" not in page
     assert "Each ratio is from 3 rounds. Other work took at most 2 % of the machine" in page
 
 
@@ -122,7 +135,7 @@ def test_a_tie_with_a_lower_median_is_no_lead_of_kea(write) -> None:
     found = complete()
     for run in found["runs"]["pair ddhcp"][:2]:
         run["acquire"] = {"per_s": 900}
-    assert "as a pair" not in write(found)[1]
+    assert "pair is faster" not in write(found)[1]
 
 
 def test_the_headline_is_the_written_renewal(write) -> None:
@@ -137,6 +150,14 @@ def test_the_headline_is_the_written_renewal(write) -> None:
 def test_errors_are_named() -> None:
     assert "single ddhcp: 4 duplicate addresses" in " ".join(report(results(1000, 1000, duplicates=2)).split())
     assert "Errors" not in report(results(1000))
+
+
+def test_the_page_names_the_errors_of_ddhcp_alone() -> None:
+    found = results(1000, duplicates=2)
+    page = " ".join(SECTIONS["machine"](found).split())
+    assert "single ddhcp: 2 duplicate" in page
+    assert "single kea" not in page
+    assert "single kea: 2 duplicate" in report(found)
 
 
 def test_only_marked_sections_are_replaced() -> None:
