@@ -10,7 +10,7 @@ import pytest
 
 from ddhcp.console.errors import StartError
 from ddhcp.daemon.alerts.delivery import deliver
-from ddhcp.daemon.alerts.destinations import MAX_URLS, NO_TOPIC, pinned, read_destinations
+from ddhcp.daemon.alerts.destinations import MAX_URLS, NO_TOPIC, parse_destinations, pinned, read_destinations
 from ddhcp.daemon.alerts.messages import Message
 from ddhcp.daemon.alerts.safeguards import REDIRECTED
 from ddhcp.setup.notify import wanted_destinations
@@ -60,6 +60,7 @@ def test_a_message_counts_as_sent_only_if_it_reached_the_named_host(each_apprise
         expected = {
             **{f"http://{web.address}/moved/{status}": REDIRECTED for status in (301, 302, 303)},
             f"mmost://{web.address}/moved/302/token": REDIRECTED,
+            **{f"{kind}://{web.address}/moved/301?method=GET": REDIRECTED for kind in ("json", "form")},
             f"http://{web.address}/moved/308": "",
             "ntfy://localhost": NO_TOPIC,
             f"NTFYS://user:SECRET@{web.address}/?priority=high": NO_TOPIC,
@@ -72,6 +73,32 @@ def test_a_message_counts_as_sent_only_if_it_reached_the_named_host(each_apprise
         ("/final", MESSAGE.body),
     ]
     assert not mail.received
+
+
+@pytest.mark.netns
+@pytest.mark.slow
+def test_matrix_follows_the_redirected_lookup_of_its_server(each_apprise, tmp_path, monkeypatch):
+    certificate, key = make_certificate(tmp_path)
+    tls = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
+    tls.load_cert_chain(certificate, key)
+    monkeypatch.setenv("REQUESTS_CA_BUNDLE", certificate)
+    with closing(WebServer(tls=tls)) as web:
+        web.answer = {
+            "m.homeserver": {"base_url": f"https://{web.address}"},
+            "access_token": "token",
+            "user_id": "@dhcp:chat.test",
+            "home_server": "chat.test",
+            "room_id": "!room:chat.test",
+        }
+        assert deliver([(f"matrixs://dhcp:password@{web.address}/!room:chat.test", MESSAGE)]) == [""]
+    (sent,) = [each for each in web.received if "/send/" in each["path"]]
+    assert MESSAGE.body in sent["body"]
+
+
+@pytest.mark.parametrize("between", [",", ", ", " ", "\t", ";", ",\n", " # json://127.0.0.1/former\n"])
+def test_no_url_becomes_part_of_another(between):
+    urls = ["mailto://127.0.0.1?to=a@example.org,b@example.org", "http://127.0.0.1/SECRET?next=http://127.0.0.1/#room"]
+    assert [each.url for each in parse_destinations(between.join(urls).splitlines())] == urls
 
 
 def test_the_public_ntfy_service_can_be_chosen_on_purpose():

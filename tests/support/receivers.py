@@ -18,13 +18,14 @@ PASSWORD = "p@ss"
 class WebServer(ThreadingHTTPServer):
     """Keeps each posted JSON object, with its "path". Answers 503 under /broken.
 
-    /moved/STATUS redirects to ``moved_to``, and every GET succeeds.
+    /moved/STATUS redirects to ``moved_to``, and every other GET succeeds. As a Matrix server, it redirects the lookup.
     """
 
     moved_to = "/final"
 
     def __init__(self, host="127.0.0.1", port=0, tls=None):
         super().__init__((host, port), _Handler)
+        self.answer = {}  # the body of each response
         if tls:
             self.socket = tls.wrap_socket(self.socket, server_side=True)
         self.address, self.received = f"{host}:{self.socket.getsockname()[1]}", []
@@ -47,11 +48,24 @@ class _Handler(BaseHTTPRequestHandler):
         else:
             self.server.received.append(posted | {"path": self.path})
             self.send_response(503 if self.path.startswith("/broken") else 200)
-        self.end_headers()
+        self._end()
+
+    do_PUT = do_POST
 
     def do_GET(self):
-        self.send_response(200)
+        self.rfile.read(int(self.headers.get("content-length", 0)))
+        if self.path.startswith(("/moved/", "/.well-known/")):
+            self.send_response(301)
+            self.send_header("Location", self.server.moved_to)
+        else:
+            self.send_response(404 if "m.room.encryption" in self.path else 200)
+        self._end()
+
+    def _end(self):
+        body = json.dumps(self.server.answer).encode()
+        self.send_header("Content-Length", len(body))
         self.end_headers()
+        self.wfile.write(body)
 
     def log_message(self, *arguments):
         pass

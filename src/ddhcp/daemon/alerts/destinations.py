@@ -19,6 +19,8 @@ MAX_FILE_BYTES: Final = 65536
 EXAMPLES: Final = "ntfys://HOST/TOPIC, mailtos://USER:PASSWORD@DOMAIN or a webhook's https://HOST/PATH"
 NO_TOPIC: Final = "an ntfy URL needs a host and a topic, as in ntfys://ntfy.sh/TOPIC"
 _MAIL_WITH_TLS: Final = re.compile(r"^mailto(?=://.*[?&]mode=(ssl|starttls)\b)", re.IGNORECASE)
+_BETWEEN_URLS: Final = re.compile(r"(?<![\s,;|])[\s,;|]+(?=[A-Za-z0-9]{1,32}://)")  # other commas separate recipients
+_COMMENT: Final = re.compile(r"^#.*|\s#.*://.*")  # "#" also begins the name of a chat room
 _NTFY: Final = re.compile(r"ntfys?://[^/?]*(?P<path>[^?]*)\??(?P<query>.*)", re.IGNORECASE)
 
 
@@ -52,9 +54,15 @@ def pinned(url: str) -> str | None:
     return f"{url}{'&' if '?' in url else '?'}mode=private"
 
 
+def _urls_in(line: str) -> list[str]:
+    """Split a line before each further URL, which the first service would otherwise receive as part of a path."""
+    text = _COMMENT.sub("", line.strip()).rstrip(", \t")
+    return [url for url in _BETWEEN_URLS.split(text) if url]
+
+
 def parse_destinations(lines: Iterable[str]) -> list[Destination]:
-    """Read one URL from each line that is no comment. Raises :class:`StartError`."""
-    urls = dict.fromkeys(url for line in lines if (url := line.strip()) and not url.startswith("#"))
+    """Read the URLs of each line that is no comment. Raises :class:`StartError`."""
+    urls = dict.fromkeys(url for line in lines for url in _urls_in(line))
     if len(urls) > MAX_URLS:
         raise StartError(f"alerts can go to {MAX_URLS} URLs, not {len(urls)}; one URL may name several recipients")
     found = []

@@ -14,6 +14,20 @@ import requests
 
 REDIRECTED: Final = "the server redirects the request; use the final address, which must need no login page"
 _KEEP_THE_BODY: Final = (HTTPStatus.TEMPORARY_REDIRECT, HTTPStatus.PERMANENT_REDIRECT)  # RFC 9110 15.4
+_EMPTY_BODIES: Final = (None, "null", "{}", b"null", b"{}")  # Matrix sends JSON even with a GET
+# Any other header may hold a token. requests itself keeps "authorization" and "cookie" from other hosts.
+_ORDINARY_HEADERS: Final = frozenset(
+    (
+        "accept",
+        "accept-encoding",
+        "authorization",
+        "connection",
+        "content-length",
+        "content-type",
+        "cookie",
+        "user-agent",
+    )
+)
 
 verifies_certificate: ContextVar[bool] = ContextVar("verifies_certificate", default=True)  # false with ?verify=no
 
@@ -35,5 +49,13 @@ def _mail_context(**unused: object) -> ssl.SSLContext:
 def _check_redirect(session: requests.Session, request: Any, response: requests.Response) -> None:
     """Refuse to drop the message, after which any page would pass for its delivery, and to drop TLS."""
     drops_tls = response.url.startswith("https:") and not request.url.startswith("https:")
-    if drops_tls or response.status_code not in _KEEP_THE_BODY:
+    drops_message = response.status_code not in _KEEP_THE_BODY and not _is_lookup(response.request)
+    if drops_tls or drops_message:
         raise requests.RequestException(REDIRECTED)
+
+
+def _is_lookup(request: requests.PreparedRequest) -> bool:
+    """Return whether a request only reads a page. Some services take the message by GET, in the query or the body."""
+    has_content = "?" in request.path_url or request.body not in _EMPTY_BODIES
+    has_ordinary_headers = _ORDINARY_HEADERS.issuperset(map(str.lower, request.headers))
+    return request.method == "GET" and has_ordinary_headers and not has_content
