@@ -10,7 +10,7 @@ import pytest
 from ddhcp.daemon.cluster import lease_query
 from ddhcp.daemon.cluster.lease_query import MIN_PAUSE_S, LeaseQuery, QueryResult, Target
 from ddhcp.daemon.cluster.messages import UNKNOWN_S, Client, ClientsReply, ClientsRequest
-from ddhcp.daemon.cluster.requests import BURST, REQUESTS_PER_S
+from ddhcp.daemon.cluster.requests import BURST, REQUESTS_PER_S, RoundTrips
 
 PAGE = 20
 DELAY_S = 0.02
@@ -29,7 +29,7 @@ class Nodes:
         self.now = 0.0
         self.asked: list[float] = []
         self._answers: list[tuple[float, bytes, ClientsReply]] = []
-        self.lease_query = LeaseQuery(lambda now: map(Target, clients), self._ask)
+        self.lease_query = LeaseQuery(lambda now: map(Target, clients), self._ask, RoundTrips())
 
     def _ask(self, address: bytes, request: ClientsRequest) -> None:
         self.asked.append(self.now)

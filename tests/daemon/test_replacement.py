@@ -15,6 +15,7 @@ from ddhcp.core import Node
 from ddhcp.daemon.api.arguments import RequestError
 from ddhcp.daemon.api.failover_commands import declare_peer_down, retire_peer
 from ddhcp.daemon.cluster.evidence import ASK_EVERY_S, Evidence
+from ddhcp.daemon.cluster.requests import RoundTrips
 from ddhcp.daemon.health.redundancy import redundancy_problems
 from support.managed_lan6 import ManagedLan6, Server
 from support.virtual_lan import VirtualLan
@@ -109,7 +110,7 @@ def test_the_advised_commands_work_for_a_server_that_was_reinstalled_under_its_n
         lan._boot(number + 1)
         lan.run_for(120)
     node, feed = lan.nodes[0], partial(lan.feed, 0)
-    evidence = Evidence(node, lambda peer, message: None)
+    evidence = Evidence(node, lambda peer, message: None, RoundTrips())
 
     def warnings():
         return " ".join(each.text for each in redundancy_problems(node.inspect.redundancy(lan.now)))

@@ -14,7 +14,7 @@ from ...swarm import Key
 from ..runtime.deferred import Deferred
 from ..shared_config.manager import ConfigManager
 from . import messages as m
-from .requests import END, Requests
+from .requests import END, Requests, RoundTrips
 
 MAX_ENCRYPTED_BYTES: Final = 1 << 17  # more than the largest URL file takes
 TIMEOUTS_S: Final = (1.0,) * 5  # a slow peer first loads the library
@@ -50,11 +50,11 @@ def _fernet_key(key: Key) -> bytes:
 class AlertUrlExchange:
     """Both sides of the exchange. The daemon sets ``urls``, which returns this server's."""
 
-    def __init__(self, config: ConfigManager, send: m.Send) -> None:
+    def __init__(self, config: ConfigManager, send: m.Send, round_trips: RoundTrips) -> None:
         self._config = config
         self._send = send
         self.urls: Callable[[], list[str]] = list
-        self.requests: Requests[m.AlertUrlsReply] = Requests(TIMEOUTS_S)
+        self.requests: Requests[m.AlertUrlsReply] = Requests(round_trips, TIMEOUTS_S, measures=False)
         # Each encryption gives other bytes, so all pages and repeated requests are served from one.
         self._source: tuple[list[str], Key] | None = None
         self._encrypted: bytes | None = b""  # None while it is being made

@@ -14,6 +14,7 @@ from ..shared_config.manager import ConfigManager
 from .config_transfer import Digests, SnapshotClient, SnapshotServer
 from .legacy_reservations import LegacyReservations
 from .messages import ConfigChunk, ConfigMessage, ConfigRequest, ConfigState, ConfigSummary, Send
+from .requests import RoundTrips
 
 FANOUT: Final = 4  # peers that are notified of a change; each passes it on
 SMALL_SWARM: Final = 8  # up to this many peers, every one is followed up until it has caught up
@@ -33,14 +34,19 @@ class ConfigSync:
     """Keeps this node's configuration records equal to those of its peers. ``peers(now)`` lists the reachable ones."""
 
     def __init__(
-        self, manager: ConfigManager, send: Send, peers: Callable[[float], Sequence[NodeIdentity]], rng: random.Random
+        self,
+        manager: ConfigManager,
+        send: Send,
+        round_trips: RoundTrips,
+        peers: Callable[[float], Sequence[NodeIdentity]],
+        rng: random.Random,
     ) -> None:
         self._manager = manager
         self._send = send
         self._peers = peers
         self._rng = rng
         self._server = SnapshotServer(manager, send)
-        self._client = SnapshotClient(manager, send)
+        self._client = SnapshotClient(manager, send, round_trips)
         self.legacy = LegacyReservations(manager, send, rng)
         self._reported: dict[NodeIdentity, int | None] = {}  # hash of each peer's digests; None if it cannot catch up
         self._merged = deque([manager.shared.digests], maxlen=MAX_MERGED)

@@ -15,7 +15,7 @@ from ..shared_config.entries import is_basic_record
 from ..shared_config.manager import ConfigManager
 from ..shared_config.records import decode, encode
 from .messages import CHUNK_BYTES, ConfigChunk, ConfigRequest, Send
-from .requests import END, Outcome, Requests
+from .requests import END, Outcome, Requests, RoundTrips
 
 WINDOW_BYTES: Final = 16 * CHUNK_BYTES  # sent per request
 MAX_SNAPSHOT_BYTES: Final = 8 << 20
@@ -81,11 +81,11 @@ class _Download:
 class SnapshotClient:
     """Downloads shared configuration records from one peer at a time."""
 
-    def __init__(self, manager: ConfigManager, send: Send) -> None:
+    def __init__(self, manager: ConfigManager, send: Send, round_trips: RoundTrips) -> None:
         self._manager = manager
         self._send = send
         self._download: _Download | None = None
-        self._requests: Requests[ConfigChunk] = Requests(TIMEOUTS_S)
+        self._requests: Requests[ConfigChunk] = Requests(round_trips, TIMEOUTS_S, measures=False)
 
     @property
     def is_busy(self) -> bool:

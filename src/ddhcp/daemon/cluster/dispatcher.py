@@ -24,7 +24,7 @@ from .history_exchange import Histories, HistoryExchange
 from .key_rotation import KeyRotation
 from .lease_query import LeaseQuery, Target
 from .lease_responder import LeaseResponder
-from .requests import Replays, Requests, TokenBucket
+from .requests import Replays, Requests, RoundTrips, TokenBucket
 
 WAIT_S: Final = 1.5  # for slow nodes in a lease query; the caller then asks again
 REPLIES_PER_S: Final = 200  # each costs about 0.1 ms and at most 1.1 kB
@@ -51,16 +51,17 @@ class ClusterDispatcher:
         self._feed = feed
         self._config = config
         self.shares_leases = True
-        self.lease_query = LeaseQuery(self._targets, self._send)
-        self.lease_query6 = LeaseQuery(self._targets, self._send, ipv6=True)
-        self.history = HistoryExchange(self._send)
-        self.evidence = Evidence(node, self._send)
-        self.rotation = KeyRotation(node, feed, self._send)
-        self.alert_urls = AlertUrlExchange(config, self._send)
-        self._sync = ConfigSync(config, self._send, self.reachable, random.Random())
+        round_trips = RoundTrips()
+        self.lease_query = LeaseQuery(self._targets, self._send, round_trips)
+        self.lease_query6 = LeaseQuery(self._targets, self._send, round_trips, ipv6=True)
+        self.history = HistoryExchange(self._send, round_trips)
+        self.evidence = Evidence(node, self._send, round_trips)
+        self.rotation = KeyRotation(node, feed, self._send, round_trips)
+        self.alert_urls = AlertUrlExchange(config, self._send, round_trips)
+        self._sync = ConfigSync(config, self._send, round_trips, self.reachable, random.Random())
         self.confirmations = Confirmations(config, self._sync)
         self._responder = LeaseResponder(node, names)
-        self._lease_polls: Requests[m.LeaseReply] = Requests()
+        self._lease_polls: Requests[m.LeaseReply] = Requests(round_trips)
         self._releases: Replays[m.LeaseReply] = Replays()
         self._timed = (
             self.lease_query, self.lease_query6, self._sync, self.confirmations, self.history.requests,

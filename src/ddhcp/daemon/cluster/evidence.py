@@ -38,7 +38,7 @@ from .reports import (
     pack,
     unpack,
 )
-from .requests import END, Requests
+from .requests import END, REPLAY_S, Requests, RoundTrips
 
 ASK_EVERY_S: Final = 10.0
 SETTLE_S: Final = 15.0  # a server that has just started, or got a subnet, is ready sooner
@@ -48,6 +48,7 @@ TRIAL_S: Final = 3.0  # from a trial's first request to its last reply, at most
 TRIAL_TIMEOUTS_S: Final = (1.0,) * 8  # a peer replies when its trial is over
 TRIAL_REPLAY_S: Final = 10.0  # for which a repeated request gets the same result
 MAX_PACKED_BYTES: Final = 1 << 19
+_LATE_NUMBERS: Final = 1024  # by which a delayed request may be behind; a restarted peer begins at a random number
 _DASHBOARD: Final = re.compile(r"https?://([0-9.]+|\[[0-9a-f:]+\]):[0-9]{1,5}/")
 _IDENTITY: Final = re.compile("[0-9a-f]{32}")
 
@@ -61,6 +62,23 @@ class Dated:
     report: Report
     at: float
     subnets: dict[str, SubnetReport]
+
+
+@dataclass(slots=True)
+class _Sending:
+    """The encoded report or trial whose pages a peer is fetching, with the number and time of the first request."""
+
+    data: bytes
+    number: int
+    at: float
+
+    def must_stay(self, request: m.ReportRequest, now: float) -> bool:
+        """Return whether a request for the first page is repeated or delayed, and the peer needs further pages.
+
+        The pages of a new report would not fit those that the peer already has.
+        """
+        behind = (self.number - request.number) & 0xFFFFFFFF
+        return behind < _LATE_NUMBERS and now < self.at + REPLAY_S and len(self.data) > m.CHUNK_BYTES
 
 
 def _dated(report: Report, at: float) -> Dated:
@@ -80,9 +98,10 @@ class Evidence:
     packets. ``problems`` returns this node's health problems.
     """
 
-    def __init__(self, node: Node, send: m.Send) -> None:
+    def __init__(self, node: Node, send: m.Send, round_trips: RoundTrips) -> None:
         self._node = node
         self._send = send
+        self.round_trips = round_trips
         self.addresses: Callable[[], list[str]] = list
         self.dashboard: Callable[[], str] = str  # the URL of this node's, if any
         self.settings: Callable[[], list[LocalSetting]] = list  # those that partners compare
@@ -93,9 +112,10 @@ class Evidence:
         self.reports: dict[NodeIdentity, Dated] = {}
         self.checked: dict[NodeIdentity, Dated] = {}
         self.latest: OrderedDict[NodeIdentity, Dated] = OrderedDict()
-        self._report_requests: Requests[m.ReportReply] = Requests()
-        self._trial_requests: Requests[m.ReportReply] = Requests(TRIAL_TIMEOUTS_S)
+        self._report_requests: Requests[m.ReportReply] = Requests(round_trips)
+        self._trial_requests: Requests[m.ReportReply] = Requests(round_trips, TRIAL_TIMEOUTS_S, measures=False)
         self._due_at = 0.0
+        self._collected_at = -math.inf  # when the latest round began
         self._served_since: dict[tuple[str, tuple[str, ...]], float] = {}  # by network and interfaces
         self._unready_since: dict[str, float] = {}  # by network
         self._tried: dict[Link, tuple[float, list[Answer]]] = {}
@@ -103,18 +123,28 @@ class Evidence:
         self._trial: Deferred[Trial] | None = None  # while it runs
         self._trials: OrderedDict[NodeIdentity, tuple[int, float, Deferred[Trial]]] = OrderedDict()  # by who asked
         self._checking: set[NodeIdentity] = set()  # those of them that have yet to ask for the report after it
-        self._sending: OrderedDict[tuple[NodeIdentity, bool], bytes] = OrderedDict()
+        self._sending: OrderedDict[tuple[NodeIdentity, bool], _Sending] = OrderedDict()
 
     def deadline(self) -> float:
         """Return when :meth:`run` is due; infinity on a node without partners."""
-        due_at = self._due_at if self._node.subnets.reach.has_partners else math.inf
-        return min(due_at, self._report_requests.deadline(), self._trial_requests.deadline())
+        return min(self._next_round_at(), self._report_requests.deadline(), self._trial_requests.deadline())
+
+    def _next_round_at(self) -> float:
+        """Wait for the end of a slow round, because a new request makes a peer discard its previous report."""
+        is_idle = self._report_requests.is_idle and self._trial_requests.is_idle
+        if self._node.subnets.reach.has_partners and is_idle:
+            return self._due_at
+        return math.inf
 
     def run(self, now: float) -> None:
         """Repeat unanswered requests, and ask the partners if that is due."""
         self._report_requests.run(now)
         self._trial_requests.run(now)
-        if now >= self._due_at and self._node.subnets.reach.has_partners:
+        if now >= self._next_round_at():
+            self._ask_partners(now)
+
+    def _ask_partners(self, now: float) -> None:
+        if self._node.subnets.reach.has_partners:
             peers = self._node.inspect.known_peers(now)
             self.collect([peer.address for peer in peers if peer.is_partner and peer.state == "up"], now)
 
@@ -123,11 +153,13 @@ class Evidence:
     def collect(self, peers: Sequence[NodeIdentity], now: float) -> Deferred[dict[NodeIdentity, Dated]]:
         """Replace ``reports`` by new ones of this node and ``peers``. Only those of one round can be compared."""
         own = _dated(self._report(now), now)
+        self._collected_at = now
         self._due_at = now + max(ASK_EVERY_S, len(own.subnets) / SUBNETS_PER_S)
 
         def keep(found: dict[NodeIdentity, tuple[Report, float]]) -> dict[NodeIdentity, Dated]:
             reports = {NO_PEER: own} | {peer: _dated(*each) for peer, each in found.items()}
-            if now >= self.reports.get(NO_PEER, own).at:  # rounds may overlap
+            was_cut_short = now < self._collected_at and len(found) < len(peers)  # rounds may overlap
+            if now >= self.reports.get(NO_PEER, own).at and not was_cut_short:
                 self.reports = reports
                 for peer in found:
                     remember(self.latest, peer, reports[peer], MAX_SERVERS)
@@ -175,7 +207,8 @@ class Evidence:
             self._send(peer, m.ReportRequest(number, offset, requests is self._trial_requests))
 
         def accept(peer: NodeIdentity, reply: m.ReportReply, offset: int, at: float) -> int:
-            data, _ = received.setdefault(peer, (bytearray(), at))
+            sent_at = at - self.round_trips.seconds(peer) / 2
+            data, _ = received.setdefault(peer, (bytearray(), sent_at))
             data += reply.data
             return len(data) if reply.has_more and reply.data and len(data) < MAX_PACKED_BYTES else END
 
@@ -194,22 +227,22 @@ class Evidence:
 
     def handle_request(self, source: NodeIdentity, request: m.ReportRequest, now: float) -> None:
         """Send a peer a page of this node's report, or of its trial once that is over."""
+        key = (source, request.is_trial)
+        end = request.offset + m.CHUNK_BYTES
 
         def reply(record: Report | Trial | Exception | None) -> None:
-            key, end = (source, request.is_trial), request.offset + m.CHUNK_BYTES
             if isinstance(record, Report | Trial):
-                remember(self._sending, key, pack(record), MAX_SERVERS)
+                remember(self._sending, key, _Sending(pack(record), request.number, now), MAX_SERVERS)
             if not isinstance(record, Exception):
-                data = self._sending.get(key, b"")
+                data = self._sending[key].data if key in self._sending else b""
                 self._send(source, m.ReportReply(request.number, key[1], end < len(data), data[request.offset : end]))
 
-        if request.offset:
+        if request.offset or (key in self._sending and self._sending[key].must_stay(request, now)):
             reply(None)
         elif not request.is_trial:
             if source in self._checking:  # ask before replying, so that both have the outcome when the check ends
                 self._checking.remove(source)
-                self._due_at = now
-                self.run(now)
+                self._ask_partners(now)
             reply(self._report(now)._replace(device_news=self._device_news_for(source, now)))
         else:
             before = self._trials.get(source)

@@ -8,7 +8,7 @@ from ...core.pool import FIRST_SLOT
 from ...store.history import LATEST, MAX_ROWS, HistoryQuery, HistoryRow
 from ..runtime.deferred import Deferred, settled
 from . import messages as m
-from .requests import END, Address, Outcome, Requests
+from .requests import END, Address, Outcome, Requests, RoundTrips
 
 Histories = tuple[dict[Address, list[HistoryRow]], set[Address]]  # the rows by peer, and the peers that lack some
 
@@ -16,10 +16,10 @@ Histories = tuple[dict[Address, list[HistoryRow]], set[Address]]  # the rows by 
 class HistoryExchange:
     """Both sides of lease history queries between nodes. ``read(query, skip, limit)`` reads the local store."""
 
-    def __init__(self, send: m.Send) -> None:
+    def __init__(self, send: m.Send, round_trips: RoundTrips) -> None:
         self._send = send
         self.read: Callable[[HistoryQuery, int, int], Deferred[list[HistoryRow]]] = lambda *_: settled([])
-        self.requests: Requests[m.PeriodsReply] = Requests()
+        self.requests: Requests[m.PeriodsReply] = Requests(round_trips)
 
     def query(self, peers: Sequence[Address], query: HistoryQuery, now: float) -> Deferred[Histories]:
         """Ask peers for their history. Raises ValueError if too many queries are in progress."""

@@ -19,13 +19,13 @@ from ...swarm import Key, KeyRing
 from ..process.former_key import FormerKey
 from ..runtime.deferred import Deferred
 from .messages import KeyReply, KeyRequest, KeyStep, Send
-from .requests import Requests
+from .requests import Requests, RoundTrips
 
 
 class KeyRotation:
     """Adds the former key to those of the key file, and takes the steps that remove it."""
 
-    def __init__(self, node: Node, feed: Callable[[e.Event], None], send: Send) -> None:
+    def __init__(self, node: Node, feed: Callable[[e.Event], None], send: Send, round_trips: RoundTrips) -> None:
         self._node = node
         self._feed = feed
         self._send = send
@@ -33,7 +33,7 @@ class KeyRotation:
         self._file: FormerKey | None = None
         self._former: Key | None = None
         self._former_signs = False
-        self.requests: Requests[KeyReply] = Requests()
+        self.requests: Requests[KeyReply] = Requests(round_trips)
 
     @property
     def is_unfinished(self) -> bool:

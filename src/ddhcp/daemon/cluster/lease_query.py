@@ -13,7 +13,7 @@ from typing import Final
 
 from ...core.pool import FIRST_SLOT
 from .messages import Client, ClientsReply, ClientsRequest
-from .requests import END, Address, Outcome, Requests
+from .requests import END, Address, Outcome, Requests, RoundTrips
 
 MAX_CLIENTS: Final = 65536  # about 20 MB
 MAX_NODES: Final = 4096
@@ -65,8 +65,8 @@ class LeaseQuery:
     """
 
     def __init__(
-        self, targets: Callable[[float], Iterable[Target]], send: Callable[[Address, ClientsRequest], None], *,
-        ipv6: bool = False,
+        self, targets: Callable[[float], Iterable[Target]], send: Callable[[Address, ClientsRequest], None],
+        round_trips: RoundTrips, *, ipv6: bool = False,
     ) -> None:  # fmt: skip
         self._ipv6 = ipv6
         self._targets = targets
@@ -77,7 +77,7 @@ class LeaseQuery:
         self._version = 0
         self._paused_until = -math.inf
         self._requested_at = -math.inf
-        self._requests: Requests[ClientsReply] = Requests()
+        self._requests: Requests[ClientsReply] = Requests(round_trips)
         self._open: dict[Address, bool] = {}  # whether the node is expected to reply
         self._has_progressed = False  # a node has finished since the result was last built
         self._clients: dict[int, ReportedLease] = {}  # by address

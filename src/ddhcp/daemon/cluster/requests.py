@@ -9,18 +9,23 @@ from __future__ import annotations
 import enum
 import math
 import random
-from collections import deque
+from collections import OrderedDict, deque
 from collections.abc import Callable, Hashable, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from typing import Final, Generic, TypeVar
 
+from ...core.state.limits import remember
 from ...primitives.identifiers import NodeIdentity
 from ..runtime.deferred import Deferred, settled
 
 REQUESTS_PER_S: Final = 160  # of one kind; replies stay below 1.5 Mbit/s, and 1,000 nodes take about 10 s
 BURST: Final = 16  # requests
-TIMEOUTS_S: Final = (0.4, 0.8, 1.2)  # per attempt at one page
+TIMEOUTS_S: Final = (0.4, 0.8, 1.2)  # per attempt at one page, beyond the peer's round trip
+LATER_PAGE_FACTOR: Final = 2  # times as many attempts: the peer has answered, and a failure wastes all earlier pages
+ROUND_TRIP_SAMPLES: Final = 4  # per peer
+MAX_ROUND_TRIP_S: Final = 5.0
+MAX_MEASURED: Final = 1024  # peers, and requests without a reply; the oldest is forgotten
 MAX_PAGES: Final = 8192  # per transfer
 MAX_POLLS: Final = 64  # concurrent
 REPLAY_S: Final = 30.0  # for which a reply is remembered; well beyond the last retransmission
@@ -62,6 +67,22 @@ class TokenBucket:
         return self._filled_at + max(0.0, 1 - self._tokens) / self._rate
 
 
+class RoundTrips:
+    """How long each peer takes to reply, so that a slow link is not mistaken for loss."""
+
+    def __init__(self) -> None:
+        self._samples_s: OrderedDict[Address, list[float]] = OrderedDict()
+
+    def note(self, peer: Address, seconds: float) -> None:
+        """Record the time from the first attempt at a request to the first reply."""
+        samples_s = [*self._samples_s.get(peer, ()), min(seconds, MAX_ROUND_TRIP_S)]
+        remember(self._samples_s, peer, samples_s[-ROUND_TRIP_SAMPLES:], MAX_MEASURED)
+
+    def seconds(self, peer: Address) -> float:
+        """Return the shortest recent time, since the others may include lost attempts; 0 for an unknown peer."""
+        return min(self._samples_s.get(peer, ()), default=0.0)
+
+
 @dataclass(slots=True, eq=False)
 class _Transfer(Generic[R]):
     peer: Address
@@ -75,9 +96,18 @@ class _Transfer(Generic[R]):
 
 
 class Requests(Generic[R]):
-    """The open requests of one kind, whose replies have type ``R``. ``timeouts_s`` has an entry per attempt."""
+    """The open requests of one kind, whose replies have type ``R``. ``timeouts_s`` has an entry per attempt.
 
-    def __init__(self, timeouts_s: Sequence[float] = TIMEOUTS_S) -> None:
+    Several kinds may share ``round_trips``. ``measures`` is false for a kind whose replies do not show the round trip.
+    """
+
+    def __init__(
+        self, round_trips: RoundTrips | None = None, timeouts_s: Sequence[float] = TIMEOUTS_S, *, measures: bool = True
+    ) -> None:
+        self._round_trips = round_trips or RoundTrips()
+        self._measures = measures
+        # By peer and number. An entry outlasts its transfer, so that a reply that came too late prolongs the next wait.
+        self._first_sent_at: OrderedDict[tuple[Address, int], float] = OrderedDict()
         self._timeouts_s = timeouts_s
         self._bucket = TokenBucket(REQUESTS_PER_S, BURST)
         self._number = random.getrandbits(32)  # peers may still remember the requests of this node's last run
@@ -85,6 +115,11 @@ class Requests(Generic[R]):
         self._queue: deque[_Transfer[R]] = deque()
         self._in_flight: dict[_Transfer[R], float] = {}  # with the time at which the attempt fails
         self._polls = 0
+
+    @property
+    def is_idle(self) -> bool:
+        """Whether no transfer is in progress."""
+        return not self._open
 
     def fetch(
         self,
@@ -154,6 +189,8 @@ class Requests(Generic[R]):
 
     def handle_reply(self, source: Address, number: int, reply: R, now: float) -> None:
         """Pass a reply to the transfer that waits for it. Unsolicited and repeated replies are dropped."""
+        if (sent_at := self._first_sent_at.pop((source, number), None)) is not None:
+            self._round_trips.note(source, now - sent_at)
         transfer = self._open.get(number)
         if transfer is None or transfer.peer != source:
             return
@@ -180,7 +217,8 @@ class Requests(Generic[R]):
         failed = []
         for transfer in [each for each, until in self._in_flight.items() if until <= now]:
             del self._in_flight[transfer]
-            if transfer.attempts < len(self._timeouts_s):
+            factor = LATER_PAGE_FACTOR if transfer.pages else 1
+            if transfer.attempts < factor * len(self._timeouts_s):
                 self._queue.append(transfer)
             else:
                 failed.append(self._open.pop(transfer.number))
@@ -196,7 +234,11 @@ class Requests(Generic[R]):
     def _send_queued(self, now: float) -> None:
         while self._queue and self._bucket.take(now):
             transfer = self._queue.popleft()
-            self._in_flight[transfer] = now + self._timeouts_s[transfer.attempts]
+            timeout_s = self._timeouts_s[transfer.attempts % len(self._timeouts_s)]
+            self._in_flight[transfer] = now + self._round_trips.seconds(transfer.peer) + timeout_s
+            request = (transfer.peer, transfer.number)
+            if self._measures and request not in self._first_sent_at:
+                remember(self._first_sent_at, request, now, MAX_MEASURED)
             transfer.attempts += 1
             transfer.send(transfer.number, transfer.cursor)
 

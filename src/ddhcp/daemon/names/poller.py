@@ -7,7 +7,7 @@ from collections import deque
 from collections.abc import Callable, Iterable
 
 from ...primitives.identifiers import NodeIdentity
-from ..cluster.requests import BURST, END, Requests
+from ..cluster.requests import BURST, END, Requests, RoundTrips
 from ..runtime.deferred import Deferred
 from .leases import FIRST_IPV6, NamedLease
 from .messages import RANKINGS_PER_MEMO, Message, NamesReply, NamesRequest, Ranking
@@ -28,9 +28,11 @@ class PeerPoller:
 
     def __init__(self, send: Callable[[NodeIdentity, Message], None]) -> None:
         self._send = send
-        self._requests: Requests[NamesReply] = Requests()
+        self._round_trips = RoundTrips()
+        self._requests: Requests[NamesReply] = Requests(self._round_trips)
         self._unsent: deque[tuple[NodeIdentity, list[Ranking]]] = deque()
         self._round = 0
+        self._has_round_ended = True
         self._began_at = -MIN_INTERVAL_S
         self._sent = 0
         self._backoff: dict[NodeIdentity, tuple[int, int]] = {}  # by peer: consecutive failures, next round to try
@@ -66,6 +68,7 @@ class PeerPoller:
         return self._fetch(due, now).map(lambda listings: self._finish(due, listings, rankings))
 
     def _finish(self, asked: list[NodeIdentity], listings: Listings, rankings: list[Ranking]) -> Listings:
+        self._has_round_ended = True
         memos: list[list[Ranking]] = []
         for is_ipv6 in (False, True):
             alike = [each for each in rankings if (each.address >= FIRST_IPV6) == is_ipv6]
@@ -94,7 +97,9 @@ class PeerPoller:
             capacity = max(0, capacity - len(reply.leases))
             return reply.cursor
 
-        self._requests = Requests()  # without the remains of a round that an exception has cut short
+        if not self._has_round_ended:  # an exception has cut it short
+            self._requests = Requests(self._round_trips)
+        self._has_round_ended = False
         incomplete = self._requests.fetch_all(peers, request, accept, now)
         return incomplete.map(lambda silent: {peer: leases for peer, leases in listings.items() if peer not in silent})
 
