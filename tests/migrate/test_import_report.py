@@ -151,7 +151,7 @@ def test_every_name_that_changes_is_reported(tmp_path: Path) -> None:
     hosts = "dhcp-host=02:00:5e:00:00:01,my_pc\ndhcp-host=02:00:5e:00:00:02,router\ndhcp-host=02:00:5e:00:00:03,NAS"
     names = ("gateway", "tv_2", "Ann", "*")
     leases = "".join(f"0 02:00:5e:00:01:0{n} 10.1.0.2{n} {name} *\n" for n, name in enumerate(names))
-    notes = Imported(tmp_path, {"old.conf": DNSMASQ % hosts, "leases": leases}, LAN).notes
+    notes = Imported(tmp_path, {"old.conf": DNSMASQ % hosts, "leases": leases, "hosts": ""}, LAN).notes
     assert [note.partition(":")[0] for note in notes] == ["gateway", "tv_2 becomes tv-2", "my_pc becomes my-pc"]
 
 

@@ -52,7 +52,7 @@ def commands(result: Imported6) -> list[str]:
 
 
 def test_clients_get_what_odhcpd_gave(tmp_path: Path) -> None:
-    result = Imported6(tmp_path, {"dhcp": DHCP, "network": NETWORK}, LAN)
+    result = Imported6(tmp_path, {"dhcp": DHCP, "network": NETWORK, "hosts": ""}, LAN)
     result._own = ((int(IPv6Address("fd00:1:0:10::1")), 64),)
     assert result.notes == result.noted("router advertisements")
     got = result.gets({61: b"\0\7"}, kinds=(NA, PD))

@@ -13,6 +13,7 @@ from .model import ImportFailed
 
 MAX_FILE_BYTES = 256 << 20  # a million leases, each logged several times
 MAX_FILES = 10_000  # including nested includes
+_ETC = Path("/etc")
 _BYTE_ORDER_MARKS = (
     (codecs.BOM_UTF8, "utf-8-sig"), (codecs.BOM_UTF32_LE, "utf-32"), (codecs.BOM_UTF32_BE, "utf-32"),
     (codecs.BOM_UTF16_LE, "utf-16"), (codecs.BOM_UTF16_BE, "utf-16"),
@@ -53,7 +54,11 @@ class Files:
 
     def read(self, path: Path) -> str | None:
         """Return a file's text, or None if it has been read before. Raises :class:`ImportFailed`."""
-        return None if path.resolve() in self._seen else self.include(path)
+        return None if self.has_read(path) else self.include(path)
+
+    def has_read(self, path: Path) -> bool:
+        """Return whether a file has been read, under any of its names."""
+        return path.resolve() in self._seen
 
     def include(self, path: Path) -> str:
         """Return a file's text, even if it has been read before. Raises :class:`ImportFailed`."""
@@ -68,11 +73,26 @@ class Files:
         return decode(data, str(path))
 
 
+def is_copy(file: str | Path) -> bool:
+    """Return whether a configuration file lies outside /etc, and so has probably come from another machine."""
+    return not Path(os.path.abspath(file)).is_relative_to(_ETC)
+
+
 def locate(name: str, referrer: str) -> Path:
-    """Find an included file at its path or, for a copied configuration, next to the file that includes it."""
-    directory, parts = Path(referrer).parent, Path(name).parts
-    directories = [directory, directory.parent] if directory.name in ("default", "config") else [directory]  # of /etc
-    candidates = [each.joinpath(*parts[at:]) for each in directories for at in range(len(parts))]
+    """Find a file that the configuration file ``referrer`` names or implies: at its path, or else near ``referrer``.
+
+    For a copied configuration, the copy of a file in /etc comes first, since this machine may have its own.
+    """
+    path = Path(name)
+    directory = Path(referrer).parent
+    directories = [directory]
+    is_in_etc = path.is_relative_to(_ETC)
+    folder = directory.absolute().name
+    if folder in ("default", "config") or (is_in_etc and folder in ("dnsmasq.d", "pihole")):
+        directories.append(Path(os.path.normpath(directory / "..")))  # which stands for /etc
+    candidates = [each.joinpath(*path.parts[at:]) for each in directories for at in range(len(path.parts))]
+    if is_in_etc and is_copy(referrer):
+        candidates.sort(key=lambda each: each in (path, Path(referrer)))
     return next(filter(os.path.exists, candidates), directory / name)
 
 

@@ -275,6 +275,11 @@ class ImportModel:
         else:
             self.more_notes += 1
 
+    def note_missing(self, location: Location, statement: str, path: object, content: str) -> None:
+        """Report that the import lacks a file from which the old server may take ``content``."""
+        cause = f"the old server's {path} may hold {content}, but was not found; copy it beside the configuration"
+        self.note(location, statement, cause, Severity.SERVICE)
+
     def note_failover(self, location: Location, statement: str) -> None:
         """Report a failover or high-availability section, and explain how to start the second node."""
         self.note(location, statement, "replaced by ddhcp's own failover", Severity.OPERATION)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -27,6 +28,7 @@ _SERVERS = {
 }  # fmt: skip
 _DNSMASQ_FAMILY = {Format.DNSMASQ, Format.OPENWRT, Format.PIHOLE}
 _FAMILIES = ({Format.KEA}, {Format.ISC}, _DNSMASQ_FAMILY, {Format.XML, Format.ROUTEROS})
+_STATEMENT = re.compile(r"^[^#\n]*[=;{]", re.MULTILINE)  # in the configuration of dnsmasq, dhcpd or Kea
 _PACKAGE_BACKUPS = (".dpkg-dist", ".dpkg-old", ".dpkg-new")
 
 
@@ -54,6 +56,7 @@ class _Readers:
         self._appliance = Appliance(Context(model, host_network, now))
         self._formats = set[Format]()
         self._lease_files: list[Path] = []
+        self._implied_tables: list[Path] = []
 
     def files_of(self, given: Path) -> list[Path]:
         """Expand a directory, and add the files that the imported DHCP server's start script reads as well."""
@@ -71,11 +74,16 @@ class _Readers:
         if given.name == "dnsmasq.conf" and directory.is_dir():  # a copy without the defaults file
             return [given, *_without_backups(directory)]
         interfaces = given.absolute().parent.parent / "default" / "isc-dhcp-server"
+        if not interfaces.is_file():
+            interfaces = given.with_name(interfaces.name)  # copied into one directory
         companions = {"dhcp": given.with_name("network"), "dhcpd.conf": interfaces, "dhcpd6.conf": interfaces}
         companion = companions.get(given.name)
         return [given, companion] if companion and companion.is_file() else [given]
 
     def read(self, path: Path, *, is_named: bool) -> None:
+        if _is_implied_table(path):
+            self._implied_tables.append(path)
+            return
         text, name = None if path.resolve() in self._files.skipped else self._files.read(path), str(path)
         if text is None or (path.name == "README" and not is_named):  # Debian puts one into dnsmasq.d
             return
@@ -138,9 +146,17 @@ class _Readers:
             self._openwrt.finish_odhcpd()
         self._isc.finish()
         self._appliance.finish()
+        for path in self._implied_tables:
+            if not self._files.has_read(path):
+                model.note(Location(str(path)), "", "not imported, as no setting needs this file", Severity.OPERATION)
         if model.dhcp6.subnets or model.dhcp6.leases:
             for path in self._lease_files if model.dhcp6.leases else [Path(model.dhcp6.lease_file or model.lease_file)]:
                 server_duid.read_stored(path, model)
+
+
+def _is_implied_table(path: Path) -> bool:
+    """Return whether a file is a copy of /etc/ethers or /etc/hosts, which is read where a setting calls for it."""
+    return path.name in ("ethers", "hosts") and not _STATEMENT.search(Files().include(path))
 
 
 def _without_backups(directory: Path) -> list[Path]:

@@ -24,7 +24,7 @@ from ..conditions import (
     negate,
     suboption_field,
 )
-from ..files import Files, in_directory, locate
+from ..files import Files, in_directory, is_copy, locate
 from ..host_network import HostNetwork
 from ..ipv6 import server_duid
 from ..ipv6.options import ENTERPRISE_BYTES
@@ -79,7 +79,9 @@ class Dnsmasq:
         self.switch_off = SwitchOff()
         self._service, self._service6 = Service(), Service6()
         self._hosts: dict[Host, list[IPv6Address]] = {}
-        self._hosts_files = [(Location(""), hosts_file.HOSTS)]
+        self._hosts_files: list[tuple[Location, Path]] = []  # besides /etc/hosts
+        self._reads_etc_hosts = True
+        self._first_file = ""  # of the configuration; the copies of implied files lie near it
         self._boots: list[tuple[Location, list[str]]] = []
 
     def read(self, text: str, name: str, prefix: str = "") -> None:
@@ -91,6 +93,7 @@ class Dnsmasq:
     def read_line(self, location: Location, line: str) -> None:
         """Read one dnsmasq setting, or report it as not imported."""
         key = ""
+        self._first_file = self._first_file or location.file
         try:
             key, values = fields_of(line)
             self._note_role(key)
@@ -105,7 +108,7 @@ class Dnsmasq:
             elif (key or values) and not keywords.has_no_effect(key):
                 self.model.note(location, line.strip(), *keywords.CAUSES.get(key, (NO_EQUIVALENT, Severity.OPTIONS)))
         except (ValueError, ImportFailed, OSError) as error:
-            is_service = key.startswith(("dhcp-range", "dhcp-host", "conf-"))
+            is_service = key.startswith(("dhcp-range", "dhcp-host", "conf-", "read-ethers"))
             self.model.note(location, line.strip(), error, Severity.SERVICE if is_service else Severity.OPTIONS)
 
     def _note_role(self, key: str) -> None:
@@ -134,9 +137,17 @@ class Dnsmasq:
                 self._files.skipped.add(each.resolve())
 
     def _ethers(self, location: Location, values: list[str]) -> None:
-        if ETHERS.exists():  # it is optional, and OpenWrt always enables it
-            lines = (self._files.read(ETHERS) or "").split("\n")
-            self.read("\n".join(",".join(line.partition("#")[0].split()) for line in lines), str(ETHERS), "dhcp-host=")
+        path = locate(str(ETHERS), self._first_file)
+        if self._lacks(ETHERS):
+            self.model.note_missing(location, "read-ethers", ETHERS, "reservations")
+        if path.exists():
+            lines = (self._files.read(path) or "").split("\n")
+            self.read("\n".join(",".join(line.partition("#")[0].split()) for line in lines), str(path), "dhcp-host=")
+
+    def _lacks(self, implied: Path) -> bool:
+        """Return whether a file of the old server is missing. This machine's own file is no substitute for a copy."""
+        path = locate(str(implied), self._first_file)
+        return not path.exists() or (path == implied and is_copy(self._first_file))
 
     def _lease_file(self, location: Location, values: list[str]) -> None:
         self.model.lease_file = values[0]
@@ -217,7 +228,7 @@ class Dnsmasq:
         self._hosts_files.append((location, locate(values[0], location.file)))
 
     def _no_hosts(self, location: Location, values: list[str]) -> None:
-        self._hosts_files = [each for each in self._hosts_files if each[0].file]
+        self._reads_etc_hosts = False
 
     def _host_record(self, location: Location, values: list[str]) -> None:
         addresses = [value for value in values if is_address(value) or ":" in value]
@@ -385,6 +396,8 @@ class Dnsmasq:
         needs_address = any(
             (host.address is None or self._service6.ranges) and (host.hostname or host.called) for host in self._hosts
         )
+        if self._reads_etc_hosts:
+            self._hosts_files.insert(0, (Location(""), locate(str(hosts_file.HOSTS), self._first_file)))
         for location, path in self._hosts_files if self._service.has_dns else ():
             try:
                 for each in in_directory(path) if path.is_dir() else [path]:
@@ -407,6 +420,7 @@ class Dnsmasq:
         hosts, index, subnets6 = self._hosts, SubnetIndex(self.model.subnets), self.model.dhcp6.subnets
         reserved = {host.address for host in hosts}
         domain = "".join(each[1].decode() for each in self._service.domains()[:1])
+        lacks_etc_hosts = self._reads_etc_hosts and self._service.has_dns and self._lacks(hosts_file.HOSTS)
         for host, addresses6 in hosts.items():
             name = host.hostname or "".join(host.called)
             address, listed = self.names.address_of(name, domain), self.names.address6_of(name, domain)
@@ -415,6 +429,8 @@ class Dnsmasq:
             if host.address is None and address and address not in reserved and index.find(address):
                 host.address = address
                 reserved.add(address)
+            if lacks_etc_hosts and name and not (host.address or address or addresses6):
+                self.model.note_missing(host.location, name, hosts_file.HOSTS, "this host's address")
             # A host with addresses applies only in their families (dhcp-common.c, is_config_in_context).
             if subnets6 and (addresses6 or not host.address):
                 self.model.dhcp6.hosts.append(host6(host, addresses6, subnets6))

@@ -113,8 +113,9 @@ class OpenWrt:
 
     def _server(self, section: Section) -> None:
         directory = Path(section.location.file).absolute().parent
-        own_files = (directory.parent / name for name in (f"dnsmasq.{section.name}.conf", "dnsmasq.conf"))
-        if directory.name == "config" and (path := next(filter(Path.is_file, own_files), None)):
+        etc = directory.parent if directory.name == "config" else directory
+        own_files = (etc / name for name in (f"dnsmasq.{section.name}.conf", "dnsmasq.conf"))
+        if path := next(filter(Path.is_file, own_files), None):
             self._emit(section, "conf-file", str(path))
         for option, key in _VALUES.items():
             for value in section.items(option):

@@ -28,6 +28,7 @@ class Isc:
         self._readers: dict[int, Isc4 | Isc6] = {6: Isc6(model, files), 4: Isc4(model, host_network, files)}
         self._versions = set[int]()
         self._omapi_hosts: Location | None = None
+        self._was_given_leases = False
 
     def read(self, text: str, name: str) -> None:
         """Read a configuration file. Raises :class:`ImportFailed`."""
@@ -45,6 +46,7 @@ class Isc:
 
     def read_leases(self, text: str, name: str, model: ImportModel) -> None:
         """Read a lease file's leases into ``model``, and its hosts into the configuration."""
+        self._was_given_leases |= model is self._model
         if hosts := leases.read(text, name, model, self._now):
             self._omapi_hosts = Location(name, hosts[0].line)
             for version in _versions(hosts, name):
@@ -55,14 +57,22 @@ class Isc:
         model = self._model
         paths = {4: model.lease_file or config.LEASE_FILE, 6: model.dhcp6.lease_file or config6.LEASE_FILE}
         for version, reader in self._readers.items():
-            path = Path(paths[version])
-            if reader.uses_omapi and path.exists() and (text := self._files.read(path)):
-                self.read_leases(text, str(path), ImportModel())
+            if reader.omapi_at is not None:
+                self._read_omapi_hosts(paths[version], reader.omapi_at)
             if version in self._versions:
                 reader.finish()
         if self._omapi_hosts and not self._versions:
             cause = "the lease file declares hosts; pass dhcpd.conf too to import them"
             model.note(self._omapi_hosts, "", cause, Severity.SERVICE)
+
+    def _read_omapi_hosts(self, lease_file: str, location: Location) -> None:
+        """Read the hosts that were added through OMAPI, which dhcpd keeps in its lease file."""
+        path = locate(lease_file, location.file)
+        if not path.exists():
+            if not self._was_given_leases:
+                self._model.note_missing(location, "OMAPI", lease_file, "reservations")
+        elif text := self._files.read(path):
+            self.read_leases(text, str(path), ImportModel())
 
 
 def _versions(statements: list[Statement], name: str) -> set[int]:

@@ -36,7 +36,7 @@ class Reader:
 
     def __init__(self, model: ImportModel, files: Files, dialect: Dialect) -> None:
         self._model, self._files, self._dialect = model, files, dialect
-        self.uses_omapi = False  # then the lease file may declare hosts
+        self.omapi_at: Location | None = None  # with OMAPI, the lease file may declare hosts
         self._ddns_at: Location | None = None  # the statement that switches updates on
         self._global = Scope(Location(""))
         self._pools: dict[Scope, PoolScope] = {}  # by the scope that has the range statements
@@ -249,7 +249,7 @@ class Reader:
             self._note(statement, error, Severity.OPERATION if path.suffix == ".key" else Severity.SERVICE)
 
     def _omapi(self, statement: Statement) -> None:
-        self.uses_omapi = True
+        self.omapi_at = self._location(statement)
         self._note(statement, "ddhcp has no OMAPI; use ddhcpctl or the HTTP API", Severity.OPERATION)
 
     def _failover(self, statement: Statement) -> None:
