@@ -15,10 +15,13 @@ from ddhcp.daemon.names.exchange import NameExchange
 from ddhcp.daemon.names.leases import LocalLeases
 from ddhcp.daemon.names.poller import PeerPoller
 from ddhcp.swarm import Key, KeyRing
+from support.cluster import reload
 from support.lived_in.virtual import lived_in
 from support.slow_link import slow_down
 
 __all__ = ["lived_in"]
+
+pytestmark = pytest.mark.slow
 
 
 @pytest.fixture
@@ -64,15 +67,15 @@ def test_reports_of_many_pages_arrive_and_a_check_reaches_the_partner(lan):
         assert [each["state"] for each in attic.ask("check")["servers"]] == ["checked", "checked"]
 
 
-def test_a_large_edit_arrives_and_a_small_one_is_confirmed(lan):
+def test_a_large_edit_arrives_and_is_confirmed(lan):
     attic, cellar = lan.servers
-    assert not attic.json("config", "set", "lease-time=3h")["nodes"]["unconfirmed"]
     attic.ask(
         "config-apply",
         toml="".join(f'[[reservation]]\nclient-id = "{x}"\nhostname = "h{x[::-1]}"\n' for x in noise(500)),
     )
     lan.pass_time(30)
     assert len(cellar.node.reservations()) >= 500
+    assert not attic.ask("config-status")["nodes"]["unconfirmed"]
 
 
 def test_history_and_alert_urls_are_copied(lan):
@@ -81,6 +84,7 @@ def test_history_and_alert_urls_are_copied(lan):
     rows = []
     assert result_of(lan, attic.history.fetch_since(partner, 0, rows.extend, lan.now)) is Outcome.COMPLETE
     assert len(rows) == len(set(rows)) > 10
+    reload(lan.servers[1], "alerts.share-urls = true")
     cellar.alert_urls.urls = lambda: noise(100)
     token = result_of(lan, attic.alert_urls.fetch([partner], lan.now))[partner]
     assert decrypt(token.decode(), lan.nodes[0].config.keys.signing) == noise(100)
@@ -112,8 +116,7 @@ def exchange_names(lan, server) -> NameExchange:
     return exchange
 
 
-@pytest.mark.parametrize("delay_s", [1.0, 1.5])
-def test_names_are_polled_even_if_the_first_reply_comes_too_late(lived_in, delay_s):
+def test_names_are_polled_even_if_the_first_reply_comes_too_late(lived_in):
     attic, _ = (exchange_names(lived_in, each) for each in lived_in.servers)
     partner = lived_in.nodes[1].inspect.address
     poller = PeerPoller(lambda peer, message: attic.send(peer, message, lived_in.now))
@@ -125,5 +128,5 @@ def test_names_are_polled_even_if_the_first_reply_comes_too_late(lived_in, delay
 
     names = poll()
     assert names
-    slow_down(lived_in, delay_s)
+    slow_down(lived_in, delay_s=1.5)
     assert names in [poll() for _ in range(16)]

@@ -394,7 +394,7 @@ config host
 \toption ip '192.168.1.9'
 """
     network = "config interface 'lan'\n\toption device 'br-lan'\n\tlist ipaddr '192.168.1.1/24'\n"
-    found, notes = imported(tmp_path, {"dhcp": dhcp, "network": network})
+    found, notes = imported(tmp_path, {"dhcp": dhcp, "network": network, "ethers": ""})
     assert notes == []
     assert found["client-interfaces"] == ["br-lan"]
     elsewhere, _ = imported(tmp_path, {"dhcp": dhcp, "network": network}, "eth0 192.168.1.2/24")

@@ -35,6 +35,9 @@ _SLOW_PREFIXES = (
     "allow",
     "partner-setup",
     "test-alert",
+    "release",
+    "history",
+    "rotate-key",
 )
 
 

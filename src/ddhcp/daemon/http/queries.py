@@ -83,7 +83,8 @@ class Queries:
 
     async def command(self, command: Command[Reply], /, **arguments: object) -> Reply:
         """Run a read-only control command. Raises ValueError if the daemon rejects it."""
-        return await self._run(command, arguments, TIMEOUT_S)
+        asks_peers = command == commands.HISTORY
+        return await self._run(command, arguments, CHANGE_TIMEOUT_S if asks_peers else TIMEOUT_S)
 
     async def change(self, command: Command[Reply], /, **arguments: object) -> Reply:
         """Run a control command that changes state, and invalidate the cache. Raises ValueError if it is rejected."""
