@@ -70,7 +70,6 @@ NOT_RUN = {
     "kubectl label node attic cellar ddhcp=server": CLUSTER,
     "apt install etcd-server python3-etcd3gw": "tests/netns/test_etcd_setup.py does the same with three members",
     "systemctl restart etcd": "tests/docs/setup/how-to/sites.sh starts one member",
-    "systemctl edit ddhcp@NAME": "it opens an editor",
     "systemctl edit ddhcp@mesh": "it opens an editor",
     "./network-test ctl 0 top": "it is interactive; tests/ctl/test_ctl_commands.py runs it in a terminal",
     f"PIPX_HOME=/opt/pipx PIPX_BIN_DIR=/usr/local/bin pipx install '{WHEEL_FILE}[http,notify]'": WHEEL,

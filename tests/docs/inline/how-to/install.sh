@@ -13,6 +13,7 @@ fi
 add_network eth0.20 10.20.0 24
 printf '[[subnet]]\nnetwork = "10.20.0.0/24"\nrouters = "10.20.0.1"\n' | ddhcpctl config merge -
 SERVED="eth0 eth0.20"
+ddhcpctl reload
 ddhcpctl events
 ddhcpctl leases --json
 ddhcpctl -C lan status

@@ -25,3 +25,4 @@ pair_serves() {
         tail --pid="$relay" -s 0.1 -f /dev/null
     done
 }
+second $(ddhcp init --json | field join_command)
