@@ -1,4 +1,4 @@
-"""Write benchmark results into the marked sections of docs/explanation/performance.md and README.md.
+"""Write benchmark results into the marked sections of the performance page, bench/RESULTS.md and README.md.
 
 Usage: python -m bench.document [build/bench.json]
 """
@@ -31,7 +31,7 @@ from bench.scenarios import (
 )
 from bench.statistics import Spread, ratios, spread
 
-PAGES = (ROOT / "docs/explanation/performance.md", ROOT / "README.md")
+PAGES = (ROOT / "docs/explanation/performance.md", ROOT / "bench/RESULTS.md", ROOT / "README.md")
 RESULTS = ROOT / "build/bench.json"
 MARK, END = "<!-- measured: {} -->", "<!-- end -->"
 TIE = "a tie"
