@@ -43,6 +43,7 @@ class Swarm:
         self._options = options
         self._realms, self._network = range(count), realms(count)
         self._nodes: list[subprocess.Popen[bytes]] = []
+        self._stopped_cpu_s = 0.0
 
     def __enter__(self) -> Self:
         self._network.__enter__()
@@ -60,6 +61,19 @@ class Swarm:
     def start_next(self) -> None:
         """Start one more daemon."""
         self._nodes.append(self._start(len(self._nodes)))
+
+    def stop(self, realm: int) -> None:
+        """Stop a daemon cleanly."""
+        node = self._nodes[realm]
+        self._stopped_cpu_s += process_cpu_s(node.pid) or 0.0
+        node.terminate()
+        node.wait()
+
+    def start_diskless(self, realm: int) -> None:
+        """Start a stopped daemon again, without its stored files."""
+        for path in self._directory.glob(f"{realm}.*"):
+            path.unlink()
+        self._nodes[realm] = self._start(realm)
 
     def _start(self, realm: int) -> subprocess.Popen[bytes]:
         command = [*daemon_command(), *self._options, "-i", SWARM_INTERFACE]
@@ -116,7 +130,7 @@ class Swarm:
 
     def cpu_s(self) -> float:
         """Return the total CPU seconds of all nodes."""
-        return sum(process_cpu_s(node.pid) or 0.0 for node in self._nodes)
+        return self._stopped_cpu_s + sum(process_cpu_s(node.pid) or 0.0 for node in self._nodes)
 
     def memory_mb(self) -> float:
         """Return the mean of the nodes' anonymous memory, which they cannot share as they do their files."""

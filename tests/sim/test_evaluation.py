@@ -1,28 +1,77 @@
-"""The evaluation: its scenario, and the page that reports it."""
+"""The evaluation: its judge, its counts, and the page that reports them."""
 
 from __future__ import annotations
 
 from dataclasses import replace
-from pathlib import Path
 
-from ddhcp.sim.evaluation.document import write
-from ddhcp.sim.evaluation.measurement import calm_phases, measure, setup_for
-from ddhcp.sim.simulation import Simulation
+import pytest
+
+from ddhcp.sim.evaluation import projection
+from ddhcp.sim.evaluation.document import END, MARK, fill_readme, page
+from ddhcp.sim.evaluation.duplicates import NO_SPLIT, OWNED_BLOCK, UNUSED_BLOCK
+from ddhcp.sim.evaluation.lived_in import service_figures
+from ddhcp.sim.evaluation.measurement import Grid, Measurement, measure
+from ddhcp.sim.evaluation.mesh import Mesh, Run
+from ddhcp.sim.evaluation.scenarios import SCENARIOS
 
 
-def test_the_page_shows_a_bad_run_among_good_ones(tmp_path: Path) -> None:
-    good = measure("ours", 3, 0.0, seed=1)
-    assert (good.kept_after_death, good.duplicate_address_seconds) == (1, 0)
-    bad = replace(good, seed=2, kept_after_death=0.5, duplicate_address_seconds=7)
-    write([good, bad, replace(good, seed=3)], tmp_path / "page.md", [])
-    assert "| 50% to 100% | 0 to 7 |" in (tmp_path / "page.md").read_text()
+def test_the_judge_does_not_excuse_a_duplicate_after_all_timers_have_run_out() -> None:
+    mesh = Mesh(Run("classic", 2, clients=11), pool_prefix_len=28)  # each side needs the whole pool
+    mesh.start()
+    mesh.split([0], 4000)
+    mesh.run_for(3600)
+    mesh.populate()
+    figures = service_figures(mesh)
+    assert figures[OWNED_BLOCK] > 0
+    assert figures[UNUSED_BLOCK] > 0
+    assert figures[NO_SPLIT] == 0
+
+
+@pytest.mark.parametrize(("kind", "harmed"), [("ours", 0), ("classic", 4)])
+def test_devices_that_outlive_their_node_are_counted_if_they_wait_or_are_renumbered(kind: str, harmed: int) -> None:
+    mesh = Mesh(Run(kind, 3))
+    mesh.start()
+    mesh.populate()
+    mesh.kill(0)
+    for client in mesh.clients_at(0):
+        mesh.connect(client, 1)
+    mesh.run_for(120)
+    figures = service_figures(mesh)
+    assert figures["renumbered"] == harmed
+    assert figures["long waits"] == harmed
+
+
+def test_bytes_are_those_of_ethernet_frames() -> None:
+    figures = SCENARIOS["life-cycle"](Run("classic", 2))
+    one_claim = 14 + 40 + 8 + 16 + 7
+    assert figures["bytes of UPDATECLAIM multicast"] / figures["packets"] == pytest.approx(one_claim)
+
+
+def test_the_page_and_the_readme_show_a_bad_run_among_good_ones() -> None:
+    grid = Grid(lived_in_nodes=2, sizes=[2], losses=[0.0], kinds=["classic"], seeds=[1], clients=2)
+    results = [measure(cell) for cell in grid.cells()]
+    classic = results[0]
+    for seed, duplicates in enumerate((0, 700, 0)):
+        run = replace(classic.run, kind="ours", seed=seed)
+        results.append(replace(classic, run=run, figures=classic.figures | {"duplicates": duplicates}))
+    readme = fill_readme(f"before\n{MARK}\noutdated\n{END}\nafter", results)
+    row = "| addresses given to two devices | 0 to 700 |"
+    assert row in page(results, [])
+    assert row in readme
+    assert "in: addresses given to two devices" in readme
+    assert "outdated" not in readme
+    assert readme.endswith(f"{END}\nafter")
+
+
+@pytest.mark.parametrize(("among_40", "among_1000"), [(140, 3020), (20, 20)])
+def test_the_projection_has_a_daily_reboot_of_each_node(among_40: int, among_1000: int) -> None:
+    costs = {10: 50, 40: among_40}
+    results = [Measurement("reboot", Run("ours", nodes), {"multicasts": cost}, 0) for nodes, cost in costs.items()]
+    assert projection.reboots_per_s(results, "ours", "multicasts") * 86400 == pytest.approx(1000 * among_1000)
 
 
 def test_a_lease_costs_few_messages_and_no_more_in_a_larger_mesh() -> None:
-    costs = []
-    for nodes in (8, 24):
-        simulation = Simulation(setup_for("ours", nodes, 0.0, 4), 1)
-        _, arrival, _ = calm_phases(simulation)
-        assert simulation.allocations == 4 * nodes
-        costs.append(arrival.total / simulation.allocations)
-    assert costs[1] < min(14, 1.1 * costs[0])
+    small = SCENARIOS["lease-b5"](Run("ours", 8))
+    large = SCENARIOS["lease-b5"](Run("ours", 24))
+    assert small["long waits"] == large["long waits"] == 0
+    assert large["packets"] < min(14, 1.1 * small["packets"])

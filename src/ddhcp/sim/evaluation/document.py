@@ -1,184 +1,245 @@
-"""Write docs/development/evaluation.md from simulation results."""
+"""Format the evaluation's page, and its section of the README."""
 
 from __future__ import annotations
 
-import json
+import textwrap
+from collections import defaultdict
 from collections.abc import Iterable, Sequence
-from pathlib import Path
-from typing import Any
+from statistics import fmean
 
 from ... import __version__
-from .measurement import LARGE, LARGE_HEALING_S, LARGE_QUIET_S, Measurement
+from . import projection
+from .duplicates import CAUSES
+from .measurement import COMPARED, TITLES, Measurement, select, values
 
-SIZES = (10, 100, 1000)  # of the whole grid
-LOSSES = (0.0, 0.1, 0.3)
-_Columns = tuple[tuple[str, str, str], ...]  # title, field and format
-_MESSAGES: _Columns = (
-    ("to start, per node", "start_messages_per_node", "{:.0f}"),
-    ("per lease", "arrival_messages_per_allocation", "{:.1f}"),
-    ("per lease with the start", "messages_per_allocation", "{:.1f}"),
-    ("life cycle multicasts/s", "idle_packets_per_s", "{:.2f}"),
-    ("idle unicasts/s", "idle_unicasts_per_s", "{:.1f}"),
-)
-_SERVICE: _Columns = (
-    ("median wait, s", "latency_p50_s", "{:.3f}"),
-    ("after a common boot: median, s", "boot_wait_p50_s", "{:.0f}"),
-    ("longest, s", "boot_wait_max_s", "{:.0f}"),
-    ("addresses kept after a death", "kept_after_death", "{:.0%}"),
-    ("address-seconds with two clients", "duplicate_address_seconds", "{:.0f}"),
-)
-_COST: _Columns = (
-    ("datagrams received per node", "received_per_node", "{:,.0f}"),
-    ("CPU µs per datagram", "cpu_us_per_received", "{:.0f}"),
-    ("MB per node", "node_mb", "{:.2f}"),
-)
-PLOTS = (
-    ("evaluation-idle", "Idle packets a second against the number of nodes"),
-    ("evaluation-latency", "Time to a lease against loss"),
-)
+MARK = "<!-- measured: mesh -->"
+END = "<!-- end -->"
+LISTED_SHARE = 0.02  # of a column's bytes, from which a message type gets its own row
+_WIDTH = 120
+_Results = Sequence[Measurement]
 
-_INTRODUCTION = f"""\
+_LIVED_IN = {
+    "duplicates": "addresses given to two devices",
+    **{cause: f"... {cause}" for cause in CAUSES},
+    "duplicate seconds": "address-seconds with two devices",
+    "renumbered": "renumbered devices",
+    "long waits": "waits above 10 s",
+    "median wait": "median wait, s",
+    "longest wait": "longest wait, s",
+    "multicasts": "multicasts a second",
+    "packets": "packets a second",
+    "bytes": "bytes a second",
+}
+_HEADLINES = ("duplicates", "renumbered", "long waits", "multicasts", "bytes")
+_EVENTS = (  # scenario, figure, title
+    ("life-cycle", "packets", "life cycle packets a second: no clients, no changes"),
+    ("renewals", "bytes", "bytes a second while devices only renew"),
+    ("renewals-b5", "bytes", "... with `-b 5`"),
+    ("lease", "packets", "packets for a lease"),
+    ("lease", "bytes", "bytes for a lease"),
+    ("lease-b5", "bytes", "... with `-b 5`"),
+    ("reboot", "multicasts", "multicasts for a reboot"),
+    ("reboot", "bytes", "bytes for a reboot"),
+    ("death", "multicasts", "multicasts for a death"),
+    ("death", "unicasts to the dead", "unicasts to the dead node"),
+    ("wave", "bytes", "bytes in a wave of reboots"),
+    ("wave", "packets", "... packets"),
+    ("wave", "renumbered", "... renumbered devices"),
+    ("island", "duplicates", "newcomers that get an address in use during a split"),
+    ("island", "bytes", "bytes in the five minutes after that split"),
+    ("common-boot", "median wait", "median wait when all nodes boot at once, s"),
+    ("common-boot", "longest wait", "... longest wait, s"),
+)
+_BY_TYPE = {
+    "lived-in": "lived-in, a second",
+    "renewals": "renewals, a second",
+    "lease": "a lease",
+    "reboot": "a reboot",
+    "wave": "a wave",
+}
+
+_PAGE = """\
 # Evaluation
 
-[Simulated](simulator.md) swarms of ddhcp {__version__}, of classic nodes, and of half of each ("mixed").
-Classic nodes are a model of the C daemon; the others run the daemon's core. `make evaluation` repeats the measurement.
-Only the CPU times depend on the machine. [Real daemons](../explanation/performance.md#a-large-mesh) confirm the counts
-after the start.
+[Simulated](simulator.md) meshes of ddhcp {version}, of classic nodes, and of half of each ("mixed"). Classic nodes are
+a model of the C daemon; the others run the daemon's core, without management messages or a key.
+`make evaluation` writes this page, and no figure depends on the machine. See also
+[real daemons](../explanation/performance.md#a-large-mesh).
 
-## Scenario
+Nodes are diskless, and have the [mesh guide's](../how-to/mesh.md) flags (`-b 2 -t 15`), leases of 300 s and {clients}
+devices each. The pool is the power of two nearest to four times the devices and spare leases. Traffic is that between
+all nodes, in Ethernet frames. A multicast counts once, although every radio repeats it. Cells give the range over the
+seeds.
 
-Nodes boot within a minute, and their clients arrive within two. After five idle minutes the node with the most leases
-fails, and its clients roam. Then the swarm is partitioned for 150 s while a quarter of the clients roam. Timers have
-their defaults (leases of 300 s), and the pool is four times as large as needed.
+## A lived-in mesh
 
-In a mixed swarm, the node that fails may be of either kind. In a second run all nodes boot within two seconds, with
-empty stores, and their clients ask at once.
+{extent} In three hours:
+
+* Half of the devices roam or are replaced, every 15 minutes on average.
+* Each node reboots, one in four by a crash. A tenth die, and a quarter lose power for 30 minutes.
+* A quarter are not heard by one other node for 20 minutes.
+* Four islands last 1, 5, 25 and 120 minutes. Devices also roam to and from them.
+
+A wait lasts from connecting, or from losing the address, until the ACK. A device that was off until its lease ended
+does not count as renumbered. Loss strikes multicasts and unicasts alike.
+
+{lived_in}
+
+![The mean wait against loss](../images/evaluation-latency.svg)
+
+## Single events
+
+No packet is lost. Only the smallest mesh runs with all seeds.
+
+* A lease: all traffic of the three minutes in which the devices arrive, divided by their number.
+* A reboot or death: what the node sends, and what the others send more than without the event, in 2 or 20 minutes.
+* A wave: all nodes reboot within three minutes, with 5.5 devices each and leases of 60 s. Five minutes are counted.
+* A split: a quarter of the nodes are cut off in a /17. After 20 minutes, 40 newcomers arrive on both sides.
+
+{events}
+
+![Life cycle packets a second against the number of nodes](../images/evaluation-idle.svg)
+
+## Where ddhcp's bytes go
+
+These are means for the smallest mesh and loss. Classic nodes neither replicate leases (SYNC) nor keep a directory of
+roaming devices (LOOKUP, LOCATE, FOUND).
+
+{by_type}
+
+## A projection to 1,000 nodes
+
+Renewals are scaled from the largest mesh above. A reboot's cost goes on growing as from the smallest to the largest.
+New devices, roaming and faults are not included.
+
+{projected}
 """
-_ABOUT_MESSAGES = """\
-## Messages between nodes
-
-"Per lease" divides all messages of the three minutes in which the clients arrive, including replication and the first
-renewals. The last two columns are for all nodes together, in the five idle minutes. The unicasts replicate renewals and
-register clients for roaming; classic nodes do neither.
-
-In a mixed swarm, each ddhcp node also sends each classic node one unicast HELLO: to the first eight at once, then to
-one every two minutes. In a large mesh that takes hours, and adds to the idle unicasts.
-"""
-_ABOUT_SERVICE = """\
-## What clients get
-
-A wait includes the client's back-off, which doubles from 4 to 64 s. On batman-adv, nodes first
-[wait for routes](../how-to/mesh.md#after-a-reboot), which the simulated link does not need.
-"""
-_ABOUT_COST = """\
-## What grows with the mesh
-
-Every node receives every multicast. So a node's work grows with the mesh's size, and a simulation's with its square.
-The figures are for the compiled core with the simulator's share, up to the end of the idle minutes.
-"""
-_LARGE_SWARMS = (
-    f"With {LARGE:,} nodes the idle phase lasts {LARGE_QUIET_S:.0f} s, and the run ends {LARGE_HEALING_S:.0f} s after "
-    "the partition.\n"
-)
 
 
-def cell_text(values: Sequence[float], form: str) -> str:
-    """Format the range of several simulation runs. A median would hide a duplicate or a loss in one of them."""
-    return " to ".join(dict.fromkeys((form.format(min(values)), form.format(max(values)))))
+def page(results: _Results, campaigns: Sequence[str]) -> str:
+    """Return the page. ``campaigns``: the lines about simulations with random faults."""
+    text = _PAGE.format(
+        version=__version__,
+        clients=results[0].run.clients,
+        extent=_extent(results),
+        lived_in=_lived_in_table(results, _LIVED_IN, list(TITLES), _losses(results)),
+        events=_events_table(results),
+        by_type=_types_table(results),
+        projected=_projection_table(results),
+    )
+    return "\n".join([text, *campaigns]).rstrip() + "\n"
 
 
-def _runs(paths: Iterable[Path]) -> list[dict[str, Any]]:
-    return [json.loads(line) for path in paths for line in path.read_text().splitlines()]
-
-
-def campaign_lines(paths: Sequence[Path]) -> list[str]:
-    """Format the results of simulations with random faults, one table row per scenario family."""
-    by_family: dict[str, list[dict[str, Any]]] = {}
-    for run in _runs(paths):
-        by_family.setdefault(run["family"], []).append(run)
-    if not by_family:
-        return []
-    lines = [
-        "## Random faults", "",
-        "Each seed generates a swarm of ddhcp nodes, and faults within the assumptions of the protocol, for one",
-        "[family](simulator.md). A seed fails if any invariant does not hold.", "",
-        "| family | seeds | virtual hours | faults | address-seconds with two clients | seeds that failed |",
-        "| --- | --- | --- | --- | --- | --- |",
-    ]  # fmt: skip
-    for family, runs in by_family.items():
-        hours = sum(run["virtual_s"] for run in runs) / 3600
-        seconds = sum(run["duplicate_address_seconds"] for run in runs)
-        faults = sum(len(run["faults"]) for run in runs)
-        failed = {run["seed"]: sorted({v["invariant"] for v in run["violations"]}) for run in runs if run["violations"]}
-        failures = ", ".join(f"{seed} ({' '.join(found)})" for seed, found in sorted(failed.items())) or "none"
-        lines.append(f"| {family} | {len(runs)} | {hours:.0f} | {faults} | {seconds:.0f} | {failures} |")
-    return [*lines, ""]
-
-
-def mixed_lines(paths: Sequence[Path]) -> list[str]:
-    """Format the causes of duplicate leases in simulations that include ddhcpd nodes."""
-    runs = _runs(paths)
-    if not runs:
-        return []
-    causes: dict[str, list[float]] = {}
-    for run in runs:
-        for duplicate in run["duplicates"]:
-            causes.setdefault(duplicate["cause"], []).append(duplicate["seconds"])
-    ours = sum(run["duplicate_address_seconds"] for run in runs)
-    lines = [
-        "## Random faults with classic nodes", "",
-        "The [simulator](simulator.md) draws the timers and faults of each swarm from a seed.",
-        f"{len(runs)} seeds, {sum(run['nodes'] for run in runs)} nodes, of them "
-        f"{sum(run['classic'] for run in runs)} classic. Address-seconds with two clients in which no classic node had",
-        f"a part: {ours:.0f}. The others:", "",
-        "| a classic node ... | addresses | address-seconds |",
-        "| --- | --- | --- |",
-    ]  # fmt: skip
-    for cause, seconds in sorted(causes.items(), key=lambda item: -sum(item[1])):
-        lines.append(f"| {cause} | {len(seconds)} | {sum(seconds):.0f} |")
-    return [*lines, ""]
-
-
-def write(results: list[Measurement], path: Path, campaign: Sequence[str]) -> None:
-    """Write docs/development/evaluation.md. ``campaign``: the lines about simulations with random faults."""
-    least = min(m.loss for m in results)
-    calm = [m for m in results if m.loss == least]
-    lossy = [m for m in results if m.loss > least]
-    lines = [
-        _INTRODUCTION,
-        *([_LARGE_SWARMS] if any(m.nodes >= LARGE for m in results) else []),
-        f"Each cell gives the range over its losses, and over {_seeds(results)}.\n",
-        _ABOUT_MESSAGES,
-        *_table(calm, _MESSAGES),
-        *_table(lossy, _MESSAGES),
-        _ABOUT_SERVICE,
-        *_table(calm, _SERVICE),
-        *_table(lossy, _SERVICE),
-        *(f"![{name}](../images/{stem}.svg)\n" for stem, name in PLOTS),
-        _ABOUT_COST,
-        *_table([m for m in calm if m.kind == "ours"], _COST),
-        *campaign,
+def fill_readme(text: str, results: _Results) -> str:
+    """Replace the marked section of the README, if it has one."""
+    before, _, rest = text.partition(MARK)
+    if END not in rest:
+        return text
+    introduction = (
+        f"The [evaluation](docs/development/evaluation.md) simulates ddhcp {__version__} and a model of ddhcpd "
+        f'("classic") through three hours of reboots, power cuts and islands. {_extent(results)}'
+    )
+    losses = _losses(results)[:2]
+    parts = [
+        textwrap.fill(introduction, _WIDTH),
+        _lived_in_table(results, _HEADLINES, COMPARED, losses),
+        textwrap.fill(_where_classic_wins(results), _WIDTH),
     ]
-    path.write_text("\n".join(lines).rstrip() + "\n")
+    return "\n\n".join([before + MARK, *filter(None, parts), END + rest.partition(END)[2]])
 
 
-def _table(results: Sequence[Measurement], columns: _Columns) -> list[str]:
-    """Format one row for each size and kind of swarm; nothing without results."""
-    cells: dict[tuple[int, int, str], list[Measurement]] = {}
-    for m in results:
-        cells.setdefault((m.nodes, m.clients, "ddhcp" if m.kind == "ours" else m.kind), []).append(m)
-    lines = [
-        "| nodes | clients | kind | loss | " + " | ".join(name for name, _, _ in columns) + " |",
-        "| --- | --- | --- | --- |" + " --- |" * len(columns),
-    ]
-    for (nodes, clients, kind), cell in sorted(cells.items()):
-        losses = cell_text([m.loss for m in cell], "{:.0%}")
-        texts = [cell_text([getattr(m, field) for m in cell], form) for _, field, form in columns]
-        lines.append(f"| {nodes} | {clients:,} | {kind} | {losses} | " + " | ".join(texts) + " |")
-    return [*lines, ""] if cells else []
+def _where_classic_wins(results: _Results) -> str:
+    """Name every figure of the lived-in mesh whose mean is better with classic nodes, at any of the losses."""
+    won = []
+    for figure, title in _LIVED_IN.items():
+        if figure not in CAUSES and any(_is_classic_better(results, figure, loss) for loss in _losses(results)):
+            won.append(title.removesuffix(", s"))
+    if not won:
+        return ""
+    return f"Classic does better, at one loss rate or more, in: {', '.join(won)}."
 
 
-def _seeds(results: Sequence[Measurement]) -> str:
-    """Describe how many seeds each swarm size was simulated with."""
-    by_size = {m.nodes: len({other.seed for other in results if other.nodes == m.nodes}) for m in results}
-    return ", ".join(f"{count} seed{'s' * (count != 1)} with {nodes} nodes" for nodes, count in sorted(by_size.items()))
+def _is_classic_better(results: _Results, figure: str, loss: float) -> bool:
+    ours = values(select(results, "lived-in", kind="ours", loss=loss), figure)
+    classic = values(select(results, "lived-in", kind="classic", loss=loss), figure)
+    return bool(ours and classic) and fmean(classic) < fmean(ours)
+
+
+def _losses(results: _Results) -> list[float]:
+    return sorted({each.run.loss for each in results})
+
+
+def _extent(results: _Results) -> str:
+    runs = [each.run for each in select(results, "lived-in")]
+    setup = runs[0].setup()
+    seeds = _range([run.seed for run in runs])
+    return f"{setup.nodes} nodes serve {setup.clients} devices from a /{setup.pool_prefix_len} (seeds: {seeds})."
+
+
+def _lived_in_table(results: _Results, figures: Iterable[str], kinds: Sequence[str], losses: Iterable[float]) -> str:
+    columns = {}
+    for loss in losses:
+        suffix = f", {loss:.0%} loss" if loss else ""
+        for kind in kinds:
+            if runs := select(results, "lived-in", kind=kind, loss=loss):
+                columns[TITLES[kind] + suffix] = runs
+    rows = [[_LIVED_IN[figure], *(_range(values(runs, figure)) for runs in columns.values())] for figure in figures]
+    return _table(["", *columns], rows)
+
+
+def _events_table(results: _Results) -> str:
+    rows = []
+    for scenario, figure, title in _EVENTS:
+        sizes = sorted({each.run.nodes for each in select(results, scenario)})
+        row = [title, " / ".join(map(_number, sizes))]
+        for kind in COMPARED:
+            by_size = [values(select(results, scenario, kind=kind, nodes=nodes), figure) for nodes in sizes]
+            row.append(" / ".join(map(_range, by_size)))
+        rows.append(row)
+    return _table(["", "nodes", *(TITLES[kind] for kind in COMPARED)], rows)
+
+
+def _bytes_by_type(results: _Results, scenario: str) -> defaultdict[str, float]:
+    runs = select(results, scenario, kind="ours")
+    nodes, loss = min(((each.run.nodes, each.run.loss) for each in runs), default=(0, 0.0))
+    runs = select(runs, scenario, nodes=nodes, loss=loss)
+    means = defaultdict[str, float](float)
+    for each in runs:
+        for figure, value in each.figures.items():
+            if figure.startswith("bytes of "):
+                means[figure.removeprefix("bytes of ")] += value / len(runs)
+    return means
+
+
+def _types_table(results: _Results) -> str:
+    columns = [_bytes_by_type(results, scenario) for scenario in _BY_TYPE]
+    listed = [name for column in columns for name in column if column[name] > LISTED_SHARE * sum(column.values())]
+    rows = [[name, *(_number(column[name]) for column in columns)] for name in dict.fromkeys(listed)]
+    others = [sum(value for name, value in column.items() if name not in listed) for column in columns]
+    return _table(["bytes", *_BY_TYPE.values()], [*rows, ["others", *map(_number, others)]])
+
+
+def _projection_table(results: _Results) -> str:
+    rows = []
+    for figure in ("multicasts", "bytes"):
+        for kind in COMPARED:
+            if select(results, "reboot", kind=kind):
+                renewals = projection.renewals_per_s(results, kind, figure)
+                reboots = projection.reboots_per_s(results, kind, figure)
+                rows.append([f"{figure}, {TITLES[kind]}", *map(_number, (renewals, reboots, renewals + reboots))])
+    return _table(["a second", "devices only renew", "each node reboots daily", "together"], rows)
+
+
+def _table(heading: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
+    return "\n".join(f"| {' | '.join(row)} |" for row in (heading, ["---"] * len(heading), *rows))
+
+
+def _range(figures: Sequence[float]) -> str:
+    """Format the range of several runs. A median would hide a duplicate in one of them."""
+    if not figures:
+        return "not measured"
+    return " to ".join(dict.fromkeys((_number(min(figures)), _number(max(figures)))))
+
+
+def _number(value: float) -> str:
+    return f"{value:,.0f}" if abs(value) >= 10 else f"{value:.2g}"

@@ -7,7 +7,7 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any
 
-from .measurement import Measurement
+from .measurement import TITLES, Measurement, select
 
 _COLOURS = {"classic": "#c44e52", "mixed": "#8172b2", "ours": "#4c72b0"}
 
@@ -19,16 +19,13 @@ def plot_all(results: Sequence[Measurement], directory: Path) -> None:
     matplotlib.use("svg")
     matplotlib.rcParams.update({"svg.hashsalt": "ddhcp", "svg.fonttype": "none", "font.size": 9})
     directory.mkdir(parents=True, exist_ok=True)
-    no_loss = min(m.loss for m in results)
-    most_loss = max(m.loss for m in results)
-    largest = max(m.nodes for m in results if m.loss == most_loss)  # of the swarms that were measured at every loss
     _plot(
-        directory / "evaluation-idle.svg", [m for m in results if m.loss == no_loss], lambda m: m.nodes,
-        lambda m: m.idle_packets_per_s, "nodes", "idle packets/s", is_log=True,
+        directory / "evaluation-idle.svg", select(results, "life-cycle"), lambda m: m.run.nodes,
+        lambda m: m.figures["packets"], "nodes", "life cycle packets/s", is_log=True,
     )  # fmt: skip
     _plot(
-        directory / "evaluation-latency.svg", [m for m in results if m.nodes == largest], lambda m: m.loss * 100,
-        lambda m: m.latency_p99_s, f"loss, % (N = {largest})", "time to a lease, p99, s",
+        directory / "evaluation-latency.svg", select(results, "lived-in"), lambda m: m.run.loss * 100,
+        lambda m: m.figures["seconds waited"] / m.figures["waits"], "loss, %", "mean wait for an ACK, s",
     )  # fmt: skip
 
 
@@ -50,7 +47,7 @@ def _plot(
     for kind, colour in _COLOURS.items():
         points: dict[float, list[float]] = {}
         for m in results:
-            if m.kind == kind:
+            if m.run.kind == kind:
                 points.setdefault(x(m), []).append(y(m))
         at = sorted(points)
         if not at:
@@ -58,7 +55,9 @@ def _plot(
         middle = [statistics.median(points[p]) for p in at]
         below = [m - min(points[p]) for m, p in zip(middle, at, strict=True)]
         above = [max(points[p]) - m for m, p in zip(middle, at, strict=True)]
-        plotter.errorbar(at, middle, yerr=[below, above], label=kind, color=colour, marker="o", ms=3, lw=1.2, capsize=2)
+        plotter.errorbar(
+            at, middle, yerr=[below, above], label=TITLES[kind], color=colour, marker="o", ms=3, lw=1.2, capsize=2
+        )
     if is_log:
         plotter.set_xscale("log")
         plotter.set_yscale("log")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import replace
 
 from ..client_behaviour import ORDERLY
 from .lived_in import service_figures
@@ -56,7 +57,7 @@ def _reboot(mesh: Mesh, node: int) -> None:
 
 def _cost(run: Run, event: Callable[[Mesh, int], None], seconds: float) -> dict[str, float]:
     """Return what one node sends after an event, and what the others send more than in the same run without it."""
-    undisturbed = _settled(Run(run.kind, run.nodes, run.loss, run.seed, run.clients))
+    undisturbed = _settled(replace(run, trace=None))
     undisturbed.run_for(seconds)
     mesh = _settled(run)
     event(mesh, 0)
