@@ -204,11 +204,11 @@ types: venv-dev ## check types
 docs: venv-dev ## regenerate the reference pages
 	@$(BIN)/python tools/documents.py
 
-evaluation: compiled ## measure simulated swarms, write docs/development/evaluation.md (EVALUATION_ARGS="--sizes 30" for less)
+evaluation: compiled ## measure simulated swarms, write docs/development/evaluation.md (EVALUATION_ARGS="--seeds 1" for less)
 	@$(BIN)/pip install --quiet --disable-pip-version-check --require-hashes -r requirements/evaluation.lock
 	@mkdir -p build
 	@rm -f build/evaluation.jsonl build/mixed.jsonl
-	@$(BIN)/ddhcp-sim --classic 0.5 --seeds 40 --nodes 4 --clients 12 --json build/mixed.jsonl
+	@PYTHONPATH=$(CURDIR)/build/compiled $(BIN)/ddhcp-sim --classic 0.5 --seeds 40 --nodes 4 --clients 12 --json build/mixed.jsonl
 	@PYTHONPATH=$(CURDIR)/build/compiled $(BIN)/python -m ddhcp.sim.evaluate --mixed build/mixed.jsonl $(EVALUATION_ARGS)
 
 sim: venv-dev ## simulate small swarms for a while (SIM_ARGS="--seeds 1000 --jobs 4" for more)

@@ -93,6 +93,7 @@ No packet is lost. Only the smallest mesh runs with all seeds.
 
 * A lease: all traffic of the three minutes in which the devices arrive, divided by their number.
 * A reboot or death: what the node sends, and what the others send more than without the event, in 2 or 20 minutes.
+  Periodic messages shift, which adds or removes a few.
 * A wave: all nodes reboot within three minutes, with 5.5 devices each and leases of 60 s. Five minutes are counted.
 * A split: a quarter of the nodes are cut off in a /17. After 20 minutes, 40 newcomers arrive on both sides.
 

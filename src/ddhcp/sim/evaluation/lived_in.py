@@ -20,7 +20,6 @@ CLEAN_SHARE = 0.75  # of the reboots; the others are crashes
 DEAD_SHARE = 0.1
 DISTRICT_SHARE = 0.25
 ONE_WAY_SHARE = 0.25  # of the nodes, each of which one other node does not hear
-MOVE_S = 900.0  # the mean time until a visitor roams, or leaves and is replaced
 RECONNECT_S = 10.0  # within which a device notices that its node has gone or returned
 AFTERMATH_S = 600.0  # without new faults, at the end
 
@@ -33,10 +32,11 @@ class Plan:
     islands: tuple[tuple[float, float], ...]
     power_cut_s: float
     one_way_s: float
+    move_s: float  # the mean time until a visitor roams, or leaves and is replaced
 
 
-FULL = Plan(10200, ((60, 0.5), (300, 0.05), (1500, 0.25), (7200, 0.1)), power_cut_s=1800, one_way_s=1200)
-SHORT = Plan(2400, ((60, 0.5), (1800, 0.2)), power_cut_s=400, one_way_s=300)
+FULL = Plan(10200, ((60, 0.5), (300, 0.05), (1500, 0.25), (7200, 0.1)), power_cut_s=1800, one_way_s=1200, move_s=900)
+SHORT = Plan(2400, ((60, 0.5), (2100, 0.3)), power_cut_s=400, one_way_s=300, move_s=450)
 
 
 class LivedIn:
@@ -82,7 +82,7 @@ class LivedIn:
         return self._rng.choice(running or self._nodes)
 
     def _plan_move(self, client: Client) -> None:
-        self._mesh.engine.after(self._rng.expovariate(1 / MOVE_S), self._move, client)
+        self._mesh.engine.after(self._rng.expovariate(1 / self._plan.move_s), self._move, client)
 
     def _move(self, client: Client) -> None:
         move = self._rng.choice((self._mesh.connect, self._mesh.replace_device))

@@ -10,16 +10,14 @@ from . import single_events
 from .lived_in import SHORT, lived_in
 from .mesh import Run
 
-_LARGE_BLOCKS = {"block_bits": DEFAULT_BLOCK_BITS, "pool_prefix_len": 16}
-
 SCENARIOS: dict[str, Callable[[Run], dict[str, float]]] = {
     "lived-in": lived_in,
     "short": partial(lived_in, plan=SHORT),
     "life-cycle": single_events.life_cycle,
     "renewals": single_events.renewals,
-    "renewals-b5": partial(single_events.renewals, **_LARGE_BLOCKS),
+    "renewals-b5": partial(single_events.renewals, block_bits=DEFAULT_BLOCK_BITS, pool_prefix_len=16),
     "lease": single_events.lease,
-    "lease-b5": partial(single_events.lease, **_LARGE_BLOCKS),
+    "lease-b5": partial(single_events.lease, block_bits=DEFAULT_BLOCK_BITS, pool_prefix_len=16),
     "reboot": single_events.reboot,
     "death": single_events.death,
     "wave": single_events.reboot_wave,
