@@ -10,6 +10,7 @@ from importlib.metadata import PackageNotFoundError, distribution
 from pathlib import Path
 
 from . import __version__
+from .system.durable_files import make_directory
 
 _SHARE = Path("/usr/local/share")  # where man and the shells look besides /usr/share
 _SYSTEMD = Path("/run/systemd/system")  # exists if systemd is init
@@ -78,7 +79,7 @@ def install(root: Path) -> None:
             _run_systemd_tool(root, "systemd-sysusers", str(_SERVICE["ddhcp.sysusers"]))
             _run_systemd_tool(root, "systemd-tmpfiles", "--create", str(_SERVICE["ddhcp.tmpfiles"]))
         if target.resolve() != source.resolve():
-            target.parent.mkdir(parents=True, exist_ok=True)
+            make_directory(target.parent)
             target.write_bytes(source.read_bytes().replace(_PACKAGED_PROGRAMS, bytes(programs) + b"/"))
     _run_systemd_tool(root, "systemctl", "daemon-reload")
 

@@ -24,7 +24,7 @@ def packed(directory: Path, files: dict[str, bytes]) -> Path:
     for name, content in files.items():
         (directory / "in" / name).write_bytes(content)
     with (directory / "backup").open("wb") as target:
-        backup_file.pack(directory / "in", MANIFEST, target)
+        backup_file.pack(MANIFEST, directory / "in", {}, target)
     return directory / "backup"
 
 

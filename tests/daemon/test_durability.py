@@ -28,7 +28,6 @@ from ddhcp.daemon.shared_config.records import EMPTY, Record, RecordMap
 from ddhcp.daemon.shared_config.storage import ConfigFile
 from ddhcp.settings import parse
 from ddhcp.setup import backup
-from ddhcp.setup.backup_file import Manifest
 from ddhcp.setup.instance import Instance, write_file
 from ddhcp.setup.rotation import Rotation
 from ddhcp.store.database import SqliteStore
@@ -145,10 +144,10 @@ def test_a_power_cut_neither_loses_nor_revives_the_former_key(tmp_path: Path, mo
 
 
 def test_a_backup_is_private_and_survives_a_power_cut(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    (tmp_path / "members").mkdir()
     disk = SyncedFiles(tmp_path, monkeypatch)
     path = tmp_path / "backup"
-    backup._write(tmp_path / "members", Manifest("a", 0, {}), path)
+    with backup._writing(path) as file:
+        file.write(b"backup")
     assert (disk.after_power_cut(path), mode(path)) == (path.read_bytes(), 0o600)
 
 

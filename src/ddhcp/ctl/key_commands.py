@@ -13,7 +13,7 @@ import sys
 from pathlib import Path
 
 from ..console.errors import StartError
-from ..system.durable_files import sync_directory
+from ..system.durable_files import make_directory, sync_directory
 from .connection import CtlError
 from .daemon_client import Object
 
@@ -77,7 +77,7 @@ def _read_secret() -> bytes:
 
 
 def _write(path: Path, content: bytes) -> None:
-    path.parent.mkdir(parents=True, exist_ok=True)
+    make_directory(path.parent)
     with open(path, "xb", opener=lambda name, flags: os.open(name, flags, 0o600)) as file:
         file.write(content)
         file.flush()

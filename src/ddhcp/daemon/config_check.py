@@ -24,6 +24,7 @@ from .http.tokens import read_tokens
 from .links.families import as_served, awaits_ipv6_subnet, is_ipv6_only
 from .links.interfaces import Interface, get_interface
 from .names.config import names_config
+from .process.open_directories import open_directory_warnings
 from .process.privileges import find_identity
 from .process.service_user import Service, acting_as, service_of
 from .shared_config.manager import is_sharing_enabled, judge_own
@@ -54,6 +55,7 @@ def check(local: Settings) -> list[str]:
     clients, about_interfaces = _check_interfaces(settings)
     warnings += [*about_interfaces, *by_name(settings, review(settings, effective.config, site_of(settings, clients)))]
     warnings += [*_http_access_warnings(settings), *_unwritable_paths(settings)]
+    warnings += map(Problem, open_directory_warnings(local))
     return locate_problems(settings, warnings)
 
 

@@ -21,6 +21,7 @@ from ..daemon.cli import default_store_path
 from ..daemon.core_config import node_config, pool_network
 from ..settings import Settings, load, parse, schema
 from ..settings.families import networks4, networks6
+from ..system.durable_files import make_directory
 from .capture.comparison import compare
 from .capture.formats import is_capture
 from .dnsmasq.running import is_read_by_running_dnsmasq
@@ -213,7 +214,7 @@ def _key_path(given: argparse.Namespace) -> Path:
 def _save(given: argparse.Namespace, generated: Output) -> None:
     """Write the configuration and its TSIG key."""
     if given.output.absolute().parent == SERVICE_DIRECTORY:  # pip and pipx do not create it
-        SERVICE_DIRECTORY.mkdir(exist_ok=True)
+        make_directory(SERVICE_DIRECTORY)
     try:
         with given.output.open("w" if given.force else "x", encoding="utf-8") as file:
             file.write(generated.configuration)

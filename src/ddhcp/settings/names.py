@@ -13,7 +13,7 @@ from . import dhcp
 from .durations import Seconds
 from .options import ipv4_part
 from .setting import Problem, Setting, Settings
-from .value_types import BOOLEAN, PATH, BadValue, Choice, OneOrMore, Text, excerpt
+from .value_types import BOOLEAN, OUTPUT_PATH, PATH, BadValue, Choice, OneOrMore, Text, excerpt
 
 MAX_DOMAIN = 180  # characters; with a host's label before it, a name has at most 253
 MAX_SERVERS = 8  # each one that is down can delay a batch of updates by a timeout
@@ -72,7 +72,7 @@ def _check_server(text: str) -> None:
 
 
 FILE: Setting[str | None] = Setting(
-    "names.file", PATH, None, "File to which the host names of all servers' clients are written", "none",
+    "names.file", OUTPUT_PATH, None, "File to which the host names of all servers' clients are written", "none",
     example="/run/ddhcp/names/hosts", flags=("--hosts-file",),
     flag_help="write the host names of all clients in the swarm to this file",
 )  # fmt: skip

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from ipaddress import IPv4Network, IPv6Network, ip_address
+from typing import cast
 from urllib.parse import urlsplit
 
 from ..core import Pool, PoolError
@@ -22,7 +23,7 @@ from .listen_address import parse_listen
 from .peer_hosts import check_peer_host
 from .policy import policy_problems
 from .setting import Check, Entries, Problem, Setting, Settings
-from .value_types import BOOLEAN, INTERFACE, PATH, STORE, BadValue, Choice, Integer, ListOf, Text, excerpt
+from .value_types import BOOLEAN, INTERFACE, OUTPUT_PATH, PATH, STORE, BadValue, Choice, Integer, ListOf, Text, excerpt
 
 MAX_BLOCK_BITS = 7
 MAX_CLIENT_INTERFACES = 256  # each needs several sockets, and the daemon may open 4,096 files
@@ -347,7 +348,7 @@ HISTORY = Setting(
     example="30d", reloadable=True,
 )  # fmt: skip
 CONTROL_SOCKET: Setting[str | None] = Setting(
-    "control.socket", PATH, None, "Path of the control socket for ddhcpctl", "ddhcp.sock in the runtime "
+    "control.socket", OUTPUT_PATH, None, "Path of the control socket for ddhcpctl", "ddhcp.sock in the runtime "
     "directory, /run/ddhcp for root", example="/run/ddhcp/ddhcp.sock", flags=("-C", "--control"),
     flag_help="control socket",
 )  # fmt: skip
@@ -389,7 +390,7 @@ HTTP_KEY_FILE: Setting[str | None] = Setting(
     example="/etc/ddhcp/http.key", flags=("--http-key-file",), flag_help="private key of the certificate",
 )  # fmt: skip
 PID_FILE: Setting[str | None] = Setting(
-    "process.pid-file", PATH, None, "Path of the PID file", "none; with -d, beside the control socket",
+    "process.pid-file", OUTPUT_PATH, None, "Path of the PID file", "none; with -d, beside the control socket",
     example="/run/ddhcp/ddhcp.pid", flags=("--pid-file",),
     flag_help="PID file (default with -d: beside the control socket)",
 )  # fmt: skip
@@ -413,7 +414,7 @@ GROUP: Setting[str | None] = Setting(
     example="ddhcp", flags=("--group",), flag_help="group to run as",
 )  # fmt: skip
 LOG_FILE: Setting[str | None] = Setting(
-    "log.file", PATH, None, "Path of the log file, which is reopened on SIGHUP", "none",
+    "log.file", OUTPUT_PATH, None, "Path of the log file, which is reopened on SIGHUP", "none",
     example="/var/log/ddhcp.log", flags=("--log-file",), flag_help="log to a file, reopened on SIGHUP", reloadable=True,
 )  # fmt: skip
 SYSLOG = Setting(
@@ -469,6 +470,7 @@ SETTINGS: tuple[Setting[object], ...] = (
     PID_FILE, DAEMONIZE, STAY_DRAINED, USER, GROUP, LOG_FILE, SYSLOG, LOG_FORMAT, LOG_LEVEL,
     *dhcp.SETTINGS, LABELS, ROUTE_PREFIXES, SERVER_DUID,
 )  # fmt: skip
+INPUT_FILES = tuple(cast("Setting[str | None]", each) for each in SETTINGS if each.kind is PATH)
 ENTRIES: tuple[Entries, ...] = dhcp.ENTRIES
 # Setting these to their default differs from omitting them.
 UNSET_BY_DEFAULT: tuple[Setting[object], ...] = (KEY_MODE, SYSLOG, TENTATIVE_TIMEOUT)

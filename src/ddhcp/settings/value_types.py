@@ -306,5 +306,6 @@ class _PathText(Text):
 
 BOOLEAN = _Boolean()
 INTERFACE = Text("an interface name", "IFACE", _check_interface)
-PATH = _PathText()
+PATH = _PathText()  # of a file that the daemon reads, and that a backup therefore holds
+OUTPUT_PATH = _PathText()  # of a file that the daemon creates
 STORE = _PathText(("memory",))

@@ -3,19 +3,24 @@
 from __future__ import annotations
 
 import argparse
+import contextlib
 import json
+import os
 import shutil
+import stat
 import sys
 import tempfile
 import time
 from ipaddress import IPv4Interface
 from pathlib import Path
+from typing import IO
 
 from ..console.errors import StartError
 from ..daemon.core_config import node_name
-from ..daemon.process.swarm_keys import signing_secret
+from ..daemon.process.swarm_keys import key_files, signing_secret
 from ..daemon.shared_config.storage import ConfigFile
 from ..settings import Settings, schema
+from ..settings.bounded_read import read_bounded
 from ..store import stored_files
 from ..store.backup import copy_database
 from ..system.durable_files import replacing
@@ -32,58 +37,101 @@ def back_up(options: argparse.Namespace) -> int:
     settings = instance.settings()
     if not settings[schema.WAIT_FOR_POLICY] or settings[schema.KEY_FILE] is None:
         raise StartError("this server was set up by hand; convert it with `ddhcp init`, or stop it and copy its files")
-    if options.file == "-" and (options.json or sys.stdout.isatty()):
-        raise StartError("- writes the backup to standard output; redirect that, and leave out --json")
+    path = _destination(options.file)
+    if path is None and (options.json or sys.stdout.isatty()):
+        raise StartError(f"{options.file} writes the backup to standard output; redirect that, and leave out --json")
     dialogue = Dialogue(is_interactive=False)
     addresses = {each.name: IPv4Interface(each.ipv4) for each in candidate_interfaces()}
     manifest = Manifest(node_name(settings), int(time.time()), addresses)
+    secrets = _read_secrets(instance, settings, dialogue)
+    store = instance.current_store()
+    named = settings[schema.STORE_PATH]
+    if named and Path(named).resolve() != store.resolve():
+        dialogue.warn(f"store.path names {named}, but the service uses {store}, which is backed up.")
     with tempfile.TemporaryDirectory() as name:
-        _copy_settings(instance, settings, Path(name))
-        _copy_store(instance.store, Path(name, backup_file.STORE))
-        if settings[schema.HOOK] is not None:
-            dialogue.warn("the program of hook.command is not in the backup; save it yourself.")
-        if options.file == "-":
-            backup_file.pack(Path(name), manifest, sys.stdout.buffer)
-            sys.stdout.buffer.flush()
-            return 0
-        path = Path(options.file).absolute()
-        _write(Path(name), manifest, path)
-    if path.stat().st_mode & 0o077:
-        dialogue.warn(f"the file system of {path} ignores permissions, so other users can read the key.")
+        _copy_store(store, Path(name, backup_file.STORE), dialogue)
+        with _writing(path) as file:
+            backup_file.pack(manifest, Path(name), secrets, file)
+            file.flush()
+            written = os.fstat(file.fileno())
+    if stat.S_ISREG(written.st_mode) and written.st_mode & 0o077:
+        cause = f"the file system of {path} ignores permissions" if path else "the file was created without `umask 077`"
+        dialogue.warn(f"{cause}, so other users can read the key.")
     if options.json:
-        print(json.dumps({"file": str(path), "bytes": path.stat().st_size, "warnings": dialogue.warnings}, indent=2))
-    else:
+        print(json.dumps({"file": str(path), "bytes": written.st_size, "warnings": dialogue.warnings}, indent=2))
+    elif path is not None:
         print(f"Wrote the settings, shared configuration, leases and secrets to\n{path}")
         print("Keep the file secret, on another machine. To restore it: ddhcp init --from FILE")
     return 0
 
 
-def _copy_settings(instance: Instance, settings: Settings, directory: Path) -> None:
-    shutil.copyfile(instance.config, directory / backup_file.SETTINGS)
-    for suffix, setting in backup_file.SECRETS.items():
-        if (path := settings[setting]) is not None:
-            content = signing_secret(Path(path)) + b"\n" if setting is schema.KEY_FILE else Path(path).read_bytes()
-            (directory / f"secret.{suffix}").write_bytes(content)
-    if (replaced := instance.file(backup_file.REPLACED_KEYS)).exists():
-        shutil.copyfile(replaced, directory / f"secret.{backup_file.REPLACED_KEYS}")
+def _destination(name: str) -> Path | None:
+    """Return the file or pipe to write, or None for standard output. Only a backup may be overwritten."""
+    path = Path(name).absolute()
+    if name == "-" or _is_standard_output(path):
+        return None
+    with contextlib.suppress(FileNotFoundError):
+        status = path.stat()
+        is_replaceable = path.is_file() and (not status.st_size or backup_file.is_backup(path))
+        if not (is_replaceable or path.is_fifo()):
+            raise StartError(f"{path} exists, and is not a backup; name another file")
+    if not (directory := path.resolve().parent).is_dir():
+        raise StartError(f"there is no directory {directory}; create it, or name another file")
+    return path
 
 
-def _copy_store(store: Path, copy: Path) -> None:
-    for each in stored_files.ALL:
+def _is_standard_output(path: Path) -> bool:
+    try:
+        return os.path.samestat(path.stat(), os.fstat(sys.stdout.fileno()))
+    except OSError:
+        return False
+
+
+def _writing(path: Path | None) -> contextlib.AbstractContextManager[IO[bytes]]:
+    if path is None:
+        return contextlib.nullcontext(sys.stdout.buffer)
+    if path.is_fifo():
+        return path.open("wb")
+    return replacing(path.resolve())
+
+
+def _read_secrets(instance: Instance, settings: Settings, dialogue: Dialogue) -> dict[str, bytes]:
+    """Return the settings and the files that they name, by member. No temporary file ever has a copy."""
+    paths = {suffix: Path(path) for suffix, each in backup_file.SECRETS.items() if (path := settings[each])}
+    paths |= {suffix: instance.file(suffix) for suffix in backup_file.RECORDS if instance.file(suffix).exists()}
+    keys = paths.pop("key")
+    if len(key_files(keys)) > 1:
+        dialogue.warn(f"of the keys in {keys}, only the one that signs is in the backup.")
+    if settings[schema.HOOK] is not None:
+        dialogue.warn("the program of hook.command is not in the backup; save it yourself.")
+    members = {backup_file.SETTINGS: instance.config.read_bytes()}
+    for suffix, each in paths.items():
+        try:
+            members[f"secret.{suffix}"] = read_bounded(each, backup_file.MAX_SMALL_BYTES)
+        except ValueError as error:
+            raise StartError(f"{error}. No backup was written; correct the path in {instance.config}") from None
+    # A restore requires the key, so as the last member it reveals any truncation.
+    return members | {"secret.key": signing_secret(keys) + b"\n"}
+
+
+def _copy_store(store: Path, copy: Path, dialogue: Dialogue) -> None:
+    if not store.is_file():
+        raise StartError(f"there is no lease store {store}, so nothing was written; check store.path and its disk")
+    present = [each for each in stored_files.ALL if each.backup and each.beside(store).is_file()]
+    backup_file.require_within_limit(each.beside(store) for each in present)
+    for each in present:
         source = each.beside(store)
-        is_present = source.is_file() and not source.is_symlink()
-        if each.backup is not None and (is_present or each is stored_files.LEASES):
-            copy_file = copy_database if each.backup == "sqlite" else shutil.copyfile
-            copy_file(source, each.beside(copy))
+        if each is stored_files.LEASES:
+            copy_database(store, copy)
+        elif source.is_symlink():  # the service's user could make root read any file
+            dialogue.warn(f"{source} is a link, and is not in the backup.")
+        elif each.backup == "bytes":
+            shutil.copyfile(source, each.beside(copy))
+        else:
+            try:
+                copy_database(source, each.beside(copy))
+            except StartError as error:  # the leases are worth saving without this file
+                each.beside(copy).unlink(missing_ok=True)
+                dialogue.warn(f"{error}. That file is not in the backup.")
     if not ConfigFile(copy).load().values:  # or a nightly run would replace a good backup with a useless one
         raise StartError("this server has no shared configuration, so nothing was written; back up another server")
-
-
-def _write(directory: Path, manifest: Manifest, path: Path) -> None:
-    """Replace ``path`` only by a whole backup, and only if it is a backup itself."""
-    if not path.parent.is_dir():
-        raise StartError(f"there is no directory {path.parent}; create it, or name another file")
-    if path.exists() and not (path.is_file() and (backup_file.is_backup(path) or not path.stat().st_size)):
-        raise StartError(f"{path} exists, and is not a backup; name another file")
-    with replacing(path) as file:
-        backup_file.pack(directory, manifest, file)

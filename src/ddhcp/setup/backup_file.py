@@ -3,20 +3,25 @@
 | member | content |
 | manifest.json | :class:`Manifest` |
 | settings.toml | the server's own file |
-| secret.SUFFIX | the file that a setting of ``SECRETS`` names |
+| secret.SUFFIX | the file that a setting of ``SECRETS`` names, or one of ``RECORDS`` |
 | leases.sqlite, leases.sqlite.SUFFIX | the lease store, and the files beside it |
 
-A backup names no path to write to. It is recognised by the file name in its gzip header (RFC 1952 2.3).
+A backup names no path to write to. It is recognised by the file name in its gzip header (RFC 1952 2.3), or by its
+manifest if somebody has unpacked the archive or compressed it again.
 """
 
 from __future__ import annotations
 
+import contextlib
 import gzip
+import io
 import json
+import math
 import re
 import shutil
 import tarfile
 import zlib
+from collections.abc import Iterable, Mapping
 from ipaddress import IPv4Interface
 from pathlib import Path
 from typing import IO, NamedTuple
@@ -24,28 +29,37 @@ from typing import IO, NamedTuple
 from .. import __version__
 from ..console.errors import StartError
 from ..settings import names, schema
+from ..settings.loader import MAX_FILE_BYTES
 
 FORMAT = 1
-MAX_BYTES = 8 << 30  # unpacked; bounds what a restore writes to the temporary directory
+MAX_BYTES = 8 << 30  # of the store's files; bounds what a restore writes to the temporary directory
 MAX_MEMBERS = 64
+MAX_SMALL_BYTES = MAX_FILE_BYTES  # of each member apart from the store's files, since it is held in memory
 SETTINGS = "settings.toml"
 STORE = "leases.sqlite"
+_SHORT_SUFFIXES = {
+    schema.KEY_FILE: "key",
+    schema.HTTP_TOKEN_FILE: "token",
+    schema.HTTP_READ_TOKEN_FILE: "read-token",
+    schema.HTTP_CERT_FILE: "crt",
+    schema.HTTP_KEY_FILE: "crt-key",
+    schema.ALERT_URL_FILE: "notify",
+    names.DDNS_KEY_FILE: "tsig",
+}
 # By the suffix that a restored file gets in /etc/ddhcp.
 SECRETS = {
-    "key": schema.KEY_FILE,
-    "token": schema.HTTP_TOKEN_FILE,
-    "read-token": schema.HTTP_READ_TOKEN_FILE,
-    "crt": schema.HTTP_CERT_FILE,
-    "crt-key": schema.HTTP_KEY_FILE,
-    "notify": schema.ALERT_URL_FILE,
-    "tsig": names.DDNS_KEY_FILE,
+    _SHORT_SUFFIXES.get(each, f"{each.table}-{each.name.removesuffix('-file')}"): each for each in schema.INPUT_FILES
 }
 REPLACED_KEYS = "replaced-keys"  # the IDs of the keys that rotations have replaced, one on each line
-FILES = (*SECRETS, REPLACED_KEYS)
+VARIABLES = "variables"  # what a container has applied
+RECORDS = (REPLACED_KEYS, VARIABLES)
+FILES = (*SECRETS, *RECORDS)
 _MANIFEST = "manifest.json"
 _MEMBER = r"manifest\.json|settings\.toml|secret\.[a-z-]+|leases\.sqlite(\.[a-z]+)?"
 _MAGIC = "ddhcp-backup.tar"
 _MAGIC_AT = 10
+_GZIP = b"\x1f\x8b"
+_HEAD_BYTES = 4096  # enough for the headers and the start of the manifest
 
 
 class Manifest(NamedTuple):
@@ -59,31 +73,64 @@ class Manifest(NamedTuple):
 def is_backup(path: Path) -> bool:
     """Return whether a file begins as a backup does. Raises OSError."""
     with path.open("rb") as file:
-        return file.read(_MAGIC_AT + len(_MAGIC))[_MAGIC_AT:] == _MAGIC.encode()
+        head = file.read(_HEAD_BYTES)
+    if head.startswith(_MAGIC.encode(), _MAGIC_AT):
+        return True
+    with contextlib.suppress(zlib.error):
+        head = zlib.decompressobj(16 + zlib.MAX_WBITS).decompress(head, _HEAD_BYTES)
+    is_tar = head.startswith(b"ustar", 257)
+    return is_tar and re.search(rb'\0\{"format": \d+, "version": "[^"]*", "server": ', head) is not None
 
 
-def pack(directory: Path, manifest: Manifest, target: IO[bytes]) -> None:
-    """Write the files in ``directory`` as a backup. Raises :class:`StartError` or OSError."""
-    members = sorted(directory.iterdir())
+def has_checksum(path: Path) -> bool:
+    """Return whether a backup is still compressed. Raises OSError."""
+    with path.open("rb") as file:
+        return file.read(len(_GZIP)) == _GZIP
+
+
+def pack(manifest: Manifest, directory: Path, secrets: Mapping[str, bytes], target: IO[bytes]) -> None:
+    """Write the files in ``directory`` and the ``secrets`` as a backup. Raises :class:`StartError` or OSError.
+
+    The manifest comes first, so that a newer format is recognised before its members. The secrets come last, so that
+    an unfinished file lacks them.
+    """
+    files = sorted(directory.iterdir())
     fields = {"format": FORMAT, "version": __version__, **manifest._asdict()}
-    (directory / _MANIFEST).write_text(json.dumps(fields, default=str))
-    members.insert(0, directory / _MANIFEST)  # first, so that a newer format is recognised before its members
-    _require_within_limits([each.stat().st_size for each in members])
+    require_within_limit(files)
     with gzip.GzipFile(_MAGIC, "wb", 6, target) as stream, tarfile.open(fileobj=stream, mode="w|") as archive:
-        for each in members:
-            each.chmod(0o600)
-            archive.add(each, each.name)
+
+        def add(name: str, content: IO[bytes]) -> None:
+            member = tarfile.TarInfo(name)
+            member.mode = 0o600
+            member.mtime = manifest.created_at
+            member.size = content.seek(0, io.SEEK_END)
+            content.seek(0)
+            archive.addfile(member, content)
+
+        add(_MANIFEST, io.BytesIO(json.dumps(fields, default=str).encode()))
+        for each in files:
+            with each.open("rb") as file:
+                add(each.name, file)
+        for name, secret in secrets.items():
+            add(name, io.BytesIO(secret))
+
+
+def require_within_limit(files: Iterable[Path]) -> None:
+    """Raise :class:`StartError` if a store with these files is too large for a backup."""
+    if sum(each.stat().st_size for each in files) > MAX_BYTES:
+        raise StartError(f"a backup holds at most {MAX_BYTES >> 30} GiB of leases; shorten store.history")
 
 
 def unpack(path: Path, directory: Path) -> Manifest:
     """Verify a backup, and write its files into the empty ``directory``. Raises :class:`StartError` or OSError."""
     manifest = None
-    sizes: list[int] = []
+    members: list[tarfile.TarInfo] = []
+    open_file = gzip.open if has_checksum(path) else open
     try:
-        with gzip.open(path) as stream, tarfile.open(fileobj=stream, mode="r|") as archive:
+        with open_file(path, "rb") as stream, tarfile.open(fileobj=stream, mode="r|") as archive:
             for member in archive:
-                sizes.append(member.size)
-                _require_within_limits(sizes)
+                members.append(member)
+                _require_room(members, directory)
                 content = archive.extractfile(member)
                 if content is None or not re.fullmatch(_MEMBER, member.name):
                     raise ValueError("unknown member")
@@ -92,8 +139,8 @@ def unpack(path: Path, directory: Path) -> Manifest:
                     shutil.copyfileobj(content, file)
                 if member.name == _MANIFEST:
                     manifest = _read_manifest(directory / _MANIFEST)
-            while stream.read(1 << 20):  # the checksum is at the end
-                pass
+            if len(stream.read(MAX_SMALL_BYTES)) == MAX_SMALL_BYTES:  # the checksum is at the end
+                raise ValueError("data after the archive")
         if manifest is None or not all((directory / x).exists() for x in (SETTINGS, STORE, "secret.key")):
             raise ValueError("missing member")
     except (gzip.BadGzipFile, EOFError, zlib.error, tarfile.TarError, ValueError):
@@ -101,9 +148,18 @@ def unpack(path: Path, directory: Path) -> Manifest:
     return manifest
 
 
-def _require_within_limits(sizes: list[int]) -> None:
-    if sum(sizes) > MAX_BYTES or len(sizes) > MAX_MEMBERS:
-        raise StartError(f"a backup holds at most {MAX_BYTES >> 30} GiB in {MAX_MEMBERS} files; shorten store.history")
+def _require_room(members: list[tarfile.TarInfo], directory: Path) -> None:
+    """Refuse the last of the members before it is unpacked, if no backup is so large or the disk lacks the room."""
+    last = members[-1]
+    store_bytes = sum(each.size for each in members if each.name.startswith(STORE))
+    is_oversized = last.size > MAX_SMALL_BYTES and not last.name.startswith(STORE)
+    if is_oversized or store_bytes > MAX_BYTES or len(members) > MAX_MEMBERS:
+        raise ValueError("too large")
+    if last.size > shutil.disk_usage(directory).free:
+        raise StartError(
+            f"{directory.parent} lacks room for {math.ceil(last.size / 2**20)} MiB, so nothing was changed; name "
+            "another directory in TMPDIR"
+        )
 
 
 def _read_manifest(path: Path) -> Manifest:

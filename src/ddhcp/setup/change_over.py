@@ -26,6 +26,7 @@ from ..daemon.process.service_user import SYSTEMD
 from ..settings import load, schema
 from ..settings.listen_address import parse_listen
 from ..store.location import is_only_imported, other_stores
+from . import interruptions
 from .dialogue import Dialogue
 from .host import Link, candidate_interfaces, read_link
 from .instance import Instance, provide_unit, run, write_file
@@ -38,7 +39,6 @@ if TYPE_CHECKING:
     from ..control_protocol import replies
 
 _POLICY_FLAGS = ("range", "router", "dns", "lease_time")
-_INTERRUPTS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
 
 class ChangeOver:
@@ -76,13 +76,10 @@ class ChangeOver:
         before = {path: path.read_bytes() for path in self._own_files()}
         if is_only_imported(self._instance.store):
             self._put_aside(self._instance.store.parent)
-        for number in _INTERRUPTS:
-            if signal.getsignal(number) != signal.SIG_IGN:  # as under nohup
-                signal.signal(number, signal.default_int_handler)
         try:
             yield
         except BaseException:
-            for number in _INTERRUPTS:
+            for number in interruptions.SIGNALS:
                 signal.signal(number, signal.SIG_IGN)
             self._undo(before)
             raise

@@ -25,6 +25,7 @@ from ..ctl.key_commands import new_secret
 from ..daemon.health.findings import FAILING
 from ..daemon.health.subnet_redundancy import UNREADY
 from ..daemon.links.interfaces import get_interface, interface_with_address
+from ..daemon.process.open_directories import open_directory_warnings
 from ..daemon.process.swarm_keys import signing_secret
 from ..daemon.shared_config import document
 from ..settings import Settings, combine, load, names, parse, schema
@@ -44,6 +45,7 @@ from .host import (
     read_link,
 )
 from .instance import Instance, provide_unit, write_file
+from .interruptions import interruptible
 from .partners import Partners
 from .policy_questions import choose_policy
 from .predecessor import Predecessor, find_predecessor
@@ -72,6 +74,7 @@ _LOCAL_KEYS = {
 _FIRST_RUN_ONLY = (*_LOCAL_KEYS, "range", "router", "dns", "lease_time", "ipv6")
 
 
+@interruptible()
 def main(arguments: Sequence[str]) -> int:
     """Run a set-up command, and return the exit status. Raises :class:`StartError`."""
     join_token.hide_from_process_list()
@@ -158,7 +161,10 @@ class _Setup:
             mark_leases_lost(instance)
         before_start()
         instance.start(has_unit=has_unit)
-        return has_unit, self._finish(self._links or [read_link(load(instance.config)[schema.CLIENT_INTERFACES][0])])
+        status = self._finish(self._links or [read_link(load(instance.config)[schema.CLIENT_INTERFACES][0])])
+        if self._export is not None and self._options.history:
+            instance.daemon.ask(commands.CONFIG_SET, values={schema.HISTORY.key: self._options.history})
+        return has_unit, status
 
     def _replace_old_server(self, change_over: ChangeOver) -> tuple[bool, replies.Status]:
         with change_over.undone_on_failure():
@@ -284,7 +290,10 @@ class _Setup:
         if self._export is not None:
             local |= self._export.own_settings(settings, dialogue)
         self._warn_about_links()
-        self._look_for_other_servers(parse(_as_file(local), str(instance.config)), policy)
+        settings = parse(_as_file(local), str(instance.config))
+        for text in open_directory_warnings(settings):
+            dialogue.warn(text)
+        self._look_for_other_servers(settings, policy)
 
         has_unit = provide_unit(dialogue.warn)  # first, because the files belong to the unit's group
         switches.provide_certificate(instance, link, local)

@@ -5,6 +5,8 @@ from __future__ import annotations
 import contextlib
 import os
 import shutil
+import socket
+import struct
 import subprocess
 import sys
 import time
@@ -20,18 +22,21 @@ from ..control_protocol.protocol import SOCKET_NAME
 from ..ctl.connection import SYSTEM_DIRECTORY, CtlError
 from ..ctl.daemon_client import Daemon
 from ..ctl.key_commands import SERVICE_GROUP
+from ..daemon.cli import default_store_path, store_name
 from ..daemon.process.service_user import SYSTEMD
-from ..settings import Settings, load
+from ..settings import Settings, load, schema
+from ..store import stored_files
 from ..store.location import SERVICE_CONFIGURATIONS, is_in_use, service_store
-from ..system.durable_files import replacing
+from ..system.durable_files import make_directory, replacing
 
 if TYPE_CHECKING:
     from ..control_protocol import replies
 
 STOP_TIMEOUT_S = 30.0  # twice what the unit allows
 _POLL_S = 0.1
-_READ_BY_SERVICE = ("toml", "key", "token", "crt", "crt-key")
+_READ_BY_SERVICE = ("toml", "key", "token", "crt", "crt-key", "notify")
 _PACKAGES = str(Path(__file__).resolve().parents[2])
+_CREDENTIALS = struct.Struct("3i")  # struct ucred: process, user and group
 _DAEMON = "ddhcp.daemon.main"
 
 
@@ -57,7 +62,7 @@ class Instance:
 
     @property
     def store(self) -> Path:
-        """The lease store."""
+        """Where the set-up commands put the lease store."""
         return service_store(self.name)
 
     @property
@@ -81,9 +86,19 @@ class Instance:
             raise StartError(f"there is no {self.config}; run `ddhcp init`, or name the server with --instance")
         return load(self.config)
 
+    def current_store(self) -> Path:
+        """Return the store that the daemon uses, or would use at its next start. The operator may have moved it."""
+        with contextlib.suppress(OSError):  # the daemon is stopped, or a container may not inspect it
+            if store := store_of(process_of(self.daemon)):
+                return store
+        if SYSTEMD.is_dir() or is_in_use(self.store):  # the unit's --store overrides the file
+            return self.store
+        settings = self.settings()
+        return Path(settings[schema.STORE_PATH] or default_store_path(store_name(settings)))
+
     def become_daemon(self) -> NoReturn:
         """Replace this process, the main one of a container, by the daemon."""
-        self.container_mark.parent.mkdir(parents=True, exist_ok=True)
+        make_directory(self.container_mark.parent)
         self.container_mark.touch()
         os.execv(sys.executable, _command_line(_DAEMON, "-F", str(self.config), "--stay-drained"))
 
@@ -130,6 +145,26 @@ class Instance:
             raise StartError("the running ddhcp does not stop; end it, and try again")
 
 
+def process_of(daemon: Daemon) -> int:
+    """Return the process ID of a running daemon. Raises OSError."""
+    with socket.socket(socket.AF_UNIX) as connection:
+        connection.settimeout(STOP_TIMEOUT_S)
+        connection.connect(str(daemon.path))
+        credentials = connection.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, _CREDENTIALS.size)
+    return int(_CREDENTIALS.unpack(credentials)[0])
+
+
+def store_of(pid: int) -> Path | None:
+    """No release reports the path of its store, so find the lock file that a daemon holds. Raises OSError."""
+    for descriptor in Path(f"/proc/{pid}/fd").iterdir():
+        with contextlib.suppress(FileNotFoundError):
+            target = os.readlink(descriptor)
+            store = Path(target.removesuffix(stored_files.LOCK.suffix))
+            if target.endswith(stored_files.LOCK.suffix) and store.is_file():  # others are inherited, as from flock(1)
+                return store
+    return None
+
+
 def drain(daemon: Daemon, store: Path | None) -> bool:
     """Stop a daemon, and return whether it has released its socket and its store in time."""
     daemon.ask(commands.DRAIN)
@@ -163,10 +198,28 @@ def provide_unit(warn: Callable[[str], None] = print) -> bool:
 
 def write_file(path: Path, content: bytes) -> None:
     """Replace a file atomically and durably. Only root and the service can read it. Raises OSError."""
-    path.parent.mkdir(parents=True, exist_ok=True)
+    make_directory(path.parent)
     with replacing(path) as file:
         file.write(content)
         _let_service_read(Path(file.name))
+
+
+def rewrite_file(path: Path, content: bytes) -> None:
+    """The operator may have linked a file, or given it to another group. Replace only its content. Raises OSError."""
+    path = path.resolve()
+    if path.exists() and not path.stat().st_mode & 0o007:
+        write_like(path, path, content)
+    else:
+        write_file(path, content)
+
+
+def write_like(model: Path, path: Path, content: bytes) -> None:
+    """Replace a file atomically and durably, with the owner and mode of ``model``, which the daemon can read."""
+    status = model.stat()
+    with replacing(path) as file:
+        os.fchown(file.fileno(), status.st_uid, status.st_gid)
+        os.fchmod(file.fileno(), status.st_mode)
+        file.write(content)
 
 
 def _let_service_read(path: Path) -> None:

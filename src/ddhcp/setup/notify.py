@@ -13,7 +13,7 @@ from ..daemon.alerts.delivery import deliver
 from ..daemon.alerts.destinations import EXAMPLES, MAX_FILE_BYTES, Destination, parse_destinations, read_destinations
 from ..settings import load, schema
 from . import local_file
-from .instance import Instance, write_file
+from .instance import Instance, rewrite_file
 
 _HEADER = "# Where this server sends alerts, one URL per line. After an edit: ddhcpctl test-alert\n"
 
@@ -41,7 +41,7 @@ def set_destinations(instance: Instance, destinations: Sequence[Destination]) ->
     """Replace the server's URLs, and have a running daemon read them."""
     named = load(instance.config)[schema.ALERT_URL_FILE]
     path = Path(named) if named else instance.file("notify")
-    write_file(path, (_HEADER + "".join(f"{each.url}\n" for each in destinations)).encode())
+    rewrite_file(path, (_HEADER + "".join(f"{each.url}\n" for each in destinations)).encode())
     if not named:
         local_file.set_values(instance, {schema.ALERT_URL_FILE.key: str(path)})
     if instance.status() is not None:

@@ -16,6 +16,7 @@ from ..console.errors import StartError
 from ..console.output import showing_wait
 from ..ctl.daemon_client import Object
 from ..settings import load, schema
+from ..settings.loader import MAX_FILE_BYTES
 from .instance import Instance, run_program, write_file
 
 _OF_CONFIGURATION = ("capture", "subnets", "subnets6", "reservations", "classes", "interfaces", "further_interfaces")
@@ -23,7 +24,10 @@ _OF_CONFIGURATION = ("capture", "subnets", "subnets6", "reservations", "classes"
 
 def is_own_configuration(path: Path) -> bool:
     """Return whether a file is ddhcp's configuration. Only Pi-hole's is TOML too, and ddhcp has no table [dns]."""
-    return path.suffix == ".toml" and b"[dns]" not in path.read_bytes() and path.name != "pihole.toml"
+    if path.suffix != ".toml" or path.name == "pihole.toml":
+        return False
+    with path.open("rb") as file:
+        return b"[dns]" not in file.read(MAX_FILE_BYTES)
 
 
 class OldFiles:
@@ -42,6 +46,8 @@ class OldFiles:
         self.converted = next(filter(is_own_configuration, paths), None)
         self.paths = [each for each in paths if each != self.converted]
         self.is_elsewhere = bool(options.address)
+        if self.converted is not None:
+            load(self.converted)  # explains a file that is no configuration at all
         if not self.paths:
             raise StartError("name the old server's configuration or its leases too, so that clients keep addresses")
 

@@ -3,9 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import os
-import socket
-import struct
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from ipaddress import IPv4Network
@@ -24,12 +21,10 @@ from ..settings.render import to_toml_value
 from ..settings.toml_syntax import decode
 from ..store.location import default_stores, is_in_use, move_store, services_on, stored_pool
 from .host import Link
-from .instance import Instance, drain
+from .instance import Instance, drain, process_of, store_of
 
 if TYPE_CHECKING:
     from ..control_protocol import replies
-
-_CREDENTIALS = struct.Struct("3i")  # struct ucred: process, user and group
 
 
 @dataclass(slots=True)
@@ -105,15 +100,8 @@ def _interfaces(status: replies.Status) -> set[str]:
 
 def _read_daemon(daemon: Daemon, found: Predecessor) -> None:
     found.daemon = daemon
-    with socket.socket(socket.AF_UNIX) as connection:
-        connection.connect(str(daemon.path))
-        credentials = connection.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, _CREDENTIALS.size)
-    found.pid = _CREDENTIALS.unpack(credentials)[0]
-    # No release reports the path of its store, but each holds a lock file beside it.
-    for descriptor in Path(f"/proc/{found.pid}/fd").iterdir():
-        with contextlib.suppress(FileNotFoundError):
-            if (target := os.readlink(descriptor)).endswith(".lock"):
-                found.store = Path(target.removesuffix(".lock"))
+    found.pid = process_of(daemon)
+    found.store = store_of(found.pid)
     peers = daemon.ask(commands.PEERS)["peers"]
     found.peers = [peer.get("name") or str(peer["address"]) for peer in peers if peer.get("state", "up") == "up"]
     with contextlib.suppress(CtlError):  # releases before 0.3 cannot show their policy

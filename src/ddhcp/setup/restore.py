@@ -24,10 +24,11 @@ from ..daemon.shared_config.entries import DENY, RESERVATION
 from ..daemon.shared_config.records import EMPTY
 from ..daemon.shared_config.storage import ConfigFile
 from ..settings import Settings, dhcp, parse, schema
+from ..settings.loader import MAX_FILE_BYTES
 from ..settings.toml_syntax import decode
 from ..store.backup import mark_restored
 from ..store.location import move_store
-from ..system.durable_files import rename
+from ..system.durable_files import make_directory, rename
 from . import backup_file, first_policy, local_file
 from .dialogue import Dialogue
 from .host import Link, read_link
@@ -54,7 +55,7 @@ def find_backup(options: argparse.Namespace) -> Path | None:
 def find_export(options: argparse.Namespace) -> Export | None:
     """Return the exported configuration that ``--from`` names, if it does. Raises :class:`StartError` or OSError."""
     paths = [Path(each) for each in options.old_files or ()]
-    if len(paths) != 1 or not paths[0].is_file():
+    if len(paths) != 1 or not paths[0].is_file() or paths[0].stat().st_size > MAX_FILE_BYTES:
         return None
     if not is_own_configuration(paths[0]) and b"[[subnet]]" not in paths[0].read_bytes():
         return None
@@ -127,7 +128,7 @@ class Export:
 
     def add_to(self, instance: Instance, links: Sequence[Link], dialogue: Dialogue) -> None:
         """Leave the policy for a server that has its own file, and nothing else. Raises :class:`StartError`."""
-        if first_policy.names_addresses(ConfigFile(instance.store).load().values):
+        if first_policy.names_addresses(ConfigFile(instance.current_store()).load().values):
             raise StartError(
                 "this server has a shared configuration; to replace it: ddhcpctl config apply --prune FILE"
             )
@@ -140,7 +141,7 @@ class Export:
 def mark_leases_lost(instance: Instance) -> None:
     """Let a missing store count as lost, not as new. The daemon tells so by a configuration file beside it."""
     if not instance.store.parent.exists():
-        instance.store.parent.mkdir(mode=0o700, parents=True)
+        make_directory(instance.store.parent, 0o700)
         ConfigFile(instance.store).save(EMPTY)
 
 
@@ -155,7 +156,9 @@ def restore_backup(path: Path, options: argparse.Namespace, instance: Instance, 
     with tempfile.TemporaryDirectory() as name:
         directory = Path(name)
         manifest = backup_file.unpack(path, directory)
-        text = adapted((directory / backup_file.SETTINGS).read_bytes(), manifest, options, instance, dialogue)
+        if not backup_file.has_checksum(path):
+            dialogue.warn(f"{path} was unpacked, and so has no checksum that would reveal damage.")
+        text = adapted(directory, manifest, options, instance, dialogue)
         store = directory / backup_file.STORE
         stored = mark_restored(store)
         age = duration(max(1, int(time.time()) - manifest.created_at))

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import argparse
-import re
 from collections.abc import Mapping, Sequence
+from pathlib import Path
 
 from ..console.errors import StartError
 from ..daemon.core_config import hook_command
@@ -13,7 +13,7 @@ from ..settings import Settings, names, parse, schema
 from ..settings.line_numbers import line_of
 from ..settings.toml_syntax import decode
 from . import local_file, switches
-from .backup_file import SECRETS, Manifest
+from .backup_file import SECRETS, SETTINGS, Manifest
 from .dialogue import Dialogue
 from .host import Link, candidate_interfaces, read_link
 from .instance import Instance
@@ -22,9 +22,10 @@ _SOURCE = "the backup's settings"
 
 
 def adapted(
-    content: bytes, manifest: Manifest, options: argparse.Namespace, instance: Instance, dialogue: Dialogue
+    unpacked: Path, manifest: Manifest, options: argparse.Namespace, instance: Instance, dialogue: Dialogue
 ) -> bytes:
     """Return the server's own file for this machine. Raises :class:`StartError` if that is in another network."""
+    content = (unpacked / SETTINGS).read_bytes()
     settings = parse(content, _SOURCE)
     links = _successors(manifest, options.client_interface or ())
     first = settings[schema.CLIENT_INTERFACES][0]
@@ -33,18 +34,15 @@ def adapted(
             f"this backup is of a server at {manifest.addresses[first]}, so nothing was changed; give this machine an "
             "address in that network"
         )
-    text = _without_missing_hook(decode(content), settings, dialogue)
-    # An interface is a whole string, or the zone of a listen address.
-    text = re.sub(
-        r"""(?<=["'%])[^"'%:\s]+(?=["':])""", lambda x: links[x[0]].interface.name if x[0] in links else x[0], text
-    )
+    text = _without_missing_files(decode(content), settings, dialogue)
+    text = local_file.with_interfaces_renamed(text, {name: link.interface.name for name, link in links.items()})
     if options.server_interface:
         text = local_file.with_values(text, {schema.SERVER_INTERFACE.key: options.server_interface}, _SOURCE)
     settings = parse(text.encode(), _SOURCE)
-    if get_interface(name := settings[schema.SERVER_INTERFACE]) is None:
+    if not settings[schema.REGISTRY_ENDPOINTS] and get_interface(name := settings[schema.SERVER_INTERFACE]) is None:
         raise StartError(f"the servers were connected by {name}, which this machine lacks; name an interface with -i")
     moves = {str(manifest.addresses[name].ip): str(link.address.ip) for name, link in links.items()}
-    values = _paths(settings, instance, dialogue) | _listen_addresses(settings, moves)
+    values = _paths(settings, unpacked, instance, dialogue) | _listen_addresses(settings, moves)
     if settings[schema.HTTP_LISTEN] is not None and (listen := switches.dashboard_address(options)):
         values[schema.HTTP_LISTEN.key] = listen
     return local_file.with_values(text, values, _SOURCE).encode()
@@ -61,24 +59,29 @@ def _successors(manifest: Manifest, preferred: Sequence[str]) -> dict[str, Link]
     return found
 
 
-def _without_missing_hook(text: str, settings: Settings, dialogue: Dialogue) -> str:
-    """A lost script must not keep the network without DHCP."""
+def _without_missing_files(text: str, settings: Settings, dialogue: Dialogue) -> str:
+    """A lost script, or a log's lost directory, must not keep the network without DHCP."""
+    missing = {}
     try:
         hook_command(settings)
     except StartError:
-        dialogue.warn("the program of hook.command is missing, so that line of the settings is now a comment.")
-        at = line_of(settings.lines, schema.HOOK.place)
-        return "\n".join(f"# {line}" if number == at else line for number, line in enumerate(text.split("\n"), 1))
-    return text
+        missing[schema.HOOK] = "program"
+    if (log := settings[schema.LOG_FILE]) and not Path(log).parent.is_dir():
+        missing[schema.LOG_FILE] = "directory"
+    for setting, what in missing.items():
+        dialogue.warn(f"the {what} of {setting.key} is missing, so that line of the settings is now a comment.")
+    numbers = [line_of(settings.lines, setting.place) for setting in missing]
+    return "\n".join(f"# {line}" if number in numbers else line for number, line in enumerate(text.split("\n"), 1))
 
 
-def _paths(settings: Settings, instance: Instance, dialogue: Dialogue) -> dict[str, object]:
-    own = {schema.STORE_PATH.key: instance.store, schema.CONTROL_SOCKET.key: instance.daemon.path}
-    values: dict[str, object] = {key: str(path) for key, path in own.items() if settings.given.get(key) != str(path)}
+def _paths(settings: Settings, unpacked: Path, instance: Instance, dialogue: Dialogue) -> dict[str, object]:
+    paths = {schema.STORE_PATH: instance.store, schema.CONTROL_SOCKET: instance.daemon.path}
     for suffix, setting in SECRETS.items():
-        if settings[setting] not in (None, path := str(instance.file(suffix))):
-            dialogue.say(f"{setting.key} now names {path}.")
-            values[setting.key] = path
+        if (unpacked / f"secret.{suffix}").exists():  # version 0.7 left out the registry's files
+            paths[setting] = instance.file(suffix)
+    values: dict[str, object] = {each.key: str(path) for each, path in paths.items() if settings[each] != str(path)}
+    for key, value in values.items():
+        dialogue.say(f"{key} now names {value}.")
     return values
 
 

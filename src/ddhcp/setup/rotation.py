@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import argparse
 import json
-import os
 import time
 from pathlib import Path
 
@@ -21,10 +20,10 @@ from ..daemon.process.swarm_keys import key_files, signing_secret
 from ..settings import schema
 from ..settings.toml_syntax import decode
 from ..swarm import Key
-from ..system.durable_files import rename, replacing
+from ..system.durable_files import rename
 from .backup_file import REPLACED_KEYS
 from .dialogue import Dialogue
-from .instance import Instance, write_file
+from .instance import Instance, write_file, write_like
 
 IN_FLIGHT_S = 1.0  # for messages that were signed with the former key to arrive
 _OBSTACLES = {
@@ -62,13 +61,14 @@ class Rotation:
             raise StartError("--finish takes no token; first give the token to every server")
         if given is not None:
             self._refuse_replaced(Key.derive(given))
+        established = self._established_key()
         if options.finish:
             self._finish()
         elif options.force:
             self._catch_up(given)
         else:
             self._begin(given)
-        self._report(is_finished=options.finish or options.force, is_first=given is None)
+        self._report(established, is_finished=options.finish or options.force, is_first=given is None)
         return 0
 
     def _replaced_ids(self) -> list[str]:
@@ -76,7 +76,7 @@ class Rotation:
 
     def _established_key(self) -> Key:
         """Return the key from before an unfinished rotation, or else that of the key file."""
-        former = FormerKey(self._instance.store).read()
+        former = FormerKey(self._instance.current_store()).read()
         return Key.derive(signing_secret(self._key_file)) if former is None else former[0]
 
     def _refuse_replaced(self, key: Key) -> None:
@@ -92,7 +92,13 @@ class Rotation:
         write_file(self._replaced, "".join(f"{each}\n" for each in ids).encode())
 
     def _ask(self, step: str) -> KeyRotated:
-        return self._instance.daemon.ask(commands.ROTATE_KEY, step=step)
+        answer = self._instance.daemon.ask(commands.ROTATE_KEY, step=step)
+        if answer["id"] != Key.derive(signing_secret(self._key_file)).key_id.hex():
+            raise StartError(
+                f"the running server has not taken the key in {self._key_file}; see its log, restart it with that "
+                "file, and repeat the command"
+            )
+        return answer
 
     def _reload(self) -> None:
         self._instance.daemon.ask(commands.RELOAD)
@@ -105,13 +111,14 @@ class Rotation:
         if given is not None or not is_repeated:
             self._install(given or new_secret())
             self._reload()
+            self._ask("begin")  # changes nothing now, and shows whether the daemon could read the key
 
     def _catch_up(self, given: bytes | None) -> None:
         if given is None:
             raise StartError("--force needs --finish, or the join token that `ddhcp init` prints on another server")
         self._install(given)
         if self._instance.status() is None:
-            FormerKey(self._instance.store).remove()
+            FormerKey(self._instance.current_store()).remove()
         else:
             self._reload()
             self._ask("discard")
@@ -121,7 +128,7 @@ class Rotation:
         self._note_replaced()
         if self._staged.exists():  # an interrupted run may have written this key's token
             self._replace_token(signing_secret(self._staged), signing_secret(self._key_file))
-        _write_like(self._key_file, self._staged, secret + b"\n")
+        write_like(self._key_file, self._staged, secret + b"\n")
         self._replace_token(signing_secret(self._key_file), secret)
         rename(self._staged, self._key_file)
 
@@ -130,11 +137,13 @@ class Rotation:
         for path in self._token_files:
             if old in read_tokens(str(path)):  # raises if the daemon would ignore the file, and keep the old token
                 text = decode(path.read_bytes()).replace(old, join_token.dashboard_token(secret))
-                _write_like(path, path, text.encode())
+                write_like(path, path, text.encode())
 
     def _finish(self) -> None:
         self._reload()
         self._take("check")
+        if not self._replaced_ids() and self._established_key() == Key.derive(signing_secret(self._key_file)):
+            raise StartError(f"no rotation has begun on this server, so the key is unchanged; run: {self._command}")
         self._take("sign")
         time.sleep(IN_FLIGHT_S)
         if cut_off := self._take("revoke"):
@@ -152,8 +161,9 @@ class Rotation:
                 raise StartError(f"the rotation is not finished: {advice.format(safe(listed(names)))}")
         return [peer["name"] for peer in peers if peer["state"] != "done"]
 
-    def _report(self, *, is_finished: bool, is_first: bool) -> None:
+    def _report(self, established: Key, *, is_finished: bool, is_first: bool) -> None:
         secret = signing_secret(self._key_file)
+        is_changed = Key.derive(secret) != established
         key_id = Key.derive(secret).key_id.hex()
         derived = join_token.dashboard_token(secret)
         tokens = {token for path in self._token_files for token in read_tokens(str(path))}
@@ -164,13 +174,18 @@ class Rotation:
             result = {
                 "id": key_id,
                 "finished": is_finished,
+                "changed": is_changed,
                 "join_token": join_token.encode(secret),
                 "dashboard_token": derived if derived in tokens else None,
                 "warnings": self._dialogue.warnings,
             }
             print(json.dumps(result, indent=2))
             return
-        if not is_finished and Key.derive(secret) == self._established_key():
+        if is_finished and not is_changed:
+            print(f"No rotation was under way here, so this server keeps key {key_id}.")
+            print(f"To replace that key, begin with: {self._command}")
+            return
+        if not is_changed:
             print(f"This server keeps key {key_id}. A rotation needs the token that\n`{self._command}` has printed.")
             return
         print(f"Only key {key_id} is accepted now." if is_finished else f"This server has the new key {key_id}.")
@@ -183,12 +198,3 @@ class Rotation:
             print("\nRun this on each other server. It contains the key, so keep it secret:")
             print(f"\n  {self._command} {join_token.encode(secret)}")
         print(f"\nWhen every server has the key, run this on one of them:\n\n  {self._command} --finish")
-
-
-def _write_like(model: Path, path: Path, content: bytes) -> None:
-    """Replace a file atomically and durably, with the owner and mode of ``model``, which the daemon can read."""
-    status = model.stat()
-    with replacing(path) as file:
-        os.fchown(file.fileno(), status.st_uid, status.st_gid)
-        os.fchmod(file.fileno(), status.st_mode)
-        file.write(content)

@@ -12,13 +12,13 @@ from pathlib import Path
 from ..console.errors import StartError
 from ..daemon.http.service import require_libraries
 from ..daemon.http.tls import server_context
-from ..settings import Settings, load, names, schema
+from ..settings import Settings, names, schema
 from ..settings.listen_address import ANY, ListenAddress
 from ..settings.toml_syntax import decode
 from . import local_file
 from .arguments import DASHBOARD_PORT
 from .host import Link
-from .instance import Instance, write_file
+from .instance import Instance, rewrite_file, write_file
 
 CERTIFICATE_DAYS = 3650  # nobody is reminded to renew a self-signed certificate
 _CERTIFICATE, _PRIVATE_KEY = "crt", "crt-key"
@@ -92,13 +92,13 @@ def provide_certificate(instance: Instance, link: Link, values: dict[str, object
 
 def restart_with(instance: Instance, values: dict[str, object], *, has_unit: bool) -> None:
     """Put ``values`` into the server's file, and restart it. After a failure it runs as before."""
-    original, store = instance.config.read_bytes(), load(instance.config)[schema.STORE_PATH]
+    original = instance.config.read_bytes()
     changed = local_file.with_values(decode(original), values, str(instance.config))
-    instance.stop(Path(store) if store else instance.store, has_unit=has_unit)
-    write_file(instance.config, changed.encode())
+    instance.stop(instance.current_store(), has_unit=has_unit)
+    rewrite_file(instance.config, changed.encode())
     try:
         instance.start(has_unit=has_unit)
     except StartError as error:
-        write_file(instance.config, original)
+        rewrite_file(instance.config, original)
         instance.start(has_unit=has_unit)
         raise StartError(f"{error}\nnothing was changed, and the server runs as before") from None

@@ -20,6 +20,7 @@ from ..console.errors import StartError
 from ..core.effects import StoreEffect
 from ..core.pool import Pool
 from ..system.clock import boot_id, boot_time, wall_minus_boot
+from ..system.durable_files import make_directory
 from . import stored_files
 from .changes import Changes
 from .contents import StoreContents, read_clock, read_contents
@@ -211,7 +212,7 @@ class SqliteStore:
         """Lock the database. Returns the descriptor, and whether a lock file shows that ddhcp used it before."""
         path = stored_files.LOCK.beside(self.path)
         try:
-            path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+            make_directory(path.parent, 0o700)
             is_known = path.exists()
             lock = os.open(path, os.O_RDONLY | os.O_CREAT | os.O_CLOEXEC, _FILE_MODE)
         except OSError as error:

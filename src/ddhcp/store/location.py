@@ -13,7 +13,7 @@ from pathlib import Path
 from ..console.errors import StartError
 from ..core.pool import FIRST_SLOT, Pool
 from ..settings import Settings, load, schema
-from ..system.durable_files import replacing, sync_directory
+from ..system.durable_files import make_directory, replacing, sync_directory
 from . import stored_files
 
 SYSTEM_STORES = Path("/var/lib/ddhcp")
@@ -134,7 +134,7 @@ def move_store(source: Path, target: Path) -> None:
 
     with contextlib.suppress(sqlite3.Error), contextlib.closing(sqlite3.connect(source)) as db:
         db.execute("pragma wal_checkpoint(truncate)")
-    target.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+    make_directory(target.parent, 0o700)
     owner = target.parent.stat()
     beside = [each for each in source.parent.iterdir() if re.fullmatch(rf"{re.escape(source.name)}[.-].+", each.name)]
     for file in (*beside, source):

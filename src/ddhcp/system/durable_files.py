@@ -44,6 +44,17 @@ def _remove_unfinished(path: Path) -> None:
                 each.unlink()
 
 
+def make_directory(path: Path, mode: int = 0o755) -> None:
+    """Create a missing directory with this mode, and its missing parents with mode 755, whatever the umask."""
+    if path.is_dir():
+        return
+    if not path.parent.exists():
+        make_directory(path.parent)
+    path.mkdir(mode, exist_ok=True)
+    with contextlib.suppress(PermissionError):  # FAT has no modes
+        path.chmod(path.stat().st_mode | mode)
+
+
 def rename(source: Path, target: Path) -> None:
     """Durably give a synced file another name in its directory."""
     source.replace(target)

@@ -13,6 +13,7 @@ from pathlib import Path
 from ...console.errors import StartError
 from ...control_protocol.json_limits import count_values
 from ...control_protocol.protocol import ERROR_PREFIX, MAX_REQUEST, Command, Request, parse_request, request_is_complete
+from ...system.durable_files import make_directory
 from ..runtime.budgets import ANSWERS, REQUESTS, VALUE_BYTES, OverBudget
 from ..runtime.deferred import Deferred
 from .peer_user import user_of
@@ -83,7 +84,7 @@ class ControlSocket:
         self._connections: dict[socket.socket, _Connection] = {}
         self._accept_again_at: float | None = None
         try:
-            path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+            make_directory(path.parent, 0o700)
             self._remove_stale()
             self._listener = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
             before = os.umask(0o177)

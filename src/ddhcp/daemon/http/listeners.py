@@ -9,6 +9,7 @@ import socket
 from pathlib import Path
 
 from ...console.errors import StartError
+from ...system.durable_files import make_directory
 from ..links.interfaces import interface_with_address
 
 BACKLOG = 64
@@ -81,7 +82,7 @@ class UnixListener(Listener):
         self.open()
 
     def open(self) -> None:
-        self._path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+        make_directory(self._path.parent, 0o700)
         self._remove_stale()
         self.socket = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
         before = os.umask(0o177)

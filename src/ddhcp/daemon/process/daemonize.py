@@ -10,6 +10,7 @@ import sys
 from pathlib import Path
 
 from ...console.errors import StartError
+from ...system.durable_files import make_directory
 
 _READY = b"ready"
 _MAX_MESSAGE_BYTES = 4096
@@ -83,7 +84,7 @@ class PidFile:
     def __init__(self, path: Path) -> None:
         self._path = path
         try:
-            path.parent.mkdir(mode=0o755, parents=True, exist_ok=True)
+            make_directory(path.parent)
             self._descriptor = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o644)
             fcntl.flock(self._descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:

@@ -13,6 +13,7 @@ from pathlib import Path
 
 from ...console.errors import StartError
 from ...system import libc
+from ...system.durable_files import make_directory
 
 CAP_NET_BIND_SERVICE, CAP_NET_ADMIN, CAP_NET_RAW = 10, 12, 13  # linux/capability.h
 # Needed to reopen ports 67 and 547 and the raw sockets whenever an interface returns.
@@ -57,7 +58,7 @@ def create_directories(paths: Iterable[Path], identity: Identity) -> None:
     """Create missing directories owned by ``identity``; leave existing ones unchanged. Raises OSError."""
     for path in paths:
         if not path.exists():
-            path.mkdir(mode=0o700, parents=True)
+            make_directory(path, 0o700)
             os.chown(path, identity.uid, identity.gid)
 
 
