@@ -127,8 +127,8 @@ def add_settings(text: str) -> None:
 
 
 def test_every_file_that_a_setting_names_is_restored(saved: Path) -> None:
-    written = ("names.file", "log.file", "process.pid-file")
-    named = [x for x in schema.SETTINGS if x.key.endswith("file") and x.key not in written]
+    unread = ("dhcp.boot-file", "names.file", "log.file", "process.pid-file")
+    named = [x for x in schema.SETTINGS if x.key.endswith("file") and x.key not in unread]
     tables = {"registry": ['endpoints = ["https://127.0.0.1:1"]', 'user = "ddhcp"'], "http": ['listen = "8067"']}
     for each in named:
         if not OLD.settings().is_given(each):

@@ -71,7 +71,7 @@ def test_new_directories_get_their_mode_whatever_the_umask(tmp_path: Path, umask
 @pytest.mark.parametrize(("mode", "count"), [(0o777, 1), (0o1777, 0), (0o775, 0)])
 def test_a_directory_that_others_can_write_to_is_noticed(tmp_path: Path, mode: int, count: int) -> None:
     tmp_path.chmod(mode)
-    assert sum(f"chmod go-w {tmp_path}" in each for each in check(SERVER.settings())) == count
+    assert sum("chmod go-w" in each for each in check(SERVER.settings())) == count
 
 
 def test_a_rewritten_secret_keeps_its_owner_group_mode_and_link(

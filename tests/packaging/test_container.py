@@ -13,9 +13,11 @@ from typing import Any
 
 import pytest
 
+from ddhcp.dhcp import constants as c
 from ddhcp.testbed.lan import new_clients
 from ddhcp.testbed.pair import has_lost_lease
 from ddhcp.testbed.waiting import wait_until
+from support import setup_site
 from support.hosts import ROUTER, TIMEOUT_S, Host, Switch
 from support.receivers import WebServer
 
@@ -116,8 +118,8 @@ def from_the_manual(host: Host, words: str) -> str:
     return host.run(f"cd /run/compose; {command} 2>&1").stdout
 
 
-def bring_up(host: Host, variables: str) -> None:
-    host.write("/run/compose/.env", f"DDHCP_INTERFACE=eth0\n{variables}\n")
+def bring_up(host: Host, variables: str, interface: str = "eth0") -> None:
+    host.write("/run/compose/.env", f"DDHCP_INTERFACE={interface}\n{variables}\n")
     host.run(f"cp {ROOT}/packaging/container/compose.lan.yaml /run/compose")
     from_the_manual(host, "lan.yaml up")
 
@@ -126,26 +128,40 @@ def wait_for_log(host: Host, pattern: str = r"ddhcp: set up.*\bstarted") -> None
     wait_until(lambda: re.search(pattern, from_the_manual(host, "logs"), re.DOTALL), TIMEOUT_S, pattern, 1.0)
 
 
-def test_variables_set_up_a_pair_that_is_rotated_recreated_and_restored(switch: Switch, pair: list[Host]) -> None:
+def test_variables_set_up_a_pair_that_is_rotated_corrected_and_restored(switch: Switch, pair: list[Host]) -> None:
     first, second = pair
     inside = f"{PODMAN} exec ddhcp"
-    bring_up(first, "DDHCP_RANGE=192.168.1.30-192.168.1.99")
+    flags = "DDHCP_FLAGS=--domain home.arpa"
+    bring_up(first, f"DDHCP_RANGE=192.168.1.30-192.168.1.99\n{flags}")
     wait_for_log(first)
     (join,) = re.findall(r"^  ddhcp join (.*)$", from_the_manual(first, "exec ddhcp ddhcp init"), re.MULTILINE)
-    assert "ddhcp1." not in from_the_manual(first, "logs")
+    assert not re.search(r"ddhcp1\.|#token", from_the_manual(first, "logs"))
     assert "DDHCP_FLAGS" in first.run(f"{inside} ddhcp init --tls", status=2).stderr
     bring_up(second, "")
     wait_for_log(second, "another DHCP server answers")
-    bring_up(second, f"DDHCP_JOIN={join}")
+    bring_up(second, f"DDHCP_JOIN={join}\n{flags}")
     wait_for_log(second)
-    clients = new_clients(12)
+    clients = setup_site.clients(12)
     assert switch.lease(clients[:8])
 
     new = first.json(f"{inside} ddhcp rotate-key")
     second.run(f"{inside} ddhcp rotate-key {new['join_token']}; {inside} ddhcp rotate-key --finish")
     with closing(WebServer(ROUTER)) as web:
-        bring_up(second, f"DDHCP_JOIN={join}\nDDHCP_NOTIFY=http://{web.address}/alerts")
+        first.run(f"{inside} ddhcpctl config set domain=edited.example")
+        second.run("ip link set eth0 down; ip link set eth0 name end0; ip link set end0 up")
+        corrected = (
+            f"DDHCP_JOIN={ADDRESSES[0]} {new['join_token']}",
+            f"DDHCP_NOTIFY=http://{web.address}/alerts",
+            "DDHCP_RANGE=192.168.1.30-192.168.1.109",
+            "DDHCP_ROUTER=192.168.1.254",
+            "DDHCP_DNS=192.168.1.54",
+            f"{flags} --lease-time 2h",
+        )
+        bring_up(second, "\n".join(corrected), "end0")
         wait_for_log(second)
+        assert "could not apply" not in from_the_manual(second, "logs")
+        shared = first.run(f"{inside} ddhcpctl config show").stdout
+        assert all(each in shared for each in ("edited.example", "192.168.1.109", '"2h"')), shared
         second.run(f"{inside} ddhcpctl test-alert")
         assert web.received[-1]["title"] == "[ddhcp] cellar: Test"
     token = {"Authorization": f"Bearer {new['dashboard_token']}"}
@@ -158,9 +174,10 @@ def test_variables_set_up_a_pair_that_is_rotated_recreated_and_restored(switch: 
     destroy = f"{PODMAN} rm --force --time 0 ddhcp; {PODMAN} volume rm ddhcp_state"
     first.run(destroy)
     assert switch.lease(clients)
+    assert {(x.option(c.OPT_ROUTER), x.option(c.OPT_DNS)) for x in clients} == {("192.168.1.254", "192.168.1.54")}
     second.run(destroy)
     assert "Service    the container" in from_the_manual(first, "init --from")
     bring_up(first, "")
     assert switch.lease(clients)
     assert not any(map(has_lost_lease, clients))
-    assert len({client.address & 255 for client in clients} & set(range(30, 100))) == len(clients)
+    assert len({client.address & 255 for client in clients} & set(range(30, 110))) == len(clients)

@@ -23,15 +23,16 @@ steps:
   ddhcp rotate-key --finish     on any one; all then refuse the former key"""
 _CONTAINER = """\
 Be the main process of a container: run `ddhcp init` or `ddhcp join` at the
-first start, and then serve in the foreground.
+first start, and then serve in the foreground. A later start applies the
+variables that have changed.
 
 environment:
   DDHCP_INTERFACE   the interfaces to serve
   DDHCP_RANGE, DDHCP_ROUTER, DDHCP_DNS
-                    for the first server: as --range, --router and --dns
+                    as --range, --router and --dns
   DDHCP_JOIN        for a further server: SERVER TOKEN
   DDHCP_NOTIFY      the URLs for alerts
-  DDHCP_FLAGS       further flags of init or join, such as --tls"""
+  DDHCP_FLAGS       further flags of init or join, such as --tls or --yes"""
 
 
 def add_chores(add_parser: Callable[..., argparse.ArgumentParser]) -> list[argparse.ArgumentParser]:

@@ -9,11 +9,9 @@ from __future__ import annotations
 import argparse
 import json
 import os
-import socket
 import sys
-import time
 from collections.abc import Callable, Mapping, Sequence
-from ipaddress import IPv4Address, IPv4Network, ip_address
+from ipaddress import IPv4Address, IPv4Network
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -21,10 +19,11 @@ from ..console.errors import StartError
 from ..control_protocol import commands
 from ..ctl import join_token
 from ..ctl.connection import CtlError
+from ..ctl.daemon_client import Object
 from ..ctl.key_commands import new_secret
 from ..daemon.health.findings import FAILING
 from ..daemon.health.subnet_redundancy import UNREADY
-from ..daemon.links.interfaces import get_interface, interface_with_address
+from ..daemon.links.interfaces import get_interface
 from ..daemon.process.open_directories import open_directory_warnings
 from ..daemon.process.swarm_keys import signing_secret
 from ..daemon.shared_config import document
@@ -41,26 +40,24 @@ from .host import (
     Link,
     candidate_interfaces,
     has_dynamic_address,
-    interface_on_link_with,
+    interface_towards,
     read_link,
 )
-from .instance import Instance, provide_unit, write_file
+from .instance import READY_TIMEOUT_S, Instance, provide_unit, write_file
 from .interruptions import interruptible
 from .partners import Partners
 from .policy_questions import choose_policy
 from .predecessor import Predecessor, find_predecessor
 from .restore import find_backup, find_export, mark_leases_lost, require_no_other_server, restore_backup
 from .rotation import Rotation
-from .server_search import other_server_problem, served_interfaces
+from .server_search import confirm_other_servers, served_interfaces
 
 if TYPE_CHECKING:
     from ..control_protocol import replies
 
 CHECKS = 4  # at most, while a new server is still being given its free addresses
-READY_TIMEOUT_S = 30.0  # a new node learns and claims for about five seconds
 PEERS_TIMEOUT_S = 10.0  # for a running peer to send the shared configuration
 INTERFACES_TIMEOUT_S = 10.0  # the daemon looks for foreign DHCP servers for five seconds
-_POLL_S = 0.2
 _EXIT_INTERRUPTED = 130
 _HEADER = """\
 # The settings of this server alone. To list all: ddhcp -F FILE --print-config
@@ -88,8 +85,8 @@ def main(arguments: Sequence[str]) -> int:
             case "rotate-key":
                 return Rotation(options).run()
             case "container":
-                run_container(Instance(options.instance), main)
-        return _Setup(options).run()
+                run_container(Instance(options.instance), lambda flags, dialogue: _Setup(flags, dialogue).run())
+        return _init_or_join(options)
     except CtlError as error:
         raise StartError(str(error)) from None
     except OSError as error:
@@ -97,6 +94,17 @@ def main(arguments: Sequence[str]) -> int:
     except (KeyboardInterrupt, EOFError):
         print("\nddhcp: interrupted; run the command again to finish", file=sys.stderr)
         return _EXIT_INTERRUPTED
+
+
+def _init_or_join(options: argparse.Namespace) -> int:
+    dialogue = Dialogue(is_interactive=sys.stdin.isatty() and not options.yes and not options.json)
+    setup = _Setup(options, dialogue)
+    result = setup.run()
+    if options.json:
+        print(json.dumps(result | {"warnings": dialogue.warnings}, indent=2))
+    else:
+        print(summary.text(result, with_join_command=setup.offers_join))
+    return 0 if result["serving"] else 1
 
 
 def _is_ready(status: replies.Status) -> bool:
@@ -108,12 +116,13 @@ def _as_file(values: Mapping[str, object]) -> bytes:
 
 
 class _Setup:
-    def __init__(self, options: argparse.Namespace) -> None:
+    def __init__(self, options: argparse.Namespace, dialogue: Dialogue) -> None:
         self._options = options
         self._is_join = options.command == "join"
         self._instance = Instance(options.instance)
         self._links: list[Link] = []  # those that this run sets up
-        self._dialogue = Dialogue(is_interactive=sys.stdin.isatty() and not options.yes and not options.json)
+        self._dialogue = dialogue
+        self.offers_join = not self._is_join
         self._partners = Partners(self._instance, self._dialogue)
         self._change_over: ChangeOver | None = None
         self._backup = None if self._is_join else find_backup(options)
@@ -121,31 +130,29 @@ class _Setup:
         if not (self._is_join or self._backup or self._export) and (options.old_files or options.address):
             self._change_over = ChangeOver(options, self._instance, self._dialogue)
 
-    def run(self) -> int:
+    def run(self) -> Object:
+        """Take all steps, and return the result as ``--json`` prints it."""
         instance, change_over = self._instance, self._change_over
         has_unit, status = self._start() if change_over is None else self._replace_old_server(change_over)
         if self._is_join and not instance.unfinished.exists():
             self._partners.follow(self._options.server, has_unit=has_unit)
-            status = self._wait(_is_ready, READY_TIMEOUT_S) if _is_ready(status) else status
+            status = self._instance.wait(_is_ready, READY_TIMEOUT_S) if _is_ready(status) else status
         settings = load(instance.config)
         link = read_link(settings[schema.CLIENT_INTERFACES][0])
         if status["health"] != FAILING and settings[schema.AUTO_INTERFACES]:
-            status = self._wait(self._has_found_interfaces, INTERFACES_TIMEOUT_S)
+            status = self._instance.wait(self._has_found_interfaces, INTERFACES_TIMEOUT_S)
         for text in summary.held_back(status):
             self._dialogue.warn(text)
         if status["health"] != FAILING and summary.lacks_policy(status):
             self._dialogue.warn("a further client interface has no subnet, and is not served; see ddhcpctl status")
-        if is_rotating := summary.is_rotating(status):
+        if summary.is_rotating(status):
+            self.offers_join = False
             self._dialogue.warn("no server can join until the key is rotated; for the next step, run: ddhcp rotate-key")
         result = summary.collect(instance, settings, link, status, has_unit=has_unit)
         result["check"] = self._check() if result["serving"] else None
         result["missing"] = self._partners.missing()
         result["import"] = change_over.result if change_over is not None else None
-        if self._options.json:
-            print(json.dumps(result | {"warnings": self._dialogue.warnings}, indent=2))
-        else:
-            print(summary.text(result, with_join_command=not (self._is_join or is_rotating)))
-        return 0 if result["serving"] else 1
+        return result
 
     def _start(self, before_start: Callable[[], None] = lambda: None) -> tuple[bool, replies.Status]:
         """Set the server up and start it. Returns whether systemd runs the server, and its status."""
@@ -240,7 +247,7 @@ class _Setup:
         def has_any(status: replies.Status) -> bool:
             return bool(status["config"]["entries"]) or not summary.lacks_policy(status)
 
-        return not has_any(self._wait(has_any, PEERS_TIMEOUT_S))
+        return not has_any(self._instance.wait(has_any, PEERS_TIMEOUT_S))
 
     def _confirm_key(self, secret: bytes | None) -> None:
         instance, key_file = self._instance, load(self._instance.config)[schema.KEY_FILE]
@@ -268,7 +275,7 @@ class _Setup:
     def _prepare(self, secret: bytes | None) -> bool:
         """Write the files, and take over from an earlier daemon. Returns whether systemd runs the server."""
         instance, dialogue = self._instance, self._dialogue
-        nearby = self._interface_towards_server() if self._is_join else None
+        nearby = interface_towards(self._options.server) if self._is_join else None
         link, *_ = self._links = self._choose_links(nearby)
         earlier = find_predecessor(instance, self._links)
         if earlier.peers and not self._is_join:
@@ -310,21 +317,6 @@ class _Setup:
             dialogue.say(f"Took over the leases and reservations of {earlier.store}.")
         write_file(instance.config, _as_file(local))
         return has_unit
-
-    def _interface_towards_server(self) -> str | None:
-        """Return the interface that shares a link with the server to join, if any."""
-        server = self._options.server
-        try:
-            found = sorted(
-                {ip_address(each[4][0]) for each in socket.getaddrinfo(server, None)}, key=lambda x: x.version
-            )
-        except (OSError, UnicodeError):
-            raise StartError(
-                "SERVER is neither an address nor a known host name; write: ddhcp join SERVER TOKEN"
-            ) from None
-        if interface_with_address(found[0].packed) is not None:
-            raise StartError(f"{server} is this machine; run `ddhcp join` on the further server")
-        return interface_on_link_with(found[0]) if isinstance(found[0], IPv4Address) else None
 
     def _choose_links(self, nearby: str | None) -> list[Link]:
         options = self._options
@@ -369,6 +361,8 @@ class _Setup:
         except StartError as error:
             self._dialogue.warn(f"there is no dashboard: {error}, and then run `ddhcp init --http`")
         values |= earlier.settings
+        if self._is_join and instance.unfinished.exists() and not instance.file("toml.old").exists():
+            values.pop(schema.PEERS.key, None)  # the failed run may have had a wrong SERVER
         values.pop(schema.DAEMONIZE.key, None)  # the unit runs it in the foreground
         cable = get_interface(options.server_interface or nearby or "")
         is_multicast_enough = cable is not None and cable.link_local is not None
@@ -400,12 +394,8 @@ class _Setup:
         shared = document.read(policy, "the shared configuration", lambda values: True).values  # validated before
         if self._export is not None:
             require_no_other_server(local, shared, dialogue, is_accepted=self._options.yes)
-        elif problem := other_server_problem(served_interfaces(local, shared), dialogue):
-            dialogue.warn(
-                f"{problem}. Switch it off, or both may lease the same address. If it is ddhcp, run `ddhcp init` "
-                "there, and here the command that it prints."
-            )
-            dialogue.confirm("Start anyway?")
+        else:
+            confirm_other_servers(served_interfaces(local, shared), dialogue)
 
     def _write_secrets(self, local: Mapping[str, object], secret: bytes | None) -> None:
         key_file = Path(str(local[schema.KEY_FILE.key]))
@@ -430,7 +420,7 @@ class _Setup:
             else:
                 self._dialogue.say("Waiting for the shared configuration ...")
                 timeout_s = getattr(self._options, "timeout", READY_TIMEOUT_S)
-                if not self._has_policy(status := self._wait(self._has_policy, timeout_s)):
+                if not self._has_policy(status := self._instance.wait(self._has_policy, timeout_s)):
                     self._dialogue.warn(
                         "no server has answered. Check that the first one runs, that the token is its own, and that "
                         "both firewalls let UDP ports 1234 to 1236 pass. This server keeps trying."
@@ -439,7 +429,7 @@ class _Setup:
             for link in links:
                 self._add_own_network(link)
             instance.unfinished.unlink()
-        return self._wait(_is_ready, READY_TIMEOUT_S)
+        return self._instance.wait(_is_ready, READY_TIMEOUT_S)
 
     def _has_policy(self, status: replies.Status) -> bool:
         """Return whether the shared configuration names addresses, even if none in this server's network."""
@@ -471,9 +461,3 @@ class _Setup:
         subnets = self._instance.daemon.ask(commands.SUBNETS)["subnets"]
         unserved = [IPv4Network(subnet["network"]) for subnet in subnets if not subnet["interfaces"]]
         return bool(summary.held_back(status)) or not any(address in each for each in unserved for address in own)
-
-    def _wait(self, condition: Callable[[replies.Status], bool], timeout_s: float) -> replies.Status:
-        until = time.monotonic() + timeout_s
-        while not condition(status := self._instance.daemon.ask(commands.STATUS)) and time.monotonic() < until:
-            time.sleep(_POLL_S)
-        return status

@@ -1,106 +1,196 @@
 """``ddhcp container``: runs ``init`` or ``join`` as the environment says, and then becomes the daemon.
 
+At a later start, a variable that has changed is applied, or the log says what to do. An unchanged one is never applied
+again, so it undoes no edit.
+
 The set-up starts a daemon in the background, as on any machine without systemd. That one is stopped afterwards: only
 the container's main process is supervised, logged and stopped cleanly by the engine.
 """
 
 from __future__ import annotations
 
+import argparse
 import contextlib
-import hashlib
-import io
 import os
-import shlex
 import sys
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator
 from typing import NoReturn
 
 from ..console.errors import StartError
+from ..ctl.connection import CtlError
+from ..ctl.daemon_client import Object
+from ..daemon.links.interfaces import get_interface
+from ..settings import schema
+from . import summary
+from .arguments import build_parser
+from .corrections import Corrections
 from .dialogue import Dialogue
 from .host import read_link
-from .instance import Instance, write_file
-from .server_search import other_server_problem
+from .instance import Instance
+from .variables import FLAGS, JOIN, NOTIFY, Applied, Variables, spelled
 
 RETRY_S = 5.0  # before a failed set-up ends the container, since Podman restarts it without a pause
-_FIRST_SERVER = {"DDHCP_RANGE": "--range", "DDHCP_ROUTER": "--router", "DDHCP_DNS": "--dns"}
-_SECRET_VARIABLES = ("DDHCP_JOIN", "DDHCP_NOTIFY")
+_REFUSAL = f"stopped by the warning above; to join a running ddhcp, set {JOIN}; to go on anyway, add --yes to {FLAGS}"
+_JOINING = {"server", "token"}
+_FIRST_SERVER_ONLY = {"router", "dns", "lease_time", "history", "ipv6", "domain", "old_files", "address"}
+_EMPTY_VOLUME_ONLY = {"old_files", "address"}
+_CERTIFICATE = {"tls_cert", "tls_key"}
+_CORRECTIONS = (  # first those without which the daemon may not start
+    ({"server_interface"}, Corrections.set_server_interface),
+    (_JOINING, Corrections.set_joined_server),
+    ({"client_interface"}, Corrections.set_client_interfaces),
+    ({"range"}, Corrections.set_ranges),
+    ({"router"}, Corrections.set_routers),
+    ({"dns"}, Corrections.set_dns_servers),
+    ({"lease_time"}, Corrections.set_lease_time),
+)
+_NOT_FOR_LATER_INIT = _EMPTY_VOLUME_ONLY.union(*(names for names, _ in _CORRECTIONS))
 
-SetUp = Callable[[Sequence[str]], int]
+SetUp = Callable[[argparse.Namespace, Dialogue], Object]
 
 
 def run_container(instance: Instance, set_up: SetUp) -> NoReturn:
-    """Run the command. ``set_up`` executes a command line of ``init`` or ``join``. Raises :class:`StartError`."""
-    variables = dict(os.environ)
-    for name in _SECRET_VARIABLES:  # hooks inherit the environment
+    """Run the command. ``set_up`` executes ``init`` or ``join``. Raises :class:`StartError`."""
+    variables = Variables(os.environ, instance)
+    for name in (JOIN, NOTIFY, FLAGS):  # they may have secrets, and hooks inherit the environment
         os.environ.pop(name, None)
     instance.container_mark.unlink(missing_ok=True)
     try:
-        _apply(instance, variables, set_up)
-    except StartError as error:
-        if not _is_set_up(instance):
-            time.sleep(RETRY_S)
-            raise
-        print(f"ddhcp: warning: the variables were not applied: {error}", file=sys.stderr)
+        ContainerStart(instance, variables, set_up).run()
+    except (StartError, CtlError, OSError):
+        time.sleep(RETRY_S)
+        raise
     print("ddhcp: set up; `ddhcp init` in this container prints the tokens", file=sys.stderr, flush=True)
     instance.become_daemon()
 
 
-def _is_set_up(instance: Instance) -> bool:
-    return instance.config.exists() and not instance.unfinished.exists()
+class ContainerStart:
+    """What one start does before the daemon runs."""
 
+    def __init__(self, instance: Instance, variables: Variables, set_up: SetUp) -> None:
+        self._instance = instance
+        self._variables = variables
+        self._options = variables.options
+        self._set_up = set_up
+        self._given = variables.digests()
+        self._applied = Applied(instance)
+        self._dialogue = Dialogue(is_interactive=False, refusal="" if self._options.yes else _REFUSAL)
+        self._corrections = Corrections(self._options, instance, self._dialogue)
 
-def _apply(instance: Instance, variables: Mapping[str, str], set_up: SetUp) -> None:
-    """Run the set-up at the first start, and after a change of the flags that a later ``init`` applies."""
-    flags = later_flags(variables)
-    applied = instance.file("applied")
-    digest = hashlib.sha256(repr(flags).encode()).hexdigest().encode()
-    if not _is_set_up(instance):
-        command = first_command(variables)
-        if command[0] == "init":
-            _require_no_other_server(_words(variables, "DDHCP_INTERFACE"))
-    elif flags and not (applied.exists() and applied.read_bytes() == digest):
-        command = ["init"]  # also on a further server, whose join token may have been rotated
-    else:
-        return
-    try:
-        with contextlib.redirect_stdout(io.StringIO()):  # the summary has the tokens, which no log should keep
-            set_up([*command, *flags, "--yes", f"--instance={instance.name}"])
-    finally:
-        instance.stop(instance.store, has_unit=False)
-    if not _is_set_up(instance):
-        raise StartError("the set-up is not finished; it is repeated at the container's next start")
-    write_file(applied, digest)
+    def run(self) -> None:
+        """Apply the variables. Once the server is set up, a variable that fails is only a warning."""
+        try:
+            if self._is_set_up():
+                with self._warning_of_failure("the variables"):
+                    self._apply_changes()
+            else:
+                self._set_up_first()
+        finally:
+            if self._instance.status() is not None:
+                self._instance.stop(self._instance.current_store(), has_unit=False)
 
+    def _is_set_up(self) -> bool:
+        return self._instance.config.exists() and not self._instance.unfinished.exists()
 
-def first_command(variables: Mapping[str, str]) -> list[str]:
-    """Return the arguments that only the first start needs. Raises :class:`StartError`."""
-    interfaces = [f"--client-interface={each}" for each in _words(variables, "DDHCP_INTERFACE")]
-    if not interfaces:
-        raise StartError("set DDHCP_INTERFACE to the host's interface to serve, such as eth0")
-    if joined := variables.get("DDHCP_JOIN", "").strip().removeprefix("ddhcp join").split():
-        if len(joined) < 2:
-            raise StartError("DDHCP_JOIN needs an address and the join token; `ddhcp init` on that server prints both")
-        return ["join", *joined, *interfaces]
-    policy = [f"{flag}={each}" for name, flag in _FIRST_SERVER.items() for each in _words(variables, name)]
-    return ["init", *interfaces, *policy]
+    def _run_command(self, options: argparse.Namespace) -> None:
+        print(summary.for_log(self._set_up(options, self._dialogue)), file=sys.stderr)
 
+    def _set_up_first(self) -> None:
+        options = self._options
+        if self._variables.errors:
+            raise StartError("\n".join(self._variables.errors))
+        if not options.client_interface:  # or a forgotten .env would start a DHCP server
+            raise StartError("set DDHCP_INTERFACE to the host's interface to serve, such as eth0")
+        if self._instance.config.exists():  # from a start that failed
+            self._corrections.rename_interfaces()
+        if options.command == "join":
+            self._leave_policy_to_partners()
+        self._run_command(options)
+        if not self._is_set_up():
+            raise StartError("the set-up is not finished; it is repeated at the container's next start")
+        self._applied.note(self._given, self._given)
 
-def later_flags(variables: Mapping[str, str]) -> list[str]:
-    """Return the arguments that any start may apply. Raises :class:`StartError`."""
-    try:
-        flags = shlex.split(variables.get("DDHCP_FLAGS", ""))
-    except ValueError:
-        raise StartError("DDHCP_FLAGS has an open quotation; write the flags as in a shell") from None
-    return [*flags, *(f"--notify={url}" for url in variables.get("DDHCP_NOTIFY", "").split())]
+    def _leave_policy_to_partners(self) -> None:
+        """A further server may have a copy of the first one's variables. Keep what concerns this server."""
+        options = self._options
+        networks = [read_link(name).network for name in options.client_interface]
+        options.range = [each for each in options.range or () if any(each.first in network for network in networks)]
+        options.answer_dns = options.answer_dns or bool(options.domain)
+        if ignored := [name for name in (*_FIRST_SERVER_ONLY, "range") if name in self._given]:
+            self._dialogue.say(f"The other servers' shared configuration takes precedence over {spelled(ignored)}.")
+        vars(options).update(dict.fromkeys(_FIRST_SERVER_ONLY))
 
+    def _apply_changes(self) -> None:
+        for error in self._variables.errors:
+            self._dialogue.warn(f"ignored {error}")
+        if not self._applied.is_known:
+            self._adopt_volume()
+        changed = {name for name, digest in self._given.items() if self._applied.digests.get(name) != digest}
+        for names, correct in _CORRECTIONS:
+            if names & changed:
+                with self._applying(names):
+                    correct(self._corrections)
+        if unusable := changed & _EMPTY_VOLUME_ONLY:
+            self._dialogue.warn(f"only an empty volume takes {spelled(unusable)}; remove the flag, or the volume.")
+        if later := changed - _NOT_FOR_LATER_INIT:
+            with self._applying(later):
+                self._init_again(later)
+        elif self._instance.status() is not None:
+            self._init_again(set())  # for its check of the corrections
+        if not self._variables.errors:  # the flags of an invalid variable only seem to be removed
+            self._report_removed()
+        for name in self._missing_interfaces():
+            self._dialogue.warn(f"the host has no interface {name}. If it was renamed, correct DDHCP_INTERFACE.")
 
-def _words(variables: Mapping[str, str], name: str) -> list[str]:
-    return variables.get(name, "").replace(",", " ").split()
+    def _missing_interfaces(self) -> list[str]:
+        return [name for name in self._instance.settings()[schema.CLIENT_INTERFACES] if get_interface(name) is None]
 
+    def _adopt_volume(self) -> None:
+        """A volume of version 0.7, or one restored from another machine, does not tell which variables have changed."""
+        unknown = self._given.keys() & _NOT_FOR_LATER_INIT
+        if self._missing_interfaces():
+            unknown -= {"client_interface", "server_interface"}
+        if unknown:
+            self._dialogue.say(
+                f"This volume has no record of {spelled(unknown)}, so only later changes of them are applied. If you "
+                f"have just changed one, make that change in the dashboard or in {self._instance.config}."
+            )
+        if self._variables.were_applied_by_0_7(self._instance):
+            unknown |= self._given.keys() - _NOT_FOR_LATER_INIT
+        self._applied.note(unknown, self._given)
 
-def _require_no_other_server(names: list[str]) -> None:
-    """Nobody would read a warning. A first server whose volume is lost would lease its partner's addresses again."""
-    interfaces = [read_link(name).interface for name in names]
-    if problem := other_server_problem(interfaces, Dialogue(is_interactive=False)):
-        raise StartError(f"{problem}; switch it off, or set DDHCP_JOIN if it is ddhcp")
+    def _init_again(self, names: set[str]) -> None:
+        """Run ``init`` with only these flags; also on a further server, whose join token may have been rotated."""
+        if names & _CERTIFICATE:
+            names = names | _CERTIFICATE
+        if "http" in names:
+            self._corrections.set_dashboard_address()
+        options = build_parser().parse_args(["init", f"--instance={self._instance.name}"])
+        vars(options).update({name: getattr(self._options, name) for name in names})
+        self._run_command(options)
+
+    def _report_removed(self) -> None:
+        removed = self._applied.digests.keys() - self._given.keys()
+        if settings := removed - _JOINING - _EMPTY_VOLUME_ONLY:
+            self._dialogue.warn(
+                f"removing {spelled(settings)} changes nothing. Give another value, or edit the setting in the "
+                f"dashboard or in {self._instance.config}."
+            )
+        if removed:
+            self._applied.note(removed, self._given)
+
+    @contextlib.contextmanager
+    def _applying(self, names: Collection[str]) -> Iterator[None]:
+        """Record the flags if the block succeeds. Otherwise the next start tries them again."""
+        self._dialogue.say(f"Applying {spelled(names)} ...")
+        with self._warning_of_failure(spelled(names)):
+            yield
+            self._applied.note(names, self._given)
+
+    @contextlib.contextmanager
+    def _warning_of_failure(self, subject: str) -> Iterator[None]:
+        try:
+            yield
+        except (StartError, CtlError, OSError) as error:
+            self._dialogue.warn(f"could not apply {subject}: {error}")

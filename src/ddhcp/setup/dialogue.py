@@ -15,9 +15,13 @@ _COLUMNS = 79
 
 
 class Dialogue:
-    """Talks to the operator. Unless ``is_interactive``, every question gets its default."""
+    """Talks to the operator. Unless ``is_interactive``, every question gets its default.
 
-    def __init__(self, *, is_interactive: bool) -> None:
+    ``refusal``: the error with which each confirmation fails, where nobody would read a warning in time.
+    """
+
+    def __init__(self, *, is_interactive: bool, refusal: str = "") -> None:
+        self._refusal = refusal
         self.is_interactive = is_interactive
         self.warnings: list[str] = []
 
@@ -46,5 +50,7 @@ class Dialogue:
 
     def confirm(self, question: str) -> None:
         """Raise :class:`StartError` if the operator declines."""
+        if self._refusal:
+            raise StartError(self._refusal)
         if self.is_interactive and not self.ask(f"{question} (yes or no)", "no", str.lower).startswith("y"):
             raise StartError("cancelled; nothing was changed")

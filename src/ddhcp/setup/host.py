@@ -7,12 +7,18 @@ import socket
 import struct
 from collections.abc import Sequence
 from dataclasses import dataclass
-from ipaddress import IPv4Address, IPv4Interface, IPv4Network
+from ipaddress import IPv4Address, IPv4Interface, IPv4Network, ip_address
 
 from ..console.errors import StartError
 from ..daemon.core_config import UNNUMBERED
 from ..daemon.links.host_network import default_gateway, detect_network_defaults
-from ..daemon.links.interfaces import Interface, NetlinkClient, get_interface, interfaces_with_ipv4
+from ..daemon.links.interfaces import (
+    Interface,
+    NetlinkClient,
+    get_interface,
+    interface_with_address,
+    interfaces_with_ipv4,
+)
 from ..daemon.links.resolvers import offers_recursion
 from ..daemon.links.routes import route_to
 
@@ -71,6 +77,17 @@ def candidate_interfaces() -> list[Interface]:
         if each.is_up and any(each.mac) and each.ipv4 is not None and each.ipv4[1] < UNNUMBERED
     ]
     return sorted(found, key=lambda each: (not default_gateway(each.index), each.name))
+
+
+def interface_towards(server: str) -> str | None:
+    """Return the interface that shares a link with the server to join, if any. Raises :class:`StartError`."""
+    try:
+        address = min((ip_address(each[4][0]) for each in socket.getaddrinfo(server, None)), key=lambda x: x.version)
+    except (OSError, UnicodeError):
+        raise StartError("SERVER is neither an address nor a known host name; write: ddhcp join SERVER TOKEN") from None
+    if interface_with_address(address.packed) is not None:
+        raise StartError(f"{server} is this machine; run `ddhcp join` on the further server")
+    return interface_on_link_with(address) if isinstance(address, IPv4Address) else None
 
 
 def interface_on_link_with(address: IPv4Address) -> str | None:

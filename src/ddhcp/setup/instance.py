@@ -32,8 +32,9 @@ from ..system.durable_files import make_directory, replacing
 if TYPE_CHECKING:
     from ..control_protocol import replies
 
+READY_TIMEOUT_S = 30.0  # a new node learns and claims for about five seconds
 STOP_TIMEOUT_S = 30.0  # twice what the unit allows
-_POLL_S = 0.1
+_POLL_S = 0.2
 _READ_BY_SERVICE = ("toml", "key", "token", "crt", "crt-key", "notify")
 _PACKAGES = str(Path(__file__).resolve().parents[2])
 _CREDENTIALS = struct.Struct("3i")  # struct ucred: process, user and group
@@ -108,6 +109,13 @@ class Instance:
             return self.daemon.ask(commands.STATUS)
         except CtlError:
             return None
+
+    def wait(self, condition: Callable[[replies.Status], bool], timeout_s: float) -> replies.Status:
+        """Return the daemon's status once it meets the condition, or the time is up. Raises ``CtlError``."""
+        until = time.monotonic() + timeout_s
+        while not condition(status := self.daemon.ask(commands.STATUS)) and time.monotonic() < until:
+            time.sleep(_POLL_S)
+        return status
 
     def check(self) -> None:
         """Raise :class:`StartError` if ``ddhcp --check-config`` finds that the daemon would not start."""

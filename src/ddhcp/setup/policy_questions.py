@@ -27,11 +27,11 @@ def choose_policy(
     is_new, by_network = first_policy.is_blank(earlier.policy), dict[object, Link]()
     for link in links:
         by_network.setdefault(link.network, link)
-    served = [_given(options, link) for link in by_network.values()]
+    served = [given_for(options, link) for link in by_network.values()]
     servers, lease_time, domain = options.dns, options.lease_time, options.domain
     if is_new:
         leased = leased_span(earlier.store) if earlier.store else ()
-        served = [_completed(each, by_network[each.network], leased, dialogue) for each in served]
+        served = [completed(each, by_network[each.network], leased, dialogue) for each in served]
         if not servers:
             usual = choose_resolvers(links[0], served[0].routers)
             servers = dialogue.ask("DNS servers", ", ".join(map(str, usual)), addresses)
@@ -65,12 +65,15 @@ def _read_history(answer: str) -> str:
     return USUAL_HISTORY if answer.lower() in ("y", "yes") else retention(answer)
 
 
-def _given(options: argparse.Namespace, link: Link) -> Served:
+def given_for(options: argparse.Namespace, link: Link) -> Served:
+    """Return the ranges and routers among the flags that belong to an interface's network."""
     ranges = [each for each in options.range or () if each.first in link.network]
     return Served(link.network, ranges, [each for each in options.router or () if each in link.network])
 
 
-def _completed(given: Served, link: Link, leased: Sequence[int], dialogue: Dialogue) -> Served:
+def completed(given: Served, link: Link, leased: Sequence[int], dialogue: Dialogue) -> Served:
+    """Ask for the range and the router that the flags leave open."""
+
     def read_range(text: str) -> list[AddressRange]:
         first_policy.require_within([link.network], found := [RANGE.parse(text)], ())
         return found

@@ -41,3 +41,13 @@ def other_server_problem(interfaces: Sequence[Interface], dialogue: Dialogue) ->
     """Say which other servers answer; "" if none does."""
     found = ", ".join(f"on {name}: {server}" for name, server in answering_servers(interfaces, dialogue))
     return found and f"another DHCP server answers {found}"
+
+
+def confirm_other_servers(interfaces: Sequence[Interface], dialogue: Dialogue) -> None:
+    """If another server answers, warn and ask whether to go on. Raises :class:`StartError`."""
+    if problem := other_server_problem(interfaces, dialogue):
+        dialogue.warn(
+            f"{problem}. Switch it off, or both may lease the same address. If it is ddhcp, run `ddhcp init` "
+            "there, and here the command that it prints."
+        )
+        dialogue.confirm("Start anyway?")

@@ -113,6 +113,12 @@ def _missing_lines(servers: list[str]) -> list[str]:
     return ["", textwrap.fill(paragraph, _COLUMNS, break_on_hyphens=False), "", *remedies]
 
 
+def for_log(result: Object) -> str:
+    """Format the result without its tokens."""
+    dashboard = result["dashboard"] and result["dashboard"].partition("#")[0]
+    return text(result | {"dashboard": dashboard}, with_join_command=False)
+
+
 def text(result: Object, *, with_join_command: bool) -> str:
     """Format the result for people. Addresses and commands stay on one line each, for copying."""
     ranges = f" ({', '.join(result['ranges'])})" if result["ranges"] else ""

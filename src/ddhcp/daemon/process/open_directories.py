@@ -17,7 +17,7 @@ def open_directory_warnings(settings: Settings) -> list[str]:
     # A setting may name a directory of keys, or a link into another directory.
     candidates = {each for path in paths for each in (path, path.parent, Path(os.path.realpath(path)).parent)}
     return [
-        f"Other users can write to {each}, and so replace this server's files. Run: chmod go-w {quote(str(each))}"
+        f"Other users can write to a directory with this server's files. Run: chmod go-w {quote(str(each))}"
         for each in sorted(filter(_is_open, candidates))
     ]
 

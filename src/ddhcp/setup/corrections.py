@@ -1,0 +1,158 @@
+"""Apply the flags that a later ``ddhcp init`` leaves alone.
+
+That command cannot tell a corrected flag from a repeated one, which would undo the edits since. A container can.
+"""
+
+from __future__ import annotations
+
+import argparse
+from collections.abc import Sequence
+from ipaddress import IPv4Network
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from ..console.errors import StartError
+from ..control_protocol import commands
+from ..ctl import join_token
+from ..ctl.change_report import consequences
+from ..ctl.formatting import safe
+from ..daemon.links.interfaces import get_interface
+from ..daemon.process.swarm_keys import signing_secret
+from ..settings import schema
+from ..settings.toml_syntax import decode
+from ..store import stored_files
+from . import first_policy, local_file, switches
+from .dialogue import Dialogue
+from .host import Link, candidate_interfaces, interface_towards, read_link
+from .instance import READY_TIMEOUT_S, Instance, rewrite_file
+from .policy_questions import completed, given_for
+from .server_search import confirm_other_servers
+
+if TYPE_CHECKING:
+    from ..control_protocol import replies
+
+
+class Corrections:
+    """Each public method applies one flag, and can be repeated. Raises :class:`StartError`, ``CtlError`` or OSError."""
+
+    def __init__(self, options: argparse.Namespace, instance: Instance, dialogue: Dialogue) -> None:
+        self._options = options
+        self._instance = instance
+        self._dialogue = dialogue
+
+    # --- the server's own file, before the daemon starts ------------------------------------------
+
+    def set_server_interface(self) -> None:
+        """Apply ``-i``."""
+        name = self._options.server_interface
+        if get_interface(name) is None:
+            raise StartError(f"there is no interface {name!r}; `ip link` on the host lists them")
+        local_file.set_values(self._instance, {schema.SERVER_INTERFACE.key: name})
+
+    def set_joined_server(self) -> None:
+        """Apply the arguments of ``join``. Only a partner in another location is found by its address."""
+        server = self._options.server
+        settings = self._instance.settings()
+        if join_token.decode(self._options.token) != signing_secret(Path(str(settings[schema.KEY_FILE]))):
+            raise StartError(
+                "this server has another key. If it works with its partners, remove the variable. If it has missed a "
+                "rotation, run `ddhcp rotate-key --force TOKEN` in the container. To discard its leases and join "
+                "other servers, delete the volume"
+            )
+        if server not in settings[schema.PEERS] and interface_towards(server) is None:
+            peers = [*settings[schema.PEERS], server]
+            local_file.set_values(self._instance, {schema.PEERS.key: peers})
+            self._dialogue.say(f"swarm.peers in {settings.file} is now {', '.join(peers)}. Remove any outdated one.")
+
+    def rename_interfaces(self) -> None:
+        """Put the interfaces of ``-c`` wherever the file names those that they replace."""
+        instance = self._instance
+        settings = instance.settings()
+        old = settings[schema.CLIENT_INTERFACES]
+        new = [read_link(name).interface.name for name in dict.fromkeys(self._options.client_interface)]
+        added = (name for name in new if name not in old)
+        successors = {name: next(added, new[0]) for name in old if name not in new}
+        values: dict[str, object] = {schema.CLIENT_INTERFACES.key: new}
+        cable = settings[schema.SERVER_INTERFACE]
+        still_works = cable in [each.name for each in candidate_interfaces()]
+        has_partner = stored_files.PARTNER.beside(instance.current_store()).exists()
+        if cable in successors and (cable == self._options.server_interface or (still_works and has_partner)):
+            values[schema.SERVER_INTERFACE.key] = cable
+            self._dialogue.say(f"The servers still reach each other on {cable}. To change that, put -i in DDHCP_FLAGS.")
+        text = local_file.with_interfaces_renamed(decode(instance.config.read_bytes()), successors)
+        rewrite_file(instance.config, local_file.with_values(text, values, settings.file).encode())
+
+    # --- with a running daemon --------------------------------------------------------------------
+
+    def set_client_interfaces(self) -> None:
+        """Apply ``-c``."""
+        old = self._instance.settings()[schema.CLIENT_INTERFACES]
+        self.rename_interfaces()
+        links = self._start()
+        self._add_missing_subnets(links)
+        unnamed = {each.name for each in candidate_interfaces()} - {link.interface.name for link in links}
+        for name in sorted(unnamed.intersection(old)):
+            if self._instance.settings()[schema.AUTO_INTERFACES]:
+                self._dialogue.warn(
+                    f"{name} is served as long as it has a subnet. To end that on all servers: ddhcpctl config remove "
+                    f"subnet {read_link(name).network}"
+                )
+
+    def set_dashboard_address(self) -> None:
+        """Apply the value of ``--http`` to a server that has a dashboard."""
+        address = switches.dashboard_address(self._options)
+        if address and self._instance.settings()[schema.HTTP_LISTEN] not in (None, address):
+            switches.restart_with(self._instance, {schema.HTTP_LISTEN.key: address}, has_unit=False)
+
+    def set_ranges(self) -> None:
+        """Apply ``--range``."""
+        links = self._start()
+        first_policy.require_within([link.network for link in links], self._options.range, ())
+        self._add_missing_subnets(links)
+        for link in links:
+            self._set_subnet(link, ranges=given_for(self._options, link).ranges)
+
+    def set_routers(self) -> None:
+        """Apply ``--router``."""
+        links = self._start()
+        first_policy.require_within([link.network for link in links], (), self._options.router)
+        self._add_missing_subnets(links)
+        for link in links:
+            self._set_subnet(link, routers=given_for(self._options, link).routers)
+
+    def set_dns_servers(self) -> None:
+        """Apply ``--dns``."""
+        self._set_global(first_policy.DNS_SERVERS, [str(each) for each in self._options.dns])
+
+    def set_lease_time(self) -> None:
+        """Apply ``--lease-time``."""
+        self._set_global(first_policy.LEASE_TIME, self._options.lease_time)
+
+    def _start(self) -> list[Link]:
+        """Start the daemon, let it fetch the edits that it has missed, and return its client interfaces."""
+        self._instance.start(has_unit=False)
+        self._instance.wait(lambda status: not status["learning"], READY_TIMEOUT_S)
+        return [read_link(name) for name in self._instance.settings()[schema.CLIENT_INTERFACES]]
+
+    def _add_missing_subnets(self, links: Sequence[Link]) -> None:
+        """Set up a network that is new to this server as ``init`` would."""
+        options = self._options
+        subnets = [IPv4Network(each["network"]) for each in self._instance.daemon.ask(commands.SUBNETS)["subnets"]]
+        for link in links:
+            if not any(link.address.ip in each for each in subnets):
+                first_policy.require_within([each.network for each in links], options.range or (), options.router or ())
+                confirm_other_servers([link.interface], self._dialogue)
+                served = completed(given_for(options, link), link, (), self._dialogue)
+                self._set_subnet(link, ranges=served.ranges, routers=served.routers)
+
+    def _set_subnet(self, link: Link, **fields: Sequence[object]) -> None:
+        if given := {name: [str(each) for each in values] for name, values in fields.items() if values}:
+            self._report(self._instance.daemon.ask(commands.SET_SUBNET, network=str(link.network), **given))
+
+    def _set_global(self, key: str, value: object) -> None:
+        self._start()
+        self._report(self._instance.daemon.ask(commands.CONFIG_SET, values={key: value}))
+
+    def _report(self, change: replies.Change) -> None:
+        for line in consequences(change, None):
+            self._dialogue.say(safe(line))
