@@ -441,10 +441,7 @@ class _Setup:
     def _add_own_network(self, link: Link) -> None:
         """Give the interface's network a subnet if the policy has none, so that the server answers relays there."""
         daemon, ranges = self._instance.daemon, [x for x in self._options.range or () if x.first in link.network]
-        if (
-            not summary.lacks_policy(status := daemon.ask(commands.STATUS))
-            or link.interface.name in status["client_interfaces"]
-        ):
+        if not summary.lacks_subnet(daemon.ask(commands.STATUS), link):
             if ranges and self._is_join:
                 self._dialogue.warn(f"--range was not applied: the shared configuration has {link.network} already.")
             return

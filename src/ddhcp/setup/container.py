@@ -193,4 +193,4 @@ class ContainerStart:
         try:
             yield
         except (StartError, CtlError, OSError) as error:
-            self._dialogue.warn(f"could not apply {subject}: {error}")
+            self._dialogue.warn(f"could not apply {subject}: {'; '.join(str(error).splitlines())}")

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import argparse
 from collections.abc import Sequence
-from ipaddress import IPv4Network
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -21,7 +20,7 @@ from ..daemon.process.swarm_keys import signing_secret
 from ..settings import schema
 from ..settings.toml_syntax import decode
 from ..store import stored_files
-from . import first_policy, local_file, switches
+from . import first_policy, local_file, summary, switches
 from .dialogue import Dialogue
 from .host import Link, candidate_interfaces, interface_towards, read_link
 from .instance import READY_TIMEOUT_S, Instance, rewrite_file
@@ -89,7 +88,6 @@ class Corrections:
         old = self._instance.settings()[schema.CLIENT_INTERFACES]
         self.rename_interfaces()
         links = self._start()
-        self._add_missing_subnets(links)
         unnamed = {each.name for each in candidate_interfaces()} - {link.interface.name for link in links}
         for name in sorted(unnamed.intersection(old)):
             if self._instance.settings()[schema.AUTO_INTERFACES]:
@@ -97,6 +95,7 @@ class Corrections:
                     f"{name} is served as long as it has a subnet. To end that on all servers: ddhcpctl config remove "
                     f"subnet {read_link(name).network}"
                 )
+        self._add_missing_subnets(links)
 
     def set_dashboard_address(self) -> None:
         """Apply the value of ``--http`` to a server that has a dashboard."""
@@ -137,9 +136,9 @@ class Corrections:
     def _add_missing_subnets(self, links: Sequence[Link]) -> None:
         """Set up a network that is new to this server as ``init`` would."""
         options = self._options
-        subnets = [IPv4Network(each["network"]) for each in self._instance.daemon.ask(commands.SUBNETS)["subnets"]]
+        status = self._instance.daemon.ask(commands.STATUS)
         for link in links:
-            if not any(link.address.ip in each for each in subnets):
+            if summary.lacks_subnet(status, link):
                 first_policy.require_within([each.network for each in links], options.range or (), options.router or ())
                 confirm_other_servers([link.interface], self._dialogue)
                 served = completed(given_for(options, link), link, (), self._dialogue)

@@ -36,6 +36,11 @@ def lacks_policy(status: replies.Status) -> bool:
     return any(problem["name"] == "policy-missing" for problem in status["problems"])
 
 
+def lacks_subnet(status: replies.Status, link: Link) -> bool:
+    """Return whether a daemon's status says that it waits for the subnet of this client interface."""
+    return lacks_policy(status) and link.interface.name not in status["client_interfaces"]
+
+
 def is_rotating(status: replies.Status) -> bool:
     """Return whether a daemon's status says that it has a new key, and may still sign with the former one."""
     return any(problem["name"] == "rotation-unfinished" for problem in status["problems"])

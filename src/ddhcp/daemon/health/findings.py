@@ -447,6 +447,12 @@ CHECK_FINDINGS: Final = (
         "Add a second one to `dns-servers`.",
     ),
     Finding(
+        "directory-writable",
+        "Directory open to others",
+        "Other users can write to a directory with a server's settings, secrets or leases.",
+        "Run `chmod go-w` on the directory, and inspect its files.",
+    ),
+    Finding(
         "not-checked",
         "Server not checked",
         "A server has just failed, or is older than version 0.5.",

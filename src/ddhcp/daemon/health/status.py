@@ -13,13 +13,14 @@ from ...core.views import PeerView
 from ..cluster.dispatcher import ClusterDispatcher
 from ..cluster.reports import Complaint, LocalSetting
 from ..logs.recent import RecentEvents
+from ..process.open_directories import open_directory_warnings
 from ..rows import address_text
 from .config_status import config_problems, config_status, rotation_problems
 from .daemon_checks import problems
 from .findings import FAILING
 from .local_settings import Tokens, describe, setting_problems
 from .muted import known_while_muted
-from .occurrences import Problem, worst_level
+from .occurrences import Problem, finding, worst_level
 from .own_address import own_address_problems
 from .redundancy import is_off, redundancy_problems, redundancy_status
 from .rivals import rival_problems
@@ -55,11 +56,15 @@ class Health:
         """The ``check`` command, which is imported at its first use."""
         from .check import Check
 
-        return Check(self._node, self._cluster.evidence, self.subnets, self.findings, self._clock)
+        return Check(self._node, self._cluster.evidence, self.subnets, self._findings_for_check, self._clock)
 
     def complaints(self) -> list[Complaint]:
         """Return the findings for another server's check."""
-        return [Complaint(x.name, x.level == FAILING, x.text, list(x.subnets)) for x in self.findings()]
+        return [Complaint(x.name, x.level == FAILING, x.text, list(x.subnets)) for x in self._findings_for_check()]
+
+    def _findings_for_check(self) -> list[Problem]:
+        warnings = open_directory_warnings(self._host.shared_config.effective.local)
+        return [*self.findings(), *(finding("directory-writable", text) for text in warnings)]
 
     def alert_urls(self) -> list[str]:
         """Return where alerts go. These are secrets."""
