@@ -171,7 +171,8 @@ def test_a_terminal_is_asked_only_before_clients_lose_their_addresses(server, an
     assert "cancelled" in server.ctl("config", "remove", "subnet", "2001:DB8:1:0::/64", status=2)
     answers("yes\n")
     output = server.ctl("config", "remove", "subnet", "2001:db8:1::/64")
-    assert "2 clients lose their addresses.\nApply on all servers? [y/N] Confirmed by 2 of 2" in output
+    assert "2 clients lose their addresses.\n  2001:db8:" in output
+    assert "\nApply on all servers? [y/N] Confirmed by 2 of 2" in output
     assert not server.node.config.policy.subnets6
 
 

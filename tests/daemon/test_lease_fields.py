@@ -41,7 +41,7 @@ WITHOUT_COLUMN = {
 # What one node knows about its own row and its replicas. Each node has its own values.
 OF_ONE_NODE = {"granted_s", "held_until", "allocator", "is_pending", "has_agreed", "stamp", "peer_stamps"}
 NOT_SHOWN = {*WITHOUT_COLUMN, *OF_ONE_NODE, "generation", "term_s", "relay_info", "fqdn_flags"}
-NOT_LISTED = NOT_SHOWN - {"fqdn_flags"}  # for peers
+NOT_LISTED = NOT_SHOWN - {"fqdn_flags", "relay_info"}  # for peers
 
 
 def distinct_values(kind: type) -> dict[str, object]:

@@ -748,14 +748,19 @@ class Override(TypedDict):
     value: str
 
 
-class Change(Difference, total=False):
+class Losses(TypedDict, total=False):
+    clients_affected: Annotated[Count, "Running leases whose address the change takes away"]
+    affected: Annotated[list[AffectedLease], "The first of those leases"]
+    clients_at_risk: Annotated[Count, "Further leases that may be lost, depending on what a lease does not record"]
+    at_risk: Annotated[list[AffectedLease], "The first of those leases"]
+
+
+class Change(Difference, Losses, total=False):
     superseded: Annotated[list[str], "Keys that a concurrent change overwrote"]
     nodes: Annotated[Confirmations, "Absent after a dry run"]
     warning: Annotated[str, "What of the change must wait, what helps, and the risks of a missing partner"]
     warnings: Annotated[list[str], "What the change makes worse for clients, and what of it has no effect"]
     overrides: Annotated[list[Override], "Entries whose own values take precedence over a changed global one"]
-    clients_affected: Annotated[Count, "Running leases whose address the change takes away"]
-    affected: Annotated[list[AffectedLease], "The first of those leases"]
 
 
 class ConfigApplied(Change, total=False):

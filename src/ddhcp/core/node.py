@@ -428,6 +428,12 @@ class Node:
         """Return the networks on the client links with their options."""
         return self._components.policies.networks()
 
+    def client_links(self) -> tuple[list[e.ClientLink], list[e.ClientLink6]]:
+        """Return the links on which this node serves DHCPv4, and those for DHCPv6."""
+        dhcp6 = self._components.dhcp6
+        links6 = [] if dhcp6 is None else list(dhcp6.links.links.values())
+        return list(self._components.policies.links.values()), links6
+
     def view(self) -> NodeView:
         """Return the node's id and its pool and block claim settings."""
         config, pool = self._context.config, self.subnets.pool

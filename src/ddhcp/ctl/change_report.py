@@ -52,13 +52,24 @@ def consequences(reply: replies.Change, limit: int | None) -> Iterator[str]:
         yield f"Kept {applied['kept']} subnet(s) or device(s): the file lists none. --prune removes them."
     yield from overrides(reply)
     yield from warnings(reply)
-    if count := clients_affected(reply):
+    yield from losses(reply)
+
+
+def losses(reply: replies.Change) -> Iterator[str]:
+    """Format the clients that lose their address, and those that may."""
+    if count := reply.get("clients_affected", 0):
         yield "1 client loses its address." if count == 1 else f"{count} clients lose their addresses."
+        yield from _leases(reply.get("affected", ()), count)
+    if count := reply.get("clients_at_risk", 0):
+        yield "1 client may lose its address." if count == 1 else f"{count} clients may lose their addresses."
+        yield from _leases(reply["at_risk"], count)
 
 
-def clients_affected(reply: replies.Change) -> int:
-    """Return how many clients lose their address; 0 if the daemon has not counted."""
-    return reply.get("clients_affected", 0)
+def _leases(named: Sequence[replies.AffectedLease], count: int) -> Iterator[str]:
+    for lease in named:
+        yield f"  {lease['address']:15}  {lease['client']}"
+    if named and count > len(named):
+        yield f"  ... and {count - len(named)} more"
 
 
 def warnings(reply: replies.Change) -> Iterator[str]:

@@ -12,7 +12,7 @@ from ..console.durations import duration
 from ..control_protocol import commands
 from ..control_protocol.client_ids import device_of, read_client_id, read_identifier
 from ..control_protocol.commands import Command, Reply
-from .change_report import confirmations, difference, print_lines, warnings
+from .change_report import confirmations, difference, losses, print_lines, warnings
 from .client_lookup import ClientLookup, reserved_device
 from .config_commands import change, read_input
 from .connection import CtlError
@@ -38,9 +38,9 @@ def _report(options: argparse.Namespace, reply: replies.Change, *lines: str) -> 
     if options.json:
         return reply
     if options.dry_run and reply.get("changes"):
-        print_lines(*difference(reply, None), _DRY_RUN)
+        print_lines(*difference(reply, None), *losses(reply), _DRY_RUN)
     else:
-        _say(options, reply, *lines, *confirmations(reply))
+        _say(options, reply, *lines, *losses(reply), *confirmations(reply))
     print_lines(*warnings(reply))
     return reply
 
@@ -105,6 +105,7 @@ def _reserve_host(daemon: Daemon, options: argparse.Namespace, client: ClientLoo
         address=address,
         subnet=options.subnet,
         device_name=client.name,
+        affected=True,
         limit=_listed(options),
         **settings,
     )
@@ -156,6 +157,7 @@ def _unreserve(daemon: Daemon, options: argparse.Namespace, client: ClientLookup
         mac=mac,
         address=address,
         subnet=options.subnet,
+        affected=True,
         limit=_listed(options),
     )
     return _report(options, reply, f"Removed the reservation of {client.address6 or mac}.")
@@ -200,7 +202,7 @@ def _import(daemon: Daemon, options: argparse.Namespace) -> Printed:
     from .spreadsheet import read_reservations
 
     sheet = read_reservations(read_input(options.file), options.file)
-    reply = change(daemon, options, commands.IMPORT_HOSTS, hosts=sheet.hosts)
+    reply = change(daemon, options, commands.IMPORT_HOSTS, hosts=sheet.hosts, affected=True)
     if sheet.ignored_columns and not options.json:
         print_lines(f"Columns left out: {', '.join(sheet.ignored_columns)}. See: ddhcpctl reserve --help")
     if sheet.ignored_rows and not options.json:
@@ -244,7 +246,7 @@ def deny(daemon: Daemon, options: argparse.Namespace) -> Printed:
         # The device may have shared its MAC address when it was denied.
         macs = (named,) if any(host["deny"] for host in daemon.reservations(named)["hosts"]) else macs
     command = commands.ALLOW if options.remove else commands.DENY
-    answers = [_ask(daemon, options, command, mac=mac, device_name=client.name) for mac in macs]
+    answers = [_ask(daemon, options, command, mac=mac, device_name=client.name, affected=True) for mac in macs]
     outcome = "is served again" if options.remove else "is denied: it gets no new lease and cannot renew"
     return _report(options, answers[-1], *(f"{mac} {outcome}." for mac in macs))
 

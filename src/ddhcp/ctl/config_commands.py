@@ -15,11 +15,11 @@ from ..control_protocol.commands import Command
 from ..control_protocol.protocol import MAX_REQUEST
 from .change_report import (
     MAX_CHANGES,
-    clients_affected,
     confirmations,
     confirming_nodes,
     consequences,
     log_entry,
+    losses,
     print_lines,
     summary,
     warnings,
@@ -114,7 +114,7 @@ def _confirmed_change(
     is_previewed = False
     if is_interactive(options):
         planned = _send(daemon, command, dry_run=True, **arguments)
-        if is_previewed := bool(clients_affected(planned) or any(warnings(planned))):
+        if is_previewed := any(losses(planned)) or any(warnings(planned)):
             print_lines(*consequences(planned, MAX_CHANGES))
             if ask("Apply on all servers? [y/N]") != "y":
                 raise CtlError("cancelled; nothing was changed")

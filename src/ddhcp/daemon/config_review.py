@@ -18,6 +18,7 @@ from ..core.clients.subnets.network_options import replaced_options
 from ..core.events import ClientLink, ClientLink6, ClientLink6Up, ClientLinkUp
 from ..core.inspection.prefix_pools import prefix_pool_faults
 from ..core.inspection.reach import SubnetReach, Told
+from ..core.policy import Policy
 from ..dhcp import option_name
 from ..settings import Entry, Settings, dhcp, schema
 from ..settings.config_warnings import config_warnings
@@ -187,7 +188,17 @@ def _added(
     """Compare two configurations, each with the reservations that matter."""
     found = _lines(*after, servers)
     known = set(_lines(*before, servers)) if found else set()
-    return [line for line in found if line not in known]
+    opened = _opened_subnets(before[0].config.policy, after[0].config.policy)
+    return [*opened, *(line for line in found if line not in known)]
+
+
+def _opened_subnets(before: Policy, after: Policy) -> Iterator[str]:
+    """Warn about a subnet that was reservations-only, and has no range to return to."""
+    closed = {each.network for each in before.subnets if not each.is_dynamic}
+    for subnet in after.subnets:
+        is_opened = subnet.is_dynamic and subnet.network in closed
+        if is_opened and not subnet.ranges and not any(each.first in subnet.network for each in after.ranges):
+            yield f"subnet {subnet.network}: all its addresses will be leased, also those of static hosts; set ranges"
 
 
 def _lines(effective: Effective, hosts: Sequence[Entry], servers: Servers) -> list[str]:

@@ -69,8 +69,15 @@ def hostname_text(hostname: bytes) -> str | None:
     return hostname.decode("utf-8", "backslashreplace") or None
 
 
+def mac_of(lease: StoredLease) -> bytes:
+    """Return the MAC address of a lease's client; b"" if DHCPv6 has not revealed it."""
+    return lease.chaddr[:ETHERNET_SIZE] if lease.address < FIRST_SLOT else lease.binding6.mac
+
+
 def holder_text(lease: StoredLease) -> str:
-    """Name the client of an IPv4 lease by its hardware address or, if it has none, by its identifier."""
+    """Name the client of a lease by its hardware address or, if it has none, by its identifier or DUID."""
+    if lease.address >= FIRST_SLOT:
+        return mac_text(lease.binding6.mac) or lease.binding6.duid.hex(":")
     hardware, client_id = keys.hardware(lease.identity, lease.chaddr)[1], keys.client_id(lease.identity)
     return (
         client_ids.id_text(client_id)

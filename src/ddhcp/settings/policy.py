@@ -24,6 +24,7 @@ from .setting import Entries, Entry, Problem, Setting, Settings
 from .value_types import did_you_mean
 
 T = TypeVar("T")
+_Subnet = TypeVar("_Subnet", core.Subnet, core.Subnet6)
 _Result = tuple[core.Policy | None, list[Problem]]
 
 _MAX_HINTS = 50  # each costs a comparison with every class
@@ -400,26 +401,26 @@ def _class(entry: Entry, assigned: set[str]) -> core.ClientClass:
 def _subnet(entry: Entry) -> core.Subnet:
     network = entry.get(dhcp.SUBNET_NETWORK)
     assert isinstance(network, IPv4Network)
-    return core.Subnet(
+    subnet = core.Subnet(
         network=_network(network),
         name=entry.get(dhcp.NAME) or "",
         ranges=_ranges(entry.get(dhcp.SUBNET_RANGES)),
         routers=_addresses(entry.get(dhcp.SUBNET_ROUTERS)),
         relays=_networks(entry.get(dhcp.SUBNET_RELAYS)),
-        is_dynamic=not entry.get(dhcp.SUBNET_RESERVATIONS_ONLY),
         only=entry.get(dhcp.SUBNET_ONLY),
         interface=entry.get(dhcp.SUBNET_INTERFACE) or "",
         profile=_profile(entry),
     )
+    return _as_switched(subnet, entry)
 
 
 def _subnet6(entry: Entry, settings: Settings) -> core.Subnet6:
     """Build an IPv6 subnet. Without ranges of its own, it gets the global ones that lie in it."""
-    network, is_dynamic = entry.get(dhcp.SUBNET_NETWORK), not entry.get(dhcp.SUBNET_RESERVATIONS_ONLY)
+    network = entry.get(dhcp.SUBNET_NETWORK)
     assert isinstance(network, IPv6Network)
     prefix, for_all, profile = _prefix(network), _ranges6(settings[dhcp.RANGES]), _profile(entry)
-    inherited = tuple(each for each in for_all if is_dynamic and each.first in prefix and each.last in prefix)
-    return core.Subnet6(
+    inherited = tuple(each for each in for_all if each.first in prefix and each.last in prefix)
+    subnet = core.Subnet6(
         network=prefix,
         name=entry.get(dhcp.NAME) or "",
         ranges=_ranges6(entry.get(dhcp.SUBNET_RANGES)) or inherited,
@@ -427,12 +428,17 @@ def _subnet6(entry: Entry, settings: Settings) -> core.Subnet6:
             core.PrefixPool(_prefix(x.prefix), x.length, x.only, x.within) for x in entry.get(dhcp.PREFIX_POOLS)
         ),
         relays=_prefixes(entry.get(dhcp.SUBNET_RELAYS)),
-        is_dynamic=is_dynamic,
         interface_ids=entry.get(dhcp.SUBNET_INTERFACE_ID),
         only=entry.get(dhcp.SUBNET_ONLY),
         interface=entry.get(dhcp.SUBNET_INTERFACE) or "",
         profile=replace(profile, options6={**_default_search_list(settings, profile.options), **profile.options6}),
     )
+    return _as_switched(subnet, entry)
+
+
+def _as_switched(subnet: _Subnet, entry: Entry) -> _Subnet:
+    """Apply ``reservations-only``. The subnet's ranges have been validated, and are unused until it is turned off."""
+    return replace(subnet, ranges=(), is_dynamic=False) if entry.get(dhcp.SUBNET_RESERVATIONS_ONLY) else subnet
 
 
 def _bytes(text: str | None) -> bytes | None:

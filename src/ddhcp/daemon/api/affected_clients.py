@@ -1,52 +1,38 @@
-"""Finds the running leases whose address a change of the shared configuration takes away."""
+"""Name the clients of all nodes whose address a change of the shared configuration takes away."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass
-from ipaddress import ip_network
+from collections.abc import Callable, Iterable, Sequence
+from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any, Final
 
-from ...core.policy import Reservation
-from ...dhcp import keys
-from ...primitives.identifiers import Address
+from ...core import dotted
+from ...core.inspection.lost_leases import LostLease, LostLeases
+from ...core.pool import FIRST_SLOT
+from ...core.records import StoredLease
 from ...settings import dhcp, schema
+from ..rows import holder_text, hostname_text, mac_of
 from ..runtime.deferred import Deferred, both, settled
 from ..shared_config.entries import DENY, TABLES
 from ..shared_config.records import IPV6
 from .applied_config import AppliedConfig
-from .arguments import Arguments
+from .client_list import ClientList
+from .reservation_list import label_apart, label_in
 
 if TYPE_CHECKING:
     from ...control_protocol import replies
 
-ROWS_PER_STEP: Final = 250  # about 2 ms of the main loop
-MAX_NAMED: Final = 20  # leases in an answer; the others are only counted
-_DECIDING_KEYS: Final = (DENY, schema.NETWORK_SETTING.key, dhcp.RANGES.key, *(f"{name} " for name in TABLES))
+ROWS_PER_STEP: Final = 500  # about 2 ms of the main loop
+MAX_NAMED: Final = 20  # leases of each kind in an answer; the others are only counted
+_DECIDING_KEYS: Final = (
+    DENY,
+    schema.NETWORK_SETTING.key,
+    dhcp.RANGES.key,
+    dhcp.RELAYS.key,
+    *(f"{name} " for name in TABLES),
+)
 
-Row = Mapping[str, Any]
-ListLeases = Callable[[Arguments], "replies.Leases | Deferred[replies.Leases]"]
 Background = Callable[[Callable[[], Any]], Deferred[Any]]
-
-
-@dataclass(frozen=True, slots=True)
-class Losses:
-    """The number of leases that will not be renewed, and the first of them."""
-
-    count: int = 0
-    named: tuple[replies.AffectedLease, ...] = ()
-
-    def __add__(self, other: Losses) -> Losses:
-        return Losses(self.count + other.count, (*self.named, *other.named)[:MAX_NAMED])
-
-    def added_to(self, answer: replies.Change) -> replies.Change:
-        """Return a change's answer with these leases."""
-        return {**answer, "clients_affected": self.count, "affected": list(self.named)}
-
-
-def _loss(row: Row) -> Losses:
-    client = row.get("label") or row["hostname"] or row["mac"] or row.get("duid")
-    return Losses(1, ({"address": row["address"], "client": client},))
 
 
 def may_take_addresses(keys: Iterable[str]) -> bool:
@@ -54,79 +40,83 @@ def may_take_addresses(keys: Iterable[str]) -> bool:
     return any(key.removeprefix(IPV6).startswith(_DECIDING_KEYS) for key in keys)
 
 
-class _Entitlement:
-    """What one configuration says about the holder of a lease."""
-
-    def __init__(self, applied: AppliedConfig) -> None:
-        self._applied = applied
-
-    def classes(self, row: Row) -> frozenset[str] | None:
-        """Return the classes that may have the lease's address, empty for all; None if its client may not."""
-        plan, policy = self._applied.plan, self._applied.policy
-        mac, address = bytes.fromhex((row["mac"] or "").replace(":", "")), self._address(row)
-        hosts = policy.hosts.with_mac(mac)
-        scope = None if address is None else plan.scope_at(address)
-        if address is None or scope is None or mac in policy.denied or any(host.deny for host in hosts):
-            return None
-        if (reservation := plan.reservation(address)) is not None:
-            return frozenset() if _is_for(reservation, mac, row) else None
-        has_other = any(x.address and plan.network_at(x.address) == plan.network_at(address) for x in hosts)
-        return None if has_other or not plan.is_dynamic(address) else frozenset(plan.scopes[scope].only)
-
-    def _address(self, row: Row) -> Address | None:
-        leased, slots = ip_network(row["address"]), self._applied.plan.slots
-        if leased.version == 4:
-            return Address(int(leased.network_address))
-        return None if slots is None else slots.slot_of(int(leased.network_address), leased.prefixlen)
-
-
-def _is_for(reservation: Reservation, mac: bytes, row: Row) -> bool:
-    if bytes.fromhex(row.get("duid", "").replace(":", "")) in reservation.duids:
-        return True
-    return reservation.recognises(keys.for_client_id(bytes.fromhex(row.get("client_id") or "")), mac)
+def no_losses() -> replies.Losses:
+    """Return the fields of an answer for a change that hurts nobody."""
+    return {"clients_affected": 0, "affected": [], "clients_at_risk": 0, "at_risk": []}
 
 
 class AffectedClients:
-    """Compares the leases of all nodes with the configurations ``before`` and ``after`` a change.
+    """Has the core judge each running lease under the configurations ``before`` and ``after`` a change.
 
-    A lease does not record its client's classes, so an address that becomes restricted to other classes counts as lost.
+    The loop reads one page of leases and a thread judges it, in turns. So clients are served meanwhile, and no two
+    threads use this object at once.
     """
 
-    def __init__(self, before: AppliedConfig, after: AppliedConfig, leases: ListLeases, background: Background) -> None:
-        self._before, self._after = _Entitlement(before), _Entitlement(after)
-        self._families = (4, 6) if before.policy.subnets6 else (4,)
-        self._leases = leases
+    def __init__(
+        self, before: AppliedConfig, after: AppliedConfig, background: Background, clock: Callable[[], float]
+    ) -> None:
+        self._before = before
+        self._after = after
         self._background = background
+        self._clock = clock
+        self._losses = no_losses()
+        self._has_leases = False
 
-    def find(self) -> Deferred[Losses]:
-        """Return the leases that could be renewed before the change, and cannot after it."""
-        total: Deferred[Losses] = settled(Losses())
-        for family in self._families:
-            counted: Deferred[Losses] = Deferred()
-            self._count_from(family, None, Losses(), counted)
-            total = both(total, counted).map(lambda pair: pair[0] + pair[1])
-        return total
+    def find(self, families: Sequence[ClientList]) -> Deferred[replies.Losses]:
+        """Return the leases of these lists that could be renewed before the change, and cannot after it."""
+        asked = [(clients, clients.ask_peers(self._clock())) for clients in families]
+        done: Deferred[object] = settled(None)
+        for clients, answered in asked:
+            done = both(done, answered).chain(partial(self._read, clients))
+        return done.chain(lambda _: self._background(self._with_moved))
 
-    def _count_from(self, family: int, after: object, so_far: Losses, result: Deferred[Losses]) -> None:
-        """Judge one page in a thread, which lets the loop serve clients between pages."""
+    @cached_property
+    def _lost(self) -> LostLeases:
+        return LostLeases(self._before.trial, self._after.trial)
 
-        def judge(page: replies.Leases) -> Deferred[tuple[Losses, object]]:
-            lost = filter(self._is_lost, page["leases"])
-            return self._background(lambda: (sum(map(_loss, lost), so_far), page["next"]))
+    def _read(self, clients: ClientList, _: object) -> Deferred[object]:
+        done: Deferred[object] = Deferred()
 
-        def proceed(outcome: tuple[Losses, object] | Exception) -> None:
-            if isinstance(outcome, Exception):
-                result.settle(outcome)
-            elif outcome[1] is None:
-                result.settle(outcome[0])
+        def proceed(cursor: int | Exception | None) -> None:
+            if isinstance(cursor, int):
+                settled(cursor).chain(judge_page).then(proceed)
             else:
-                self._count_from(family, outcome[1], outcome[0], result)
+                done.settle(cursor)
 
-        page = self._leases({"everywhere": True, "family": family, "after": after, "limit": ROWS_PER_STEP})
-        (page.chain(judge) if isinstance(page, Deferred) else judge(page)).then(proceed)
+        def judge_page(first: int) -> Deferred[int | None]:
+            leases, following = clients.running(first, ROWS_PER_STEP, self._clock())
+            return self._background(partial(self._judge, leases)).map(lambda _: following)
 
-    def _is_lost(self, row: Row) -> bool:
-        if row["state"] != "leased" or (before := self._before.classes(row)) is None:
-            return False
-        after = self._after.classes(row)
-        return after is None or (bool(after) and not (before and before <= after))
+        proceed(0)
+        return done
+
+    def _judge(self, leases: list[StoredLease]) -> None:
+        for lease in leases:
+            self._has_leases = True
+            if (lost := self._lost.judge(lease)) is not None:
+                self._add(lost)
+
+    def _with_moved(self) -> replies.Losses:
+        if self._has_leases:  # else the trials need not be built
+            for lost in self._lost.moved():
+                self._add(lost)
+        return self._losses
+
+    def _add(self, lost: LostLease) -> None:
+        if lost.is_certain:
+            self._losses["clients_affected"] += 1
+            named = self._losses["affected"]
+        else:
+            self._losses["clients_at_risk"] += 1
+            named = self._losses["at_risk"]
+        if len(named) < MAX_NAMED:
+            lease = lost.lease
+            address = dotted(lease.address) if lease.address < FIRST_SLOT else lease.binding6.text
+            named.append({"address": address, "client": self._name(lost)})
+
+    def _name(self, lost: LostLease) -> str:
+        """Name a client as before the change, so that a preview and the answer to the change agree."""
+        host = lost.host
+        label = (host and label_in(host)) or label_apart(self._before.effective, mac_of(lost.lease))
+        hostname = (host and host.hostname) or lost.lease.hostname
+        return label or hostname_text(hostname) or holder_text(lost.lease)

@@ -4,12 +4,10 @@ from __future__ import annotations
 
 from dataclasses import replace
 from functools import cached_property
-from ipaddress import IPv4Network
 
 from ...core import Node
-from ...core.policy import Network
+from ...core.inspection.renewal_trial import RenewalTrial
 from ...core.state.address_plan import AddressPlan
-from ...primitives.identifiers import Address
 from ...settings import schema
 from ..shared_config.overlay import Effective
 
@@ -18,19 +16,21 @@ class AppliedConfig:
     """One configuration on the links of ``node``. Made in the main loop, and then safe in a thread."""
 
     def __init__(self, effective: Effective, node: Node) -> None:
-        self._settings = effective.settings
+        self.effective = effective
         self.config = effective.config
         self.policy = node.with_link_prefixes(effective.config.policy)
-        self._links = [IPv4Network(each.network) for each in node.client_networks()]
+        self._links = node.client_links()
 
     @cached_property
+    def trial(self) -> RenewalTrial:
+        """The core's rules under this configuration."""
+        settings = self.effective.settings
+        policy = self.policy
+        if settings[schema.WAIT_FOR_POLICY] and settings[schema.NETWORK_SETTING] is None and not policy.ranges:
+            policy = replace(policy, serves_prefix=False, serves_links=False)  # a link without a subnet is closed
+        return RenewalTrial(replace(self.config, policy=policy), *self._links)
+
+    @property
     def plan(self) -> AddressPlan:
         """The subnets and ranges, with those that the links imply."""
-        settings, config, policy = self._settings, self.config, self.policy
-        if settings[schema.WAIT_FOR_POLICY] and settings[schema.NETWORK_SETTING] is None and not policy.ranges:
-            return AddressPlan(config.pool, replace(policy, serves_prefix=False))
-        taken = [each.network for each in policy.subnets]
-        taken += [Network(config.pool.prefix, config.pool.prefix_len)] if policy.serves_prefix else []
-        links = [Network(Address(int(each.network_address)), each.prefixlen) for each in self._links]
-        implied = [each for each in links if not any(each.prefix in x or x.prefix in each for x in taken)]
-        return AddressPlan(config.pool, policy, tuple(implied) if policy.serves_links or policy.ranges else ())
+        return self.trial.plan

@@ -22,7 +22,7 @@ from ..cluster.lease_details import lease_of
 from ..cluster.lease_query import ReportedLease
 from ..cluster.messages import UNKNOWN_S
 from ..rows import ETHERNET_SIZE, address_text, hostname_text, lease_row
-from ..runtime.deferred import Deferred
+from ..runtime.deferred import Deferred, settled
 from .families import cursor_text
 from .lease_list import LeaseList
 
@@ -47,11 +47,13 @@ class ClientList:
 
     def first_page(self, limit: int, now: float, *, count_only: bool) -> replies.Leases | Deferred[replies.Leases]:
         """Query the peers, and return the first ``limit`` clients once they have replied or timed out."""
+        return self.ask_peers(now).map(lambda at: self.page(0, limit, at, count_only=count_only)).unwrapped()
+
+    def ask_peers(self, now: float) -> Deferred[float]:
+        """Query the peers, and return the time at which they have replied or timed out."""
         is_futile = self._ipv6 and not self._node.inspect.slots.is_in_use
         asked = None if is_futile else self._cluster.query_all_leases(self._lease_query, now)
-        if asked is None:
-            return self.page(0, limit, now, count_only=count_only)
-        return asked.map(lambda at: self.page(0, limit, at, count_only=count_only))
+        return settled(now) if asked is None else asked
 
     def page(
         self, first: int, limit: int, now: float, *, count_only: bool, about: str = "", up_to: int | None = None
@@ -63,6 +65,43 @@ class ClientList:
             For IPv6 it may also be a DUID, or an address or prefix that the lease contains.
         ``up_to``: return the DHCPv6 leases up to this address, and the number of the others as ``left_out``.
         """
+        chosen, following = self._merged(first, limit, now)
+        shown = list(chosen)
+        if about:
+            is_wanted = self._ipv6_matcher(about) if self._ipv6 else self._matcher(about)
+            shown = [address for address in shown if is_wanted(chosen[address])]
+        count = len(shown)
+        if up_to is not None:
+            shown = [address for address in shown if self._binding(chosen[address]).address <= up_to]
+        page: replies.Leases = {
+            "leases": [] if count_only else [self._row(chosen[address], now) for address in shown],
+            "next": cursor_text(following),
+            "nodes": self._nodes(now),
+        }
+        if up_to is not None:
+            page["left_out"] = count - len(shown)
+        if count_only:
+            page["count"], page["states"] = len(shown), Counter(_state(chosen[each]) for each in shown)
+        return page
+
+    def running(self, first: int, limit: int, now: float) -> tuple[list[StoredLease], int | None]:
+        """Return the running leases among ``limit`` clients from address ``first``, and the next address."""
+        chosen, following = self._merged(first, limit, now)
+        return [self._fullest(each) for each in chosen.values() if _state(each) == "leased"], following
+
+    def _fullest(self, client: StoredLease | ReportedLease) -> StoredLease:
+        """Prefer a replica to a peer's report, which has the reserved host name in place of the client's own."""
+        lease = self._lease(client)
+        if isinstance(client, ReportedLease):
+            replica = self._node.inspect.record(lease.address)
+            if replica is not None and replica.identity == lease.identity:
+                lease = replica
+        if self._ipv6:
+            lease.ipv6 = self._node.inspect.slots.binding(lease)
+        return lease
+
+    def _merged(self, first: int, limit: int, now: float) -> tuple[dict[int, StoredLease | ReportedLease], int | None]:
+        """Return up to ``limit`` clients by ascending address, each from its best source, and the next address."""
         leases, following = self._node.inspect.leases(first, limit, ipv6=self._ipv6)
         found = self._lease_query.result
         others = found.clients if found is not None else ()
@@ -83,23 +122,7 @@ class ClientList:
         ends += [reported.client.address for reported in others[at + limit : at + limit + 1]]
         addresses = sorted(address for address in chosen if not ends or address < min(ends))
         ends += addresses[limit : limit + 1]
-        shown = addresses[:limit]
-        if about:
-            is_wanted = self._ipv6_matcher(about) if self._ipv6 else self._matcher(about)
-            shown = [address for address in shown if is_wanted(chosen[address])]
-        count = len(shown)
-        if up_to is not None:
-            shown = [address for address in shown if self._binding(chosen[address]).address <= up_to]
-        page: replies.Leases = {
-            "leases": [] if count_only else [self._row(chosen[address], now) for address in shown],
-            "next": cursor_text(min(ends, default=None)),
-            "nodes": self._nodes(now),
-        }
-        if up_to is not None:
-            page["left_out"] = count - len(shown)
-        if count_only:
-            page["count"], page["states"] = len(shown), Counter(_state(chosen[each]) for each in shown)
-        return page
+        return {address: chosen[address] for address in addresses[:limit]}, min(ends, default=None)
 
     def _matcher(self, subject: str) -> Callable[[StoredLease | ReportedLease], bool]:
         if not self._ipv6 and (identifier := client_ids.read_identifier(subject)):

@@ -181,7 +181,7 @@ class Api:
             self._node,
             manager,
             confirmations,
-            lambda arguments: self._leases(_declared({**arguments, "command": commands.LEASES})),
+            (self.clients, self._clients6),
             self._clock,
             self.cluster.evidence,
         )

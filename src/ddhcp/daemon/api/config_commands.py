@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from ipaddress import IPv4Network, IPv6Network
 from itertools import islice
@@ -39,7 +39,7 @@ from .upload import Upload
 
 if TYPE_CHECKING:
     from ...control_protocol import replies
-    from .affected_clients import ListLeases, Losses
+    from .client_list import ClientList
 
 CONFIRM_S: Final = 8.0  # stays below the 10 s after which clients of the control socket give up
 CONFIRM_BULK_S: Final = 60.0
@@ -55,12 +55,12 @@ class ConfigCommands:
         node: Node,
         manager: ConfigManager,
         confirmations: Confirmations,
-        leases: ListLeases,
+        clients: Sequence[ClientList],
         clock: Callable[[], float],
         evidence: Evidence,
     ) -> None:
         self._evidence = evidence
-        self._leases = leases
+        self._clients = clients  # of each family
         self._node = node
         self.manager = manager
         self._confirmations = confirmations
@@ -80,12 +80,13 @@ class ConfigCommands:
 
         The argument ``by`` names the user for the change log. The transports set it, whatever a client has sent.
         ``counts_clients``: also report how many leases lose their address, which takes a query to all nodes.
-        A dry run always does. ``is_document``: the edit is a file or an earlier version, which keeps its structure,
-        and is not refused for one useless reservation.
+        A dry run always does, and so does a request with ``affected``. ``is_document``: the edit is a file or an
+        earlier version, which keeps its structure, and is not refused for one useless reservation.
         """
         dry_run = arguments["dry_run"]
         origin = Origin(str(arguments.get("by") or ""), str(arguments.get("command") or ""))
         base = arguments.get("base_version")
+        is_counted = counts_clients or dry_run or arguments.get("affected")
 
         objections: list[RequestError] = []
         heard = self._node.inspect.peers(self._clock())
@@ -105,12 +106,12 @@ class ConfigCommands:
 
         def report(edit: Edit) -> Deferred[replies.Change]:
             applied = [AppliedConfig(each, self._node) for each in edit.configurations or ()]
-            losses = self._count_clients(edit, applied) if counts_clients or dry_run else None
+            losses = self._count_clients(edit, applied) if is_counted else None
             described = self.manager.runtime.background(partial(_describe, edit, applied))
             confirmed = described.chain(lambda x: confirm(edit, *x))
             warnings = self._review(edit, objections, dry_run=dry_run)
             answer: Deferred[replies.Change] = both(confirmed, warnings).map(lambda x: {**x[0], "warnings": x[1]})
-            return answer if losses is None else both(losses, answer).map(lambda x: x[0].added_to(x[1]))
+            return answer if losses is None else both(losses, answer).map(lambda x: {**x[1], **x[0]})
 
         def confirm(edit: Edit, difference: replies.Difference, effects: Effects | None) -> Deferred[replies.Change]:
             answer = cast("replies.Change", difference)  # which only adds optional keys
@@ -150,13 +151,13 @@ class ConfigCommands:
             answer["warning"] = warning
         return answer
 
-    def _count_clients(self, edit: Edit, applied: list[AppliedConfig]) -> Deferred[Losses]:
-        from .affected_clients import AffectedClients, Losses, may_take_addresses  # lazy, for less memory
+    def _count_clients(self, edit: Edit, applied: list[AppliedConfig]) -> Deferred[replies.Losses]:
+        from .affected_clients import AffectedClients, may_take_addresses, no_losses  # lazy, for less memory
 
         if not applied or not may_take_addresses(edit.changes):
-            return settled(Losses())
+            return settled(no_losses())
         before, after = applied
-        return AffectedClients(before, after, self._leases, self.manager.runtime.background).find()
+        return AffectedClients(before, after, self.manager.runtime.background, self._clock).find(self._clients)
 
     def _with_outcome(self, answer: replies.Change, edit: Edit, nodes: replies.Confirmations) -> replies.Change:
         shared = self.manager.shared

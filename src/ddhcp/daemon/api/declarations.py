@@ -73,6 +73,8 @@ EDIT: Final = {
     "base_version": unsigned("Refuse the change unless this is the current version", maximum=MAX_NUMBER),
     **DRY_RUN,
 }
+# Programs edit single devices in long runs, so these edits read all leases only on request.
+_DEVICE_EDIT = EDIT | {"affected": boolean("Name the clients that lose their address", default=False)}
 _ALL = LIMIT | {"default": MAX_PAGE}
 _ADDRESS = {"address": string("IPv4 address, IPv6 address or delegated prefix", minLength=1, examples=["10.0.0.5"])}
 _CODE = {"code": integer("DHCP option code", minimum=MIN_OPTION_CODE, maximum=MAX_OPTION_CODE)}
@@ -175,16 +177,21 @@ COMMANDS: Final[Mapping[str, Declaration]] = {
             "only": string("Fail rather than overwrite (new) or create (existing)", enum=["new", "existing"]),
             "replace": boolean("Clear the IPv4 address and the host name if they are omitted", default=False),
             "old_mac": string("Move the reservation from this MAC address"),
-            **EDIT,
+            **_DEVICE_EDIT,
         },
         socket_only=_DEVICE_NAME | _LISTED,
     ),
     commands.UNRESERVE_HOST: Declaration(
-        {**DEVICE, "address": string("Only the reservation of this address or prefix"), "subnet": _SUBNET, **EDIT},
+        {
+            **DEVICE,
+            "address": string("Only the reservation of this address or prefix"),
+            "subnet": _SUBNET,
+            **_DEVICE_EDIT,
+        },
         socket_only=_LISTED,
     ),
-    commands.IMPORT_HOSTS: Declaration({"hosts": array(mapping("The arguments of reserve-host")), **EDIT}),
-    commands.DENY: Declaration(DEVICE | EDIT, socket_only=_DEVICE_NAME),
+    commands.IMPORT_HOSTS: Declaration({"hosts": array(mapping("The arguments of reserve-host")), **_DEVICE_EDIT}),
+    commands.DENY: Declaration(DEVICE | _DEVICE_EDIT, socket_only=_DEVICE_NAME),
     commands.ALLOW: Declaration(DEVICE | EDIT),
     commands.SUBNETS: Declaration(),
     commands.SUBNET_SETTINGS: Declaration(_NETWORK, required=("network",)),

@@ -11,7 +11,7 @@ from ipaddress import IPv4Network, IPv6Address, IPv6Network
 from typing import Any, Final
 
 from ...core import Node
-from ...core.compat.shared_settings import ignores_shared_failover
+from ...core.compat.shared_settings import ignores_shared_failover, rejects_unused_ranges
 from ...core.ipv6.prefix import ANY_LINK, Prefix
 from ...core.views import PeerView
 from ...primitives.identifiers import Address
@@ -71,6 +71,24 @@ def _subnets_with_ranges(current: Values) -> Iterator[tuple[str, IPv4Network | I
 
 
 def require_known_to(peers: Sequence[PeerView], current: Values, changes: Changes) -> None:
+    """Refuse what the older release of a peer cannot apply."""
+    _require_shared_failover(peers, current, changes)
+    older = [peer.name or peer.node_id.hex() for peer in peers if rejects_unused_ranges(peer.software)]
+    for key in changes if older else ():
+        if _has_unused_ranges(key, changes) and not _has_unused_ranges(key, current):
+            raise RequestError(
+                f"{key}: a server before version 0.8 rejects ranges beside reservations-only ({listed(older)}); "
+                "upgrade that server first, or remove the ranges",
+                "conflict",
+            )
+
+
+def _has_unused_ranges(key: str, values: Changes) -> bool:
+    fields = _fields(key, values) if key.startswith(_SUBNET) else {}
+    return bool(fields.get(dhcp.SUBNET_RANGES.name) and fields.get(dhcp.SUBNET_RESERVATIONS_ONLY.name))
+
+
+def _require_shared_failover(peers: Sequence[PeerView], current: Values, changes: Changes) -> None:
     """Refuse a failover setting that a peer would ignore: it would take over sooner than the others allow for."""
     for key in (each.key for each in failover.SETTINGS):
         if changes.get(key) is None or is_equivalent(key, changes[key], current.get(key)):

@@ -29,6 +29,7 @@ from ..shared_config.edits import Network
 from ..shared_config.entries import DENY, RESERVATION, reserved_address
 from ..shared_config.host_index import is_listed, whole
 from ..shared_config.manager import ConfigManager
+from ..shared_config.overlay import Effective
 from ..shared_config.records import IPV6, LABEL
 from .arguments import RequestError
 from .edit_rules import as_reserved
@@ -74,7 +75,7 @@ class ReservationList:
     def row(self, host: Reservation) -> replies.Host:
         """Convert a reservation in force to an API row."""
         mac = next(iter(host.hardware_addresses), b"")
-        label = _label(host) or self._label_apart(mac)
+        label = label_in(host) or self._label_apart(mac)
         subnets = self._subnets(host.address, (*host.subnets, *host.subnets6))
         return reservation_row(host, label, subnets)
 
@@ -96,11 +97,11 @@ class ReservationList:
 
     def label_of(self, mac: bytes) -> str | None:
         """Return the label of a device."""
-        given = filter(None, map(_label, self._node.config.policy.hosts.with_mac(mac)))
+        given = filter(None, map(label_in, self._node.config.policy.hosts.with_mac(mac)))
         return next(given, None) or self._label_apart(mac)
 
     def _label_apart(self, mac: bytes) -> str | None:
-        return self._manager.effective.local[LABELS].get(mac) or labels.label_of(self._manager.shared, mac)
+        return label_apart(self._manager.effective, mac)
 
     def with_labels(self, page: replies.Leases) -> replies.Leases:
         """Add the devices' labels to a page of leases."""
@@ -108,7 +109,7 @@ class ReservationList:
         for row in page["leases"]:
             is_by_id = has_identifiers and "client_id" in row
             hosts = self._identified(*client_ids.identifiers_of(row)[:2]) if is_by_id else ()
-            own = next(filter(None, map(_label, hosts)), None)
+            own = next(filter(None, map(label_in, hosts)), None)
             row["label"] = own or self.label_of(bytes.fromhex((row["mac"] or "").replace(":", "")))
         return page
 
@@ -134,7 +135,7 @@ class ReservationList:
         logged = {each["name"]: each["after"] or each["before"] for each in change["fields"]}
         names = (
             self.label_of(mac) if mac else None,
-            *(_label(host) or hostname_text(host.hostname) for host in hosts),
+            *(label_in(host) or hostname_text(host.hostname) for host in hosts),
             logged.get(dhcp.NAME.name),
             logged.get(dhcp.HOST_HOSTNAME.name),
             self.name_of(mac) if mac else None,
@@ -243,6 +244,11 @@ class ReservationList:
         return "it has sent no request since" if is_unclaimed and latest is None else ""
 
 
-def _label(host: Reservation) -> str | None:
+def label_in(host: Reservation) -> str | None:
     """Return the name of a reservation, unless that only repeats its host name or an identifier."""
     return None if host.name == host.derived_name() else host.name
+
+
+def label_apart(effective: Effective, mac: bytes) -> str | None:
+    """Return the label that a MAC address has outside a reservation."""
+    return effective.local[LABELS].get(mac) or labels.label_of(effective.shared, mac)

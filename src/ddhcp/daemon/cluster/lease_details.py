@@ -14,10 +14,10 @@ from ...core.pool import FIRST_SLOT
 from ...core.records import StoredLease
 from ...dhcp import keys
 from ...dhcp.constants import CHADDR_SIZE
-from .messages import Client
+from .messages import CLIENTS_BYTES, Client, client_size
 
 # By tag, the fields of StoredLease, which are bytes or integers. A released tag never changes.
-FIELDS: Final = {1: "identity", 2: "chaddr", 3: "fqdn_flags"}
+FIELDS: Final = {1: "identity", 2: "chaddr", 3: "fqdn_flags", 4: "relay_info"}
 _HEAD: Final = struct.Struct("!BH")
 _INTEGER_SIZE: Final = 8
 _MAX_VALUE_SIZE: Final = 256
@@ -31,7 +31,9 @@ def with_details(client: Client, lease: StoredLease) -> Client:
         value = getattr(lease, name)
         if value != getattr(assumed, name):
             data = value[:_MAX_VALUE_SIZE] if isinstance(value, bytes) else value.to_bytes(_INTEGER_SIZE, signed=True)
-            details += _HEAD.pack(tag, len(data)) + data
+            detail = _HEAD.pack(tag, len(data)) + data
+            if client_size(client) + len(details) + len(detail) <= CLIENTS_BYTES:  # an entry must fit one reply
+                details += detail
     return replace(client, details=details) if details else client
 
 

@@ -123,12 +123,20 @@ class Policies6(Component):
         self, request: Message, link: ClientLink6, subnets: tuple[int, ...], mac: bytes, port: dict[int, bytes]
     ) -> Client:
         """Return what applies to the sender of a message. ``mac``: b"" if unknown. ``port``: if it is trusted."""
-        hosts: tuple[Reservation, ...] = ()
-        memberships = 0
-        if self._hosts is not None or self._policy.classes:
-            sent = _as_dhcp4(request, mac)
-            hosts = self._hosts_of(sent, subnets, port)
-            memberships = self._classes.memberships(sent, hosts[0] if hosts else None, port)
+        if self._hosts is None and not self._policy.classes:
+            return self._client(link, subnets, (), 0)
+        return self.resolve_as_dhcp4(_as_dhcp4(request, mac), link, subnets, port)
+
+    def resolve_as_dhcp4(
+        self, sent: Message4, link: ClientLink6, subnets: tuple[int, ...], port: dict[int, bytes]
+    ) -> Client:
+        """Like :meth:`resolve`, for a client that is described in the options of DHCPv4."""
+        hosts = self._hosts_of(sent, subnets, port)
+        return self._client(link, subnets, hosts, self._classes.memberships(sent, hosts[0] if hosts else None, port))
+
+    def _client(
+        self, link: ClientLink6, subnets: tuple[int, ...], hosts: tuple[Reservation, ...], memberships: int
+    ) -> Client:
         key = (link.name, subnets, hosts, memberships)
         client = self._known.get(key)
         if client is None:

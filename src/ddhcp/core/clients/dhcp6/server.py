@@ -63,7 +63,7 @@ class Server6(Component):
         self._load_balancer = load_balancer
         self.links = links
         self.prefixes = prefixes
-        self._policies = policies
+        self.policies = policies
         self._replies = replies
         self.associations = associations
         self._transactions = associations.transactions
@@ -84,7 +84,7 @@ class Server6(Component):
     def refresh(self) -> None:
         """Apply a changed configuration, address plan, link or lease time. Open messages are left to be repeated."""
         self.links.refresh()
-        self._policies.refresh()
+        self.policies.refresh()
         self.registrations.refresh()
         limits = self._context.config.policy.limits
         self._solicit_rate = RateLimiter(limits.discover_per_s, limits.discover_burst)  # the pipeline has the total
@@ -108,7 +108,7 @@ class Server6(Component):
 
     def default_options(self, link: ClientLink6, subnet: Subnet6) -> dict[int, bytes]:
         """Return the options of a client without classes and reservation."""
-        return self._policies.terms(link, subnet, (), None).options
+        return self.policies.terms(link, subnet, (), None).options
 
     def deadline(self) -> float:
         """Return when :meth:`run` is next due, infinity if never."""
@@ -145,10 +145,10 @@ class Server6(Component):
         if self.links.is_elsewhere(request, event):
             client = Client(link, (), None, "relay-elsewhere")
         elif subnets or self._gets_options_alone(request, event):
-            client = self._policies.resolve(request, link, subnets, sender.mac, port)
+            client = self.policies.resolve(request, link, subnets, sender.mac, port)
         else:
             client = Client(link, (), None, "no-subnet")
-        transaction = Transaction(request, event, client, sender, self._policies.version, now)
+        transaction = Transaction(request, event, client, sender, self.policies.version, now)
         is_routed = request.link_address != 0
         transaction.location = Binding6(
             mac=sender.mac, next_hop=event.source if is_routed else sender.address,
@@ -306,7 +306,7 @@ class Server6(Component):
             self._replies.status(transaction, c.STATUS_SUCCESS if is_on_link else c.STATUS_NOT_ON_LINK, [])
 
     def _on_registration(self, transaction: Transaction, now: float) -> None:
-        is_off = c.OPT_ADDR_REG_ENABLE in self._policies.terms_of(transaction.client, 0).suppressed
+        is_off = c.OPT_ADDR_REG_ENABLE in self.policies.terms_of(transaction.client, 0).suppressed
         if reason := "registration-off" if is_off else self.registrations.refusal(transaction):
             self._ignore(transaction, reason, now)
         else:

@@ -200,6 +200,12 @@ class PolicyResolver(Component):
 
     def _resolve_in(self, networks: tuple[ScopeNumber, ...], request: Message, link: ClientLink) -> ClientPolicy:
         relay = self._relay_info(request) if self._uses_relay_info else _NO_RELAY_INFO
+        return self.resolve_in(networks, request, link, relay)
+
+    def resolve_in(
+        self, networks: tuple[ScopeNumber, ...], request: Message, link: ClientLink, relay: Mapping[int, bytes]
+    ) -> ClientPolicy:
+        """Return the policy of a client whose link has these subnets. ``relay``: trusted sub-options of option 82."""
         reservation = reserved = None
         if self._hosts is not None:
             for network in networks:

@@ -59,11 +59,11 @@ function report(done, answer) {
   showNotice([summary, ...warnings].join(" "), warnings.length > 0);
 }
 
-function Affected({ clients_affected: total, affected = [] }) {
+function Affected({ id, total, affected = [], outcome }) {
   const more = total - affected.length;
   return html`
-    <div id="affected" class="warning">
-      <p>${plural(total, "running lease")} will not be renewed:</p>
+    <div id=${id} class="warning">
+      <p>${plural(total, "running lease")} ${outcome}:</p>
       <ul class="small">
         ${affected.map(({ address, client }) => html`<li><span class="mono">${address}</span> ${plain(client)}</li>`)}
         ${more > 0 && html`<li>and ${count(more)} more</li>`}
@@ -75,8 +75,9 @@ function Review({ answer }) {
   const hit = answer.clients_affected;
   return html`
     ${answer.isOvertaken && html`<p class="warning">${OVERTAKEN}</p>`}
-    <p><strong>${totals(answer)}.</strong> ${hit === 0 && !answer.warnings?.length && "No client loses its address."}</p>
-    ${hit > 0 && html`<${Affected} ...${answer} />`}
+    <p><strong>${totals(answer)}.</strong> ${hit === 0 && !answer.clients_at_risk && !answer.warnings?.length && "No client loses its address."}</p>
+    ${hit > 0 && html`<${Affected} id="affected" total=${hit} affected=${answer.affected} outcome="will not be renewed" />`}
+    ${answer.clients_at_risk > 0 && html`<${Affected} id="at-risk" total=${answer.clients_at_risk} affected=${answer.at_risk} outcome="may be lost" />`}
     ${warningsOf(answer).map((text) => html`<p class="warning"><${Prose} text=${text} /></p>`)}
     <${Difference} ...${answer} />`;
 }
@@ -145,7 +146,7 @@ function Change({ change }) {
     else if (review || error) outcome.current.scrollIntoView({ block: "start" });
   }, [review, error]);
   const isFinal = change.isImmediate || review;
-  const isRisky = isFinal && (change.isDestructive || review?.clients_affected > 0 || review?.warnings?.length > 0);
+  const isRisky = isFinal && (change.isDestructive || review?.clients_affected > 0 || review?.clients_at_risk > 0 || review?.warnings?.length > 0);
   return html`
     <${Dialog} id="change" title=${change.title} onClose=${close}>
       <form ref=${form} onSubmit=${submit} onInput=${onInput}>

@@ -1,0 +1,96 @@
+"""Find the running leases that one configuration renews and the next does not.
+
+A lease does not record all that its client sends. So each is tried with every sample of options under which the former
+configuration renews it. Its loss is certain if the new configuration refuses them all.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from ...primitives.identifiers import Address, ScopeNumber
+from ..policy import Reservation
+from ..records import StoredLease
+from .class_samples import deciding_classes, samples
+from .renewal_trial import RenewalTrial
+
+
+@dataclass(slots=True)
+class LostLease:
+    """A lease whose client loses its address, or may. ``host``: the client's reservation before the change."""
+
+    lease: StoredLease
+    host: Reservation | None
+    is_certain: bool
+
+
+@dataclass(slots=True)
+class _Place:
+    """What the leases have in common that are in one scope before the change, and in one after it."""
+
+    samples: list[dict[int, bytes]]
+    may_be_cut_off: bool
+
+
+class LostLeases:
+    """Compares two configurations. Pass each running lease to :meth:`judge`, and then call :meth:`moved`."""
+
+    def __init__(self, before: RenewalTrial, after: RenewalTrial) -> None:
+        self._before = before
+        self._after = after
+        self._places: dict[tuple[ScopeNumber, ScopeNumber | None], _Place] = {}
+        self._movers: dict[Address, list[LostLease]] = {}  # by the reserved address that awaits them
+        self._kept_by_hosts: set[Address] = set()
+
+    def judge(self, lease: StoredLease) -> LostLease | None:
+        """Return the loss of a lease whose renewal is refused from now on. A move depends on other leases."""
+        scope = self._before.scope_of(lease)
+        if scope is None:
+            return None
+        place = self._place(scope, self._after.scope_of(lease))
+        answers = [self._after.renewal(lease, options) for options in place.samples]
+        if self._after.plan.reservation(lease.address) is not None and answers[0].is_allowed:
+            self._kept_by_hosts.add(lease.address)
+        if not place.may_be_cut_off and all(each.is_allowed and each.moves_to is None for each in answers):
+            return None
+        former = [self._before.renewal(lease, options) for options in place.samples]
+        possible = [answers[at] for at, each in enumerate(former) if each.is_allowed]
+        if not possible:  # an earlier change has taken the address
+            return None
+        allowed = [each for each in possible if each.is_allowed]
+        if len(allowed) < len(possible) or place.may_be_cut_off:
+            return LostLease(lease, former[0].host, is_certain=not allowed)
+        target = allowed[0].moves_to
+        if target is not None and target != former[0].moves_to:
+            self._movers.setdefault(target, []).append(LostLease(lease, former[0].host, is_certain=True))
+        return None
+
+    def moved(self) -> list[LostLease]:
+        """Return the leases whose clients move to a reserved address.
+
+        Of several clients that match one reservation, the holder of its address keeps that, or else the first moves.
+        """
+        return [
+            LostLease(each.lease, each.host, is_certain=len(movers) == 1)
+            for target, movers in self._movers.items()
+            if target not in self._kept_by_hosts
+            for each in movers
+        ]
+
+    def _place(self, former: ScopeNumber, scope: ScopeNumber | None) -> _Place:
+        place = self._places.get((former, scope))
+        if place is None:
+            classes = deciding_classes(self._before.policy.classes, self._before.plan.scopes[former].only)
+            if scope is not None:
+                classes += deciding_classes(self._after.policy.classes, self._after.plan.scopes[scope].only)
+            place = _Place(samples(classes), scope is not None and self._loses_path(former, scope))
+            self._places[former, scope] = place
+        return place
+
+    def _loses_path(self, former: ScopeNumber, scope: ScopeNumber) -> bool:
+        """Return whether an IPv4 subnet loses its link or a relay agent. A lease does not tell which it came by."""
+        if scope >= self._after.plan.ipv4_scopes or self._after.is_attached(scope):
+            return False
+        remaining = self._after.relays(scope)
+        lost = [gap for first, last in self._before.relays(former).spans for gap in remaining.gaps(first, last)]
+        return bool(lost) or self._before.is_attached(former)

@@ -1,0 +1,136 @@
+"""Ask the rules that answer clients what a renewal would get under a configuration.
+
+A trial has components of its own, which never start and store no lease. So a thread may use it while the node serves.
+"""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import Final
+
+from ...dhcp import Message, keys, suboptions
+from ...dhcp import constants as c
+from ...primitives.identifiers import NO_ADDRESS, Address, ScopeNumber
+from ..address_set import AddressSet
+from ..bindings.client_request import Applicant
+from ..config import NodeConfig
+from ..events import ClientLink, ClientLink6
+from ..policy import Reservation
+from ..pool import FIRST_SLOT
+from ..records import StoredLease
+from ..wiring import Components
+
+# The client may be at any server, so its address tells the subnet. A link decides only about options.
+_ANY_LINK: Final = ClientLink("", NO_ADDRESS, 32, bytes(6))
+_ANY_LINK6: Final = ClientLink6("", bytes(6), 0, ())
+_DUID_PREFIX: Final = b"\xff\0\0\0\0"  # makes a DUID a client identifier (RFC 4361 6.1)
+
+
+@dataclass(slots=True)
+class Renewal:
+    """What a configuration says to a client that wants to keep its address.
+
+    ``host``: the client's reservation. ``moves_to``: another address or slot that is reserved for the client.
+    """
+
+    is_allowed: bool
+    host: Reservation | None = None
+    moves_to: Address | None = None
+
+
+class RenewalTrial:
+    """One configuration on a node's client links. ``plan``: its subnets and ranges, with those that the links imply."""
+
+    def __init__(self, config: NodeConfig, links: Sequence[ClientLink], links6: Sequence[ClientLink6]) -> None:
+        components = Components(config, random.Random(0))
+        components.served_links.up(links)
+        self.policy = config.policy
+        self.plan = components.leases.plan
+        self._components = components
+        self._policies = components.policies
+        subnets = self._policies.subnets
+        self._attached = {network for link in subnets.on_links.values() for network in link}
+        self._beside = {network: link for link in reversed(subnets.shared_links()) for network in link}
+        self._beside6: dict[int, tuple[int, ...]] = {}
+        if config.policy.subnets6:
+            served = components.load_dhcp6().links
+            served.links.update({link.name: link for link in links6})
+            served.refresh()
+            for name in served.links:
+                self._beside6.update({subnet: served.subnets_on(name) for subnet in served.subnets_on(name)})
+
+    def renewal(self, lease: StoredLease, options: Mapping[int, bytes]) -> Renewal:
+        """Judge the renewal of a lease. ``options``: what its client sends beside what the lease records."""
+        request = _request_of(lease)
+        request.options.update(options)
+        scope = self.scope_of(lease)
+        if scope is None or self._policies.is_denied(request):
+            return Renewal(is_allowed=False)
+        if lease.address >= FIRST_SLOT:
+            return self._renewal6(lease, request, scope)
+        network = self.plan.scopes[scope].network
+        networks = self._beside.get(network, (network,))
+        policy = self._policies.resolve_in(networks, request, _ANY_LINK, suboptions(lease.relay_info))
+        is_allowed = not policy.denied and self._fits(lease, policy.scope, policy.reservation)
+        return Renewal(is_allowed, policy.reservation, _other(policy.reserved, lease))
+
+    def _renewal6(self, lease: StoredLease, request: Message, scope: ScopeNumber) -> Renewal:
+        from ..clients.dhcp6.client_policy import group_of_pool  # a DHCPv4 server does not load it
+
+        slots = self.plan.slots
+        assert slots is not None
+        binding = lease.binding6
+        pool = scope - self.plan.ipv4_scopes
+        subnet = slots.pools[pool].subnet if pool else slots.subnet_at(binding.network or binding.address)
+        subnets: tuple[int, ...] = () if subnet is None else self._beside6.get(subnet, (subnet,))
+        port = {c.RELAY_CIRCUIT_ID: binding.interface_id, c.RELAY_REMOTE_ID: binding.remote_id}
+        client = self._components.load_dhcp6().policies.resolve_as_dhcp4(request, _ANY_LINK6, subnets, port)
+        if lease.address in client.reserved.values():
+            return Renewal(not client.denied, client.host)
+        group = group_of_pool(slots, pool)
+        is_allowed = not client.denied and pool in client.pools.get(group, []) and self._fits(lease, scope, None)
+        return Renewal(is_allowed, client.host, client.reserved.get(group))
+
+    def _fits(self, lease: StoredLease, scope: ScopeNumber, host: Reservation | None) -> bool:
+        client = Applicant(lease.identity, lease.chaddr, scope, host, 0, None)
+        return self._components.eligibility.policy_mismatch(client, lease.address) is None
+
+    def scope_of(self, lease: StoredLease) -> ScopeNumber | None:
+        """Return the scope of a lease's address or prefix; None if the configuration does not provide for it."""
+        if lease.address < FIRST_SLOT:
+            return self.plan.scope_at(lease.address)
+        slots = self.plan.slots
+        slot = None if slots is None else slots.slot_of(lease.binding6.address, lease.binding6.length)
+        return None if slot is None else self.plan.scope_at(slot)
+
+    def is_attached(self, scope: ScopeNumber) -> bool:
+        """Return whether an IPv4 scope is on one of the client links."""
+        return self.plan.scopes[scope].network in self._attached
+
+    def relays(self, scope: ScopeNumber) -> AddressSet:
+        """Return the relay agents through which the clients of an IPv4 scope are taken to ask."""
+        subnet = self.plan.subnet(scope)
+        own = [] if subnet is None else [each.span for each in subnet.relays]
+        for_all = AddressSet([each.span for each in self.policy.relays])
+        network = self.plan.network_of(scope)
+        # A relay that no subnet lists selects the subnet of its own address.
+        return AddressSet([*own, *(for_all.within(network.prefix, network.last) or ([] if own else for_all.spans))])
+
+
+def _other(reserved: Address | None, lease: StoredLease) -> Address | None:
+    return None if reserved == lease.address else reserved
+
+
+def _request_of(lease: StoredLease) -> Message:
+    """Rebuild a renewal from its lease. Classes and reservations see a DHCPv6 client in the terms of DHCPv4."""
+    if lease.address < FIRST_SLOT:
+        request = keys.message_of(lease.identity, lease.chaddr)
+        request.ciaddr = lease.address
+    else:
+        request = Message(chaddr=lease.binding6.mac.ljust(c.CHADDR_SIZE, b"\0"))
+        request.options[c.OPT_CLIENT_ID] = _DUID_PREFIX + lease.binding6.duid
+    if lease.hostname:
+        request.options[c.OPT_HOSTNAME] = lease.hostname
+    return request
