@@ -31,7 +31,7 @@ LAYERS = {
     ),
     "ddhcp.daemon": (
         "logs process runtime hooks links registry host_names effect_runner shared_config core_config config_review "
-        "cluster rows health api history alerts names http control_socket cli"
+        "cluster rows health api history alerts names http control_socket usage cli"
     ),
 }
 # The same, for packages whose unlisted modules include shared definitions that any layer may import.
@@ -230,7 +230,7 @@ def test_the_daemon_defers_heavy_imports() -> None:
         "tempfile",
         "tomllib",
     }
-    command = "import sys, ddhcp.daemon.main; print(*sys.modules)"
+    command = "import sys, ddhcp.daemon.start; print(*sys.modules)"
     loaded = subprocess.run([sys.executable, "-c", command], capture_output=True, text=True, check=True).stdout.split()
     assert "ddhcp.core.node" in loaded
     assert deferred & set(loaded) == set()

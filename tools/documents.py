@@ -6,7 +6,9 @@ to date.
 
 from __future__ import annotations
 
+import argparse
 import logging
+import re
 import sys
 from collections import Counter
 from collections.abc import Iterable, Mapping
@@ -16,6 +18,7 @@ import authority_states
 import block_states
 
 from ddhcp.core.policy import OWN_OPTIONS6
+from ddhcp.daemon.cli import build_parser
 from ddhcp.daemon.health.findings import CHECK_FINDINGS, STATUS_FINDINGS, Finding
 from ddhcp.daemon.logs.catalogue import EVENTS, FIELD_SETS, LogEvent
 from ddhcp.dhcp6 import options as options6
@@ -99,6 +102,24 @@ def option_table6() -> str:
     return "\n".join(rows) + "\n"
 
 
+class _HelpFormatter(argparse.RawDescriptionHelpFormatter):
+    """Lays out help alike on every terminal, and with every version of Python."""
+
+    def __init__(self, prog: str) -> None:
+        super().__init__(prog, width=78)
+
+    def _format_action_invocation(self, action: argparse.Action) -> str:
+        flags = ", ".join(action.option_strings)
+        return flags if action.nargs == 0 else f"{flags} {self._format_args(action, action.dest)}"
+
+
+def daemon_help() -> str:
+    """Generate the output of ``ddhcp --help``, which thereby need not load the settings."""
+    parser = build_parser()
+    parser.formatter_class = _HelpFormatter
+    return re.sub(r"\x1b\[[0-9;]*m", "", parser.format_help())  # Python 3.14 adds colours on a terminal
+
+
 def documents() -> dict[Path, str]:
     """Return the expected content of each generated file."""
     configuration = ROOT / "docs/reference/configuration.md"
@@ -112,6 +133,7 @@ def documents() -> dict[Path, str]:
         ),
         failover: replace_generated(failover, authority_states.peer_table(), authority_states.wait_table()),
         ROOT / "docs/images/block-states.svg": block_states.drawing(),
+        ROOT / "src/ddhcp/daemon/help.txt": daemon_help(),
         ROOT / "packaging" / "examples" / "ddhcp.toml": example(),
         ROOT / "docs/reference/events.md": events(),
         configuration: replace_generated(configuration, reference()),

@@ -5,6 +5,8 @@ __version__ = "0.8.0"
 
 def build() -> str:
     """Return "compiled" if ddhcp runs with its mypyc C extensions, otherwise "pure Python"."""
-    from .core import pool  # either the extension module or the source
+    import os
+    from importlib.machinery import EXTENSION_SUFFIXES
 
-    return "pure Python" if str(pool.__file__).endswith((".py", ".pyc")) else "compiled"
+    module = os.path.join(os.path.dirname(__file__), "core", "pool")  # importing it would load the whole core
+    return "compiled" if any(os.path.exists(module + suffix) for suffix in EXTENSION_SUFFIXES) else "pure Python"

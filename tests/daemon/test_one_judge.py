@@ -15,7 +15,7 @@ from hypothesis import strategies as st
 
 from ddhcp.console.errors import StartError
 from ddhcp.core import Node
-from ddhcp.daemon import config_check, main
+from ddhcp.daemon import config_check, main, start
 from ddhcp.daemon.core_config import node_config
 from ddhcp.daemon.links import interfaces
 from ddhcp.daemon.shared_config import document
@@ -55,10 +55,10 @@ def machine():
         raise Started(shared, config, reloader)
 
     with pytest.MonkeyPatch.context() as patch:
-        for module in (interfaces, config_check, main):
+        for module in (interfaces, config_check, start):
             patch.setattr(module, "get_interface", {LAN.name: LAN}.get)
         patch.setattr("ddhcp.daemon.config_review.detect_network_defaults", lambda interface: None)
-        patch.setattr(main, "_make_loop", make_loop)
+        patch.setattr(start, "_make_loop", make_loop)
         yield
 
 

@@ -10,10 +10,11 @@ import pytest
 
 from ddhcp.console.errors import StartError
 from ddhcp.daemon.cli import parse
-from ddhcp.daemon.main import _config, _reloader, main
+from ddhcp.daemon.main import main
 from ddhcp.daemon.process.swarm_keys import MAX_KEYS, load_keys
 from ddhcp.daemon.shared_config.manager import ConfigManager
 from ddhcp.daemon.shared_config.storage import ConfigFile
+from ddhcp.daemon.start import _config, _reloader
 from ddhcp.swarm import Key, KeyRing
 
 NETWORK = IPv4Network("10.0.0.0/16")

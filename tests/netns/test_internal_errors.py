@@ -22,7 +22,7 @@ PATIENCE_S = 60
 HARMLESS, FATAL = 0x100, 0x200  # client numbers, which are the end of the MAC address
 # A REQUEST of the fatal client is granted, and then the handler fails: the tables are lost and the ACK is pending.
 BUG = """
-import ddhcp.daemon.main as daemon
+import ddhcp.daemon.start as daemon
 from ddhcp.core import Node, events
 
 class BuggyNode:

@@ -2,6 +2,8 @@
 
 from collections.abc import Sequence
 
+from .optional_dependencies import install_hint
+
 
 class StartError(Exception):
     """The daemon cannot start (exit status 2). The message is one line with cause and remedy."""
@@ -13,3 +15,11 @@ class SettingsError(StartError):
     def __init__(self, lines: Sequence[str]) -> None:
         super().__init__("\n".join(lines))
         self.lines = tuple(lines)
+
+
+START_FAILURES = (StartError, OSError, ModuleNotFoundError)  # reported in words, without a traceback
+
+
+def failure_text(error: Exception) -> str:
+    """Return the message for one of ``START_FAILURES``."""
+    return install_hint(error) if isinstance(error, ModuleNotFoundError) else str(error)

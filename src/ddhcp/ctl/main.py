@@ -97,6 +97,11 @@ def build_parser() -> argparse.ArgumentParser:
     return parser
 
 
+def command_names() -> list[str]:
+    """Return the names of the subcommands."""
+    return [name for each in build_parser()._actions if each.dest == "subcommand" for name in each.choices or ()]
+
+
 def _common_options() -> Parser:
     """Return the options that may precede or follow a ddhcpctl subcommand."""
     common = Parser(add_help=False)

@@ -9,26 +9,16 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, NoReturn
 
-from .. import __version__, build
 from ..console.errors import StartError
-from ..control_protocol.protocol import LEASE_TIME_OPTION, RUNTIME_DIR_VARIABLE, default_socket_path
+from ..control_protocol.protocol import LEASE_TIME_OPTION, RUNTIME_DIR_VARIABLE
 from ..core import Pool
 from ..settings import DEFAULT_PATH, Setting, Settings, combine_own, dhcp, load, names, schema
 from ..settings.options import parse_option
 from ..settings.value_types import BadValue, ListOf, ValueType
 from ..store.location import SYSTEM_STORES, find_store
+from . import usage
 
-SETUP_COMMANDS = ("init", "join", "backup", "rotate-key", "container")
 _LEVELS = ("warning", "info", "debug")
-
-_USAGE = """\
-ddhcp [-h] [-d|-D] [-L] [-c CLT-IFACE] [-i SRV-IFACE]
-             [-t TENTATIVE-TIMEOUT] [OPTION ...]
-       ddhcp init               set up the first server, with a dashboard
-       ddhcp join SERVER TOKEN  set up a further server; init prints this line
-       ddhcp backup FILE        write a backup; init --from restores it
-       ddhcp rotate-key         replace the key of all servers
-       ddhcp container          set up and serve as a container's main process"""
 
 _DESCRIPTION = (
     "A highly available, distributed DHCPv4 and DHCPv6 server. Servers share the\n"
@@ -115,7 +105,17 @@ class Parser(argparse.ArgumentParser):
     """An argument parser with one-line error messages."""
 
     def error(self, message: str) -> NoReturn:
-        raise StartError(f"{message}; {self.prog} -h shows the usage")
+        raise StartError(f"{message}; {self.prog} --help shows the usage")
+
+
+class _Show(argparse.Action):
+    """Prints help or the version, also for a flag that follows others."""
+
+    def __call__(
+        self, parser: argparse.ArgumentParser, namespace: object, values: object, option_string: str | None = None
+    ) -> NoReturn:
+        usage.show(str(option_string))
+        parser.exit()
 
 
 def argument_type(kind: ValueType[object]) -> Callable[[str], object]:
@@ -139,8 +139,6 @@ def _option(text: str) -> tuple[int, bytes]:
 
 
 def _default_text(setting: Setting[object]) -> str:
-    if setting is schema.CONTROL_SOCKET:
-        return str(default_socket_path())
     if setting.default_text:
         return setting.default_text
     return ", ".join(setting.default) if isinstance(setting.default, tuple) else str(setting.default)
@@ -167,8 +165,8 @@ def _add_flag(group: argparse._ArgumentGroup, setting: Setting[object]) -> None:
 def build_parser() -> argparse.ArgumentParser:
     """The parser of the daemon's command line."""
     parser = Parser(
-        prog="ddhcp", usage=_USAGE, description=_DESCRIPTION, epilog=_EXAMPLES, add_help=False, allow_abbrev=False,
-        formatter_class=argparse.RawDescriptionHelpFormatter,
+        prog="ddhcp", usage=usage.USAGE, description=_DESCRIPTION, epilog=_EXAMPLES, add_help=False,
+        allow_abbrev=False, formatter_class=argparse.RawDescriptionHelpFormatter,
     )  # fmt: skip
     groups = {}
     for title, settings in _GROUPS:
@@ -199,8 +197,8 @@ def build_parser() -> argparse.ArgumentParser:
     config.add_argument(
         "--print-config", action="store_true", help="print the effective settings with their sources and exit"
     )
-    config.add_argument("-V", "--version", action="version", version=f"ddhcp {__version__} ({build()})")
-    config.add_argument("-h", "--help", action="help", help="show this help and exit")
+    config.add_argument("-V", "--version", action=_Show, nargs=0, help="show the version and exit")
+    config.add_argument("-h", "--help", action=_Show, nargs=0, help="show a summary (-h) or this help, and exit")
     return parser
 
 

@@ -15,6 +15,7 @@ from pathlib import Path
 
 from ddhcp.control_protocol.protocol import Command, Request
 from ddhcp.ctl.connection import CtlError, ask
+from ddhcp.daemon import start as _preloaded  # noqa: F401
 from ddhcp.daemon.main import main as daemon
 from ddhcp.testbed import kernel
 

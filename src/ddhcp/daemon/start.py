@@ -1,0 +1,409 @@
+"""Start the daemon: parse the settings, open resources and run the event loop."""
+
+from __future__ import annotations
+
+import contextlib
+import gc
+import ipaddress
+import logging
+import os
+import random
+import socket
+import sys
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from .. import __version__
+from ..console.errors import START_FAILURES, StartError, failure_text
+from ..control_protocol.protocol import RUNTIME_DIR_VARIABLE, default_socket_path
+from ..core import Node, NodeConfig, Pool
+from ..settings import Settings, dhcp, schema
+from ..settings.names import DDNS_KEY_FILE, publishes_names
+from ..store.database import MemoryStore, SqliteStore
+from ..store.location import link_legacy_store, stored_pool
+from ..store.writer import make_writer
+from .cli import Invocation, default_store_path, parse, store_name
+from .core_config import hook_command, key_source, node_config, node_name, pool_network
+from .hooks import Hooks
+from .links.client_link import open_at_start
+from .links.families import as_served, awaits_ipv6_subnet, is_ipv6_only
+from .links.host_network import detect_network_defaults
+from .links.interfaces import Interface, get_interface, interfaces_with_ipv4
+from .links.server_link import check_at_start
+from .logs.event_log import EventLog
+from .logs.setup import make_handler
+from .loop import Loop
+from .optional_parts import OptionalParts
+from .process.daemonize import Daemonizer, PidFile, wait_for_termination
+from .process.memory import settle_heap
+from .process.open_files import raise_open_file_limit
+from .process.privileges import Identity, create_directories, drop_privileges, find_identity, require_net_admin
+from .process.sd_notify import ServiceManager
+from .process.start_notes import report_start
+from .reload import Reloader, level_number
+from .shared_config.manager import ConfigManager
+from .shared_config.overlay import Build, Effective, standing_alone
+from .shared_config.storage import ConfigFile
+from .wiring import Parts
+
+if TYPE_CHECKING:
+    from .registry import RegistryClient
+
+_DEFAULT_PID_FILE = "ddhcp.pid"
+
+
+def start(arguments: Sequence[str]) -> int:
+    """Run the daemon; returns the exit status. Raises one of ``START_FAILURES`` while it has a terminal to tell."""
+    background: Daemonizer | None = None
+    try:
+        invocation = parse(arguments)
+        settings = invocation.settings()
+        if invocation.action != "run":
+            return _show(invocation, settings)
+        command = hook_command(settings)
+        identity = find_identity(settings[schema.USER], settings[schema.GROUP])
+        if settings[schema.ROUTE_PREFIXES]:
+            require_net_admin()
+        clients = _ready_client_interfaces(settings)
+        _require_addresses(settings, clients)
+        server = get_interface(_server_interface(settings)) if not settings[schema.REGISTRY_ENDPOINTS] else None
+        home = _home_prefix(settings, clients)
+        alone = standing_alone(settings, lambda own: _config(own, home, clients))
+        alone = replace(alone, config=_with_keys(settings, alone.config))
+        if settings[schema.DAEMONIZE]:
+            background = Daemonizer()
+        return _run(alone, command, server, clients, background, invocation, identity)
+    except START_FAILURES as error:
+        if background is None:
+            raise
+        background.fail(failure_text(error))
+        return 2
+    finally:
+        gc.enable()
+
+
+def _show(invocation: Invocation, settings: Settings) -> int:
+    """Execute ``--check-config`` or ``--print-config``."""
+    from .config_check import check, client_networks  # lazy, for faster startup
+
+    for warning in check(settings):
+        print(f"ddhcp: warning: {warning}", file=sys.stderr)
+    if invocation.action == "print-config":
+        from ..settings.render import effective
+
+        sys.stdout.buffer.write(effective(settings, client_networks(settings)).encode())  # TOML is UTF-8
+    else:
+        print(f"{invocation.config}: the configuration is valid")
+    return 0
+
+
+def _run(
+    alone: Effective,
+    hook: list[str] | None,
+    server: Interface | None,
+    clients: list[Interface],
+    background: Daemonizer | None,
+    invocation: Invocation,
+    identity: Identity | None,
+) -> int:
+    settings, config = alone.local, alone.config
+    raise_open_file_limit()
+    gc.disable()  # loading the stored leases creates no garbage
+    log = EventLog(_log_handler(settings), level_number(settings))
+    service = ServiceManager()
+    open_names = _names(settings)
+    open_http = _http(settings)
+    # Default paths follow the invoking user, even with --user.
+    control, store = _control_path(settings), _store_path(settings, config.pool)
+    shared_file = ConfigFile(store)
+    shared = ConfigManager(settings, shared_file, _config_builder(alone.settings, config))
+    config = replace(shared.effective.config, keys=config.keys)
+    registry = _registry(settings, config.pool, store)
+    with contextlib.ExitStack() as stack:
+        if identity is not None:  # before the PID file creates one of these directories as root
+            create_directories([path.parent for path in (control, store) if path is not None], identity)
+        if settings[schema.DAEMONIZE] or settings[schema.PID_FILE] is not None:
+            stack.callback(PidFile(_pid_path(settings)).remove)
+        if identity is not None:
+            _preload_modules(settings, identity)
+            drop_privileges(identity, changes_routes=settings[schema.ROUTE_PREFIXES])  # before there are threads
+        reloader = _reloader(invocation, settings, shared)
+        parts = _make_parts(shared, config, store, hook, log, service, reloader, registry)
+        loop = Loop(parts)
+        stack.callback(shared_file.close)
+        stack.callback(loop.close)
+        if store is not None and not settings[schema.STORE_PATH]:
+            link_legacy_store(store, store_name(settings))
+        parts.warn_about_networks(shared.effective.settings)
+        parts.report_option_sources(shared.effective.settings)
+        parts.open_control(control)
+        open_http(parts.optional)
+        open_names(parts.optional, store)
+        if server is not None:
+            check_at_start(server)
+        elif registry is None and not settings[schema.PEERS]:
+            name, advice = settings[schema.SERVER_INTERFACE], f"waiting for it to appear; {_existing_interfaces_hint()}"
+            log.write(logging.WARNING, "server-interface-missing", {"interface": name, "advice": advice})
+            if background is not None:  # also warn on the terminal, in case the name is a typo
+                print(f"ddhcp: warning: there is no server interface {name!r} yet; {advice}", file=sys.stderr)
+        parts.peers.open_port()
+        for name in _missed_client_interfaces(shared.effective.settings, clients) if background is not None else ():
+            print(
+                f"ddhcp: warning: client interface {name!r} is not ready yet; {_existing_interfaces_hint()}",
+                file=sys.stderr,
+            )
+        for interface in clients:
+            parts.links.adopt_client(open_at_start(interface))
+        parts.links.open_dhcp6()
+        if settings[schema.ROUTE_PREFIXES]:
+            parts.optional.route_prefixes()
+        loop.install_signal_handlers()
+        report_start(settings, control, store, log)
+        log.write(
+            logging.INFO,
+            "started",
+            {
+                "version": __version__,
+                "pool": _pool_text(shared.effective.settings, config, clients),
+                "block_size": config.pool.block_size,
+            },
+        )
+        is_clean_exit = loop.run(lambda: _on_ready(background, service))
+    if parts.stop_reason == "drain" and settings[schema.STAY_DRAINED]:
+        wait_for_termination()
+    return 0 if is_clean_exit else 1
+
+
+def _pool_text(settings: Settings, config: NodeConfig, clients: list[Interface]) -> str:
+    """Name the IPv4 pool or, on an IPv6-only server, the first subnet once there is one."""
+    subnets6, names = config.policy.subnets6 or config.policy.followed6, settings[schema.CLIENT_INTERFACES]
+    if clients or schema.has_ipv4_pool(settings) or not (subnets6 or names):
+        return str(config.pool)
+    return str(subnets6[0].network) if subnets6 else "none"
+
+
+def _preload_modules(settings: Settings, identity: Identity) -> None:
+    """Preload lazily imported modules, which may be unreadable after dropping privileges."""
+    if settings[schema.HOOK] is not None:
+        import subprocess  # noqa: F401
+    from .process.preload import preload_if_unreadable
+
+    preload_if_unreadable(identity)
+    if settings[schema.HTTP_LISTEN] is not None:
+        from .http.service import require_libraries
+
+        require_libraries()
+        from .http import uvicorn_runner  # noqa: F401
+
+
+def _on_ready(background: Daemonizer | None, service: ServiceManager) -> None:
+    if background is not None:
+        background.ready()
+    service.ready()
+    settle_heap()
+
+
+def _http(settings: Settings) -> Callable[[OptionalParts], None]:
+    """Read the HTTP tokens before dropping privileges, and return a function that starts the server."""
+    listen = settings[schema.HTTP_LISTEN]
+    if listen is None:
+        return lambda parts: None
+    from ..settings.listen_address import parse_listen
+    from .http.access import load_access  # lazy, for faster startup
+
+    access = load_access(settings)
+    return lambda parts: parts.open_http(parse_listen(listen), settings[schema.HTTP_NAMES], access)
+
+
+def _names(settings: Settings) -> Callable[[OptionalParts, Path | None], None]:
+    """Return a function that opens the host name publisher.
+
+    Its modules and TSIG key are loaded now, with full privileges.
+    """
+    if not publishes_names(settings) and settings[DDNS_KEY_FILE] is None:
+        return lambda parts, store: parts.open_names(None, store)
+    from .names import config, service  # noqa: F401
+
+    names = config.names_config(settings)
+    return lambda parts, store: parts.open_names(names, store)
+
+
+def _log_handler(settings: Settings) -> logging.Handler:
+    file = settings[schema.LOG_FILE]
+    syslog = settings[schema.SYSLOG]
+    if not settings.is_given(schema.SYSLOG) and settings[schema.DAEMONIZE] and file is None:
+        syslog = True
+    try:
+        return make_handler(file=file, syslog=syslog, as_json=settings[schema.LOG_FORMAT] == "json")
+    except OSError as error:
+        raise StartError(f"cannot log to {file or 'syslog'}: {error.strerror or error}; use --log-file PATH") from None
+
+
+def _config(settings: Settings, network: ipaddress.IPv4Network, clients: list[Interface]) -> NodeConfig:
+    return replace(node_config(settings, network, clients), software=f"ddhcp {__version__}", name=node_name(settings))
+
+
+def _with_keys(settings: Settings, config: NodeConfig) -> NodeConfig:
+    """Read the peer authentication keys into a configuration."""
+    keys = key_source(settings)
+    return config if keys is None else replace(config, keys=keys())
+
+
+def _config_builder(settings: Settings, config: NodeConfig) -> Build:
+    """Return a function that builds a ``NodeConfig`` from settings, reusing ``config`` for unchanged ``settings``."""
+    pool = config.pool
+    derived = None if settings[schema.NETWORK_SETTING] else ipaddress.IPv4Network((pool.prefix, pool.prefix_len))
+
+    def make_config(new: Settings) -> NodeConfig:
+        if new is settings:
+            return config
+        clients = _ready_client_interfaces(new)
+        return _config(new, new[schema.NETWORK_SETTING] or derived or pool_network(new, clients), clients)
+
+    return make_config
+
+
+def _reloader(invocation: Invocation, settings: Settings, shared: ConfigManager) -> Reloader | None:
+    if invocation.config is None and settings[schema.KEY_FILE] is None:
+        return None  # nothing to reload
+
+    def require_startable(new: Settings) -> None:
+        from .config_check import require_startable  # lazy, for less memory
+
+        require_startable(new, shared.shared)
+
+    def warnings() -> list[str]:
+        from .config_review import abridged, reload_warnings  # lazy, for less memory
+
+        return abridged(reload_warnings(shared.effective, shared.reloaded))
+
+    return Reloader(
+        settings,
+        invocation.settings,
+        make_config=lambda new: _with_keys(new, shared.prepare_reload(new)),
+        make_hook=hook_command,
+        make_handler=_log_handler,
+        require_startable=require_startable,
+        warnings=warnings,
+    )
+
+
+def _make_parts(
+    shared: ConfigManager,
+    config: NodeConfig,
+    store: Path | None,
+    hook: list[str] | None,
+    log: EventLog,
+    service: ServiceManager,
+    reloader: Reloader | None,
+    registry: RegistryClient | None,
+) -> Parts:
+    settings = shared.effective.local
+    node = Node(config, random.Random(os.urandom(16)))
+    writer = make_writer(node.subnets.pool.address_count) if store is not None else None  # before the leases are read
+    return Parts(
+        node,
+        log,
+        SqliteStore(store, config.pool.including(config.policy.slot_spans())) if store is not None else MemoryStore(),
+        server_interface=_server_interface(settings),
+        client_interfaces=settings[schema.CLIENT_INTERFACES],
+        hooks=Hooks(hook, log, settings[schema.HOOK_EVENTS]),
+        reloader=reloader,
+        service=service,
+        writer=writer,
+        registry=registry,
+        shares_clients=settings[schema.SHARE_CLIENTS],
+        config=shared,
+        detect_defaults=detect_network_defaults if settings.file else None,  # flags alone keep classic behaviour
+        routed_port=settings[schema.ROUTED_PORT] if settings[schema.KEY_FILE] is not None and registry is None else 0,
+    )
+
+
+def _server_interface(settings: Settings) -> str:
+    """With named peers the default is the first client interface, unless the usual default exists."""
+    name, clients = settings[schema.SERVER_INTERFACE], settings[schema.CLIENT_INTERFACES]
+    is_open = settings[schema.PEERS] and not settings.is_given(schema.SERVER_INTERFACE)
+    return clients[0] if is_open and clients and get_interface(name) is None else name
+
+
+def _registry(settings: Settings, pool: Pool, store: Path | None) -> RegistryClient | None:
+    """Create the etcd client, if configured. Call before dropping privileges, to read its credentials."""
+    if not settings[schema.REGISTRY_ENDPOINTS]:
+        return None
+    from .registry.factory import open_registry  # lazy, for faster startup
+
+    return open_registry(settings, pool, store)
+
+
+def _ready_client_interfaces(settings: Settings) -> list[Interface]:
+    return interfaces_with_ipv4(schema.ipv4_interfaces(settings))
+
+
+def _unready_client_interfaces(settings: Settings, clients: list[Interface]) -> list[str]:
+    ready = {interface.name for interface in clients}
+    return [name for name in schema.ipv4_interfaces(settings) if name not in ready]
+
+
+def _missed_client_interfaces(settings: Settings, clients: list[Interface]) -> list[str]:
+    """Return the client interfaces that do not exist, or lack an IPv4 address that they need."""
+    unready = [x for x in _unready_client_interfaces(settings, clients) if not is_ipv6_only(settings, x, False)]
+    unready = [name for name in unready if not awaits_ipv6_subnet(settings, get_interface(name))]
+    unready = [name for name in unready if not ((x := as_served(settings, get_interface(name))) and x.is_borrowed)]
+    return [name for name in settings[schema.CLIENT_INTERFACES] if name in unready or get_interface(name) is None]
+
+
+def _require_addresses(settings: Settings, clients: list[Interface]) -> None:
+    """Refuse to start if neither an interface nor a setting says which addresses to serve."""
+    names = schema.ipv4_interfaces(settings)
+    is_configured = settings[schema.NETWORK_SETTING] or settings[dhcp.RANGES] or settings.all_of(dhcp.SUBNET)
+    if clients or not names or is_configured or any(awaits_ipv6_subnet(settings, get_interface(x)) for x in names):
+        return
+    if get_interface(names[0]) is None and not settings.is_given(schema.CLIENT_INTERFACES):
+        raise StartError(
+            f"there is no interface {names[0]!r}; set up a server with `ddhcp init`, or name an interface with -c; "
+            f"{_existing_interfaces_hint()}"
+        )
+    if get_interface(names[0]) is None:
+        raise StartError(f"there is no interface {names[0]!r}; {_existing_interfaces_hint()}")
+    raise StartError(
+        f"client interface {names[0]} has no IPv4 address, which clients need to reach the server; "
+        f"give it one, for example: ip address add 10.0.0.1/20 dev {names[0]} (for DHCPv6 alone, add an IPv6 "
+        "[[subnet]] or list it in ipv6-only-interfaces)"
+    )
+
+
+def _home_prefix(settings: Settings, clients: list[Interface]) -> ipaddress.IPv4Network:
+    """Choose the pool's primary prefix; keep the previous run's while the first client interface is not ready."""
+    late = _unready_client_interfaces(settings, clients)
+    if settings[schema.NETWORK_SETTING] is None and late and late[0] == schema.ipv4_interfaces(settings)[0]:
+        store = _store_path(settings, None)
+        pool = stored_pool(store) if store is not None else None
+        if pool is not None and pool.block_size == 1 << settings[schema.BLOCK_BITS]:
+            return ipaddress.IPv4Network((pool.prefix, pool.prefix_len))
+    return pool_network(settings, clients)
+
+
+def _existing_interfaces_hint() -> str:
+    return f"this machine has: {', '.join(sorted(name for _, name in socket.if_nameindex()))}"
+
+
+def _store_path(settings: Settings, pool: Pool | None) -> Path | None:
+    path = settings[schema.STORE_PATH]
+    if path == "memory":
+        return None
+    return Path(path) if path else default_store_path(store_name(settings), pool)
+
+
+def _control_path(settings: Settings) -> Path:
+    path = settings[schema.CONTROL_SOCKET]
+    return Path(path) if path is not None else default_socket_path()
+
+
+def _pid_path(settings: Settings) -> Path:
+    path = settings[schema.PID_FILE]
+    if path is not None:
+        return Path(path)
+    runtime = os.environ.get(RUNTIME_DIR_VARIABLE)
+    return (Path(runtime) if runtime else _control_path(settings).parent) / _DEFAULT_PID_FILE
