@@ -14,6 +14,7 @@ from collections import Counter
 from collections.abc import Iterable, Mapping
 from pathlib import Path
 
+import alert_rules
 import authority_states
 import block_states
 
@@ -84,11 +85,11 @@ def _event_row(event: LogEvent, usual: Mapping[str, str]) -> str:
 
 def finding_table(findings: Iterable[Finding]) -> str:
     """Generate a table of findings for docs/how-to/metrics.md."""
-    rows = ["| name | severity | cause | cure |", "| --- | --- | --- | --- |"]
+    rows = ["| name | severity | impact | cause | remedy |", "| --- | --- | --- | --- | --- |"]
     for each in findings:
         name = f"[`{each.name}`](../{each.page})" if each.page else f"`{each.name}`"
         severity = f"{each.level}; failing if {each.failing_if}" if each.failing_if else each.level
-        rows.append(f"| {name} | {severity} | {each.cause} | {each.cure} |")
+        rows.append(f"| {name} | {severity} | {each.impact} | {each.cause} | {each.remedy} |")
     return "\n".join(rows) + "\n"
 
 
@@ -127,7 +128,9 @@ def documents() -> dict[Path, str]:
     options = ROOT / "docs/reference/options.md"
     protocol = ROOT / "docs/explanation/protocol.md"
     failover = ROOT / "docs/reference/failover.md"
+    rules = ROOT / "packaging/prometheus/ddhcp.rules.yml"
     return {
+        rules: alert_rules.completed(rules.read_text()),
         protocol: replace_generated(
             protocol, authority_states.standing_table(), authority_states.block_table(), block_states.table()
         ),

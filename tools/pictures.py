@@ -1,6 +1,6 @@
 """Take the screenshots in docs/images from a running testbed.
 
-Usage (as root): python tools/pictures.py. Needs Debian's chromium.
+Usage (as root): python tools/pictures.py. Needs Debian's chromium, and takes a quarter of an hour.
 """
 
 from __future__ import annotations
@@ -68,7 +68,8 @@ TOKEN = os.urandom(16).hex()
 COLUMNS = 100
 ROWS = 34
 TIMEOUT_S = 30
-WARM_UP_S = 75  # until the charts have several samples
+SETTLE_S = 900  # of everyday traffic, which the charts show
+VISITORS = 24
 ARGUMENTS = ("-L", "-t", "2", "-b", "3")
 
 
@@ -94,6 +95,22 @@ def run_clients(groups: list[ClientGroup], seconds: float) -> None:
             group.run(lambda: False, 0.05)
 
 
+def everyday_traffic(groups: list[ClientGroup], visitors: list[DhcpClient]) -> None:
+    """Let visitors come and go, and the first group's clients renew their leases."""
+    rng = random.Random(0)
+    residents = list(groups[0].clients.values())
+    until = time.monotonic() + SETTLE_S
+    while (now := time.monotonic()) < until:
+        client = rng.choice(visitors if rng.random() < 0.15 else residents)
+        if not client.is_served:
+            client.start(now)
+        elif client in visitors:
+            client.release(now)
+        else:
+            client.renew(now)
+        run_clients(groups, rng.uniform(0.5, 3))
+
+
 def connect_client_links() -> None:
     """Put each node on its client link, so that each subnet has a failover pair."""
     for realm, (link, address) in enumerate(zip(LINKS, ADDRESSES, strict=True)):
@@ -117,26 +134,39 @@ def running_mesh(directory: Path) -> Iterator[tuple[Mesh, str]]:
         file.write_text(text)
     with Mesh(REALMS) as mesh, contextlib.ExitStack() as stack:
         connect_client_links()
-        for realm, name in enumerate(NODES):
-            http = ("--http", f"unix:{directory}/http.sock", "--http-token-file", str(token)) if realm == 0 else ()
-            mesh.start(realm, *ARGUMENTS, "--name", name, "--key-file", str(key), *http)
+        arguments = [(*ARGUMENTS, "--name", name, "--key-file", str(key)) for name in NODES]
+        for realm in range(REALMS):
+            mesh.start(realm, *arguments[realm])
         mesh.wait_for_blocks(TIMEOUT_S)
         daemon = Daemon(mesh.nodes[0].socket)
         daemon.ask("config-apply", toml=SETTINGS)
         daemon.ask("reserve-host", mac=clients(2)[1].mac.hex(":"), address="10.0.0.17", name="attic-printer")
         groups = [stack.enter_context(contextlib.closing(ClientGroup(LINKS[r], clients(r)))) for r in range(REALMS)]
         denied = stack.enter_context(contextlib.closing(ClientGroup("clt0", [DhcpClient(DENIED, random.Random(0))])))
-        for group in (*groups, denied):
+        rng = random.Random(REALMS)
+        visitors = [
+            DhcpClient(
+                bytes.fromhex(rng.choice(VENDOR_PREFIXES)) + rng.randbytes(3), rng, hostname=b"laptop-%d" % number
+            )
+            for number in range(VISITORS)
+        ]
+        groups.append(stack.enter_context(contextlib.closing(ClientGroup("clt0", visitors))))
+        for group in groups:
             for client in group.clients.values():
                 client.start(time.monotonic())
-                run_clients([*groups, denied], 0.4)
+                run_clients(groups, 0.4)
+        # The charts begin with the daemon, so a restart keeps the set-up out of them.
+        mesh.nodes[0].stop()
+        mesh.start(0, *arguments[0], "--http", f"unix:{directory}/http.sock", "--http-token-file", str(token))
+        everyday_traffic(groups, visitors)
+        daemon.ask("check")
+        for client in denied.clients.values():
+            client.start(time.monotonic())
         run_clients([*groups, denied], 6)
         mover = next(iter(groups[0].clients.values()))
         elsewhere = stack.enter_context(contextlib.closing(ClientGroup("clt2", [mover])))
         mover.begin(ClientState.REBINDING, time.monotonic())  # broadcast: the new node has another MAC address
         run_clients([elsewhere], 1)
-        run_clients(groups[1:], WARM_UP_S)
-        daemon.ask("check")
         yield mesh, dotted(mover.address)
 
 
@@ -173,7 +203,7 @@ def dashboard(url: str) -> None:
     with sync_playwright() as playwright:
         browser = playwright.chromium.launch(executable_path=shutil.which("chromium"), args=flags)
         for name, scheme, width, height, address in (
-            ("dashboard-light", "light", 1280, 700, ""), ("dashboard-dark", "dark", 1280, 860, "subnets/10.0.0.0/20"),
+            ("dashboard-light", "light", 1280, 790, ""), ("dashboard-dark", "dark", 1280, 860, "subnets/10.0.0.0/20"),
             ("dashboard-phone", "light", 390, 844, "devices"),
         ):  # fmt: skip
             context = browser.new_context(viewport={"width": width, "height": height}, color_scheme=scheme)

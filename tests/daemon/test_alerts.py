@@ -6,7 +6,6 @@ import pytest
 
 from ddhcp.daemon.alerts import service
 from ddhcp.daemon.alerts.episodes import Episodes
-from ddhcp.daemon.alerts.impact import impact_of
 from ddhcp.daemon.alerts.messages import compose
 from ddhcp.daemon.alerts.outbox import MAX_PER_HOUR
 from ddhcp.daemon.health.occurrences import finding
@@ -36,7 +35,7 @@ class Site:
         host = self.hosts[number] = Host(self.lan, number)
         log, store = EventLog(logging.NullHandler(), logging.INFO), self.directory / f"leases{number}"
         host.api.health.alerts = service.Alerts(
-            host.node, host.api.health.findings, log, None, lambda work: settled(work()), store, lambda: self.lan.now
+            host.node, host.api.health, log, None, lambda work: settled(work()), store, lambda: self.lan.now
         )
         host.api.health.alerts.configure(parse(f'alerts.url-file = "{self.urls}"'.encode(), "lan.toml"))
 
@@ -171,9 +170,9 @@ def test_an_ntfy_url_without_a_topic_is_reported_before_it_is_needed(site):
 @pytest.mark.parametrize(
     ("is_alone", "store_error", "opening"),
     [
-        (True, None, "Devices are still served.\n"),
-        (False, "full", "Devices are not served by this server, but a partner still runs"),
-        (True, "full", "Devices are NOT served"),
+        (True, None, "Known and new devices get addresses.\n"),
+        (False, "full", "Devices get no addresses from this server, but a partner still runs"),
+        (True, "full", "Devices get no addresses from this server, and no partner"),
     ],
 )
 def test_a_message_first_says_whether_devices_are_served(site, is_alone, store_error, opening):
@@ -182,13 +181,6 @@ def test_a_message_first_says_whether_devices_are_served(site, is_alone, store_e
     site.hosts[0].store_error = store_error
     assert site.wait(60)
     assert site.inbox[PHONE][-1].body.startswith(opening)
-
-
-def test_a_full_pool_and_unanswered_clients_do_not_pass_for_full_service():
-    found = [finding("pool-full", "full", is_failing=True), finding("clients-unanswered", "silence")]
-    assert impact_of(found[:1], ["cellar"]).endswith("new devices may get no address.")
-    assert impact_of([], ["cellar"], is_recovering=True).endswith("new devices may get no address.")
-    assert impact_of(found, ["cellar"]) == "Some devices are NOT served."
 
 
 def sent(*phases):

@@ -1,6 +1,7 @@
 """The catalogue of findings agrees with the code that reports them."""
 
 import ast
+from graphlib import TopologicalSorter
 from pathlib import Path
 
 from ddhcp.daemon.health import findings
@@ -25,6 +26,6 @@ def test_every_finding_is_defined_once_and_reported() -> None:
     assert set(FINDINGS) <= {node.value for node in NODES if isinstance(node, ast.Constant)}
 
 
-def test_a_finding_follows_only_those_that_are_sent() -> None:
-    causes = [FINDINGS[name] for each in FINDINGS.values() for name in each.follows]
-    assert not [each.name for each in causes if each.follows or each.is_quiet]
+def test_no_finding_follows_from_itself() -> None:
+    order = TopologicalSorter({each.name: each.follows for each in FINDINGS.values()}).static_order()
+    assert set(order) == set(FINDINGS)

@@ -30,6 +30,7 @@ STATUS: dict[str, Any] = {
     "pool": {"network": "10.0.0.0/20", "addresses": 4096, "block_size": 32, "blocks": 128},
     "blocks": {"free": 1}, "leases": {"leased": 1, "offered": 0, "free": 0, "waiting": 0}, "server_link": "up",
     "peers": {"known": 0, "ddhcp": 0, "classic": 0}, "clients_missing": [], "problems": [],
+    "health": "ok", "devices": {"known": "all", "new": "all"},
     "registry": {"is_away": False, "away_s": 0, "left_s": 700, "nodes": 2},
     "redundancy": {"leases": 1, "unreplicated": 0, "peers": [], "recovering_s": 0, "wait_s": 0, "lease_cap_s": None}
     | {"leases6": 0, "unreplicated6": 0},
@@ -146,3 +147,14 @@ def test_every_metric_is_documented_and_no_other() -> None:
 def test_every_problem_is_documented() -> None:
     text = DOCUMENT.read_text()
     assert [name for name in FINDINGS if f"`{name}`" not in text] == []
+
+
+@pytest.mark.slow
+def test_a_foreign_server_fires_a_rule(tmp_path: Path) -> None:
+    series = [{"series": 'ddhcp_problem{name="other-dhcp-server"}', "values": "1+0x10"}]
+    firing = {"expr": 'count(ALERTS{alertstate="firing"})', "eval_time": "10m", "exp_samples": [{"value": 1}]}
+    test = {"interval": "1m", "input_series": series, "promql_expr_test": [firing]}
+    file = tmp_path / "test.yml"
+    file.write_text(json.dumps({"rule_files": [str(RULES)], "tests": [test]}))
+    checked = subprocess.run(["promtool", "test", "rules", file], capture_output=True, text=True)
+    assert checked.returncode == 0, checked.stdout + checked.stderr

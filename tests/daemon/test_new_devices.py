@@ -1,6 +1,7 @@
 """Which notices of new devices the operator of the lived-in network gets, in virtual time."""
 
 from dataclasses import replace
+from types import SimpleNamespace
 
 import pytest
 
@@ -57,7 +58,8 @@ class Site:
         """Begin the alerts of servers anew from their files."""
         for number in numbers:
             server, path = self.lan.servers[number], self.directory / f"devices{number}"
-            alerts = service.Alerts(server.node, list, server.log, None, run_inline, path, self.lan.time)
+            health = SimpleNamespace(findings=list)
+            alerts = service.Alerts(server.node, health, server.log, None, run_inline, path, self.lan.time)
             evidence = server.api.cluster.evidence
             devices = new_devices.NewDevices(server.node, evidence, alerts, run_inline, path, self.lan.time)
             for each in (alerts, devices):

@@ -27,11 +27,13 @@ from ddhcp.dhcp import constants as c
 from ddhcp.dhcp6 import Relay
 from ddhcp.dhcp6 import constants as c6
 from ddhcp.sim.disk import Disk
+from support.api_host import CONFIG, Host, lease
 from support.dhcp6 import SUBNET, address, prefix
 from support.managed_lan6 import ManagedLan6
 from support.segment import chaddr_of, say
 from support.subnet_redundancy import compare, discover, lan
 from support.virtual_lan import LEASE_S
+from support.virtual_swarm import VirtualSwarm
 
 __all__ = ["lan"]  # fixtures
 
@@ -320,6 +322,29 @@ def test_mesh_nodes_have_clients_of_their_own_and_exchange_no_reports(tmp_path, 
         assert {each["name"] for each in found["findings"]} == {"no-router", "no-dns-server"}
 
 
+@pytest.mark.parametrize(("dns_server", "is_single"), [("10.0.0.2", False), ("10.0.0.11", True)])
+def test_the_common_address_of_a_mesh_is_no_single_dns_server(tmp_path, monkeypatch, dns_server, is_single):
+    with contextlib.ExitStack() as resources:
+        mesh = Mesh(tmp_path, monkeypatch, resources, options={6: IPv4Address(dns_server).packed})
+        for number, server in enumerate(mesh.servers):
+            server.api.cluster.evidence.addresses = ["10.0.0.2", f"10.0.0.1{number}"].copy
+        found = [each["name"] for each in mesh.servers[0].ask("check")["findings"]]
+        assert ("dns-not-redundant" in found) == is_single
+
+
+def test_a_mesh_counts_all_its_servers_and_one_is_safe_to_stop():
+    mesh = VirtualSwarm(18, CONFIG)
+    mesh.run_for(20)
+    address = int(IPv4Address(lease(mesh, 0, 1)))
+    mesh.run_for(5)
+    host = Host(mesh, 0)
+    assert host.ask("subnets")["subnets"][0]["redundancy"]["possible"] == 18
+    status = host.status()
+    assert (status["devices"]["new"], status["failover"]["headline"]) == ("all", "Replicated")
+    assert status["stop"]["safe"]
+    assert set(mesh.storing(address)) > {0}
+
+
 class TwoSites(ManagedLan6):
     def client_link(self, number):
         link = super().client_link(number)
@@ -484,6 +509,6 @@ def test_a_malformed_report_is_dropped(data):
 
 
 def test_a_report_may_gain_fields():
-    later = [["10.0.0.2"], [["10.0.0.0/24", 1, True, [["", 2, 3, "new"]], 4, 5, [], 6, True, 7, "new"]], [], "new"]
+    later = [["10.0.0.2"], [["10.0.0.0/24", 1, True, [["", 2, 3, "new"]], 4, 5, [], 6, True, 7, [], "new"]], [], "new"]
     found = reports.unpack(reports.Report, zlib.compress(json.dumps(later).encode()))
     assert found.subnets[0].paths == [reports.Path("", 2, 3)]

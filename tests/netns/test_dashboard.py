@@ -227,28 +227,12 @@ def test_long_lists_are_paged_filtered_and_sorted(site: Site, page: Page) -> Non
     expect(page.locator("#map-cell")).to_contain_text("192.168.3.0 – 192.168.3.7")
 
 
-def test_only_evidence_for_every_subnet_is_called_redundant(site: Site, page: Page) -> None:
+def test_an_unknown_state_of_a_partner_is_shown_as_the_daemon_words_it(site: Site, page: Page) -> None:
     status = Daemon(site.mesh.nodes[0].socket).ask("status")
     page.route("**/api/v1/status", lambda route: route.fulfill(json=status))
-    for subnets, states, unreplicated, headline, detail in (
-        ({}, ["up", "up"], 0, "Redundant", "In every subnet"),
-        ({"redundant": 0}, ["up"], 0, "Nothing to lease", "No subnet has a range or a reserved address"),
-        ({"unproven": 1}, ["up"], 0, "Unproven", "1 of 3 subnets has no evidence"),
-        ({"single": 2}, ["up"], 0, "Not redundant", "2 of 4 subnets have only one server"),
-        ({"none": 1}, ["up"], 0, "Not redundant", "has no server"),
-        ({}, ["up", "down"], 0, "Degraded", "1 of 2 other servers up"),
-        ({}, ["up"], 2, "Degraded", "Too few copies for 2 leases"),
-    ):
-        peers = [{"name": f"peer-{n}", "state": state, "partner": True} for n, state in enumerate(states)]
-        status["redundancy"] |= {"unreplicated": unreplicated, "peers": peers}
-        status["subnet_redundancy"] = {"redundant": 2, "unproven": 0, "single": 0, "none": 0} | subnets
-        page.reload()
-        expect(page.locator("#verdict-detail")).to_contain_text(detail)
-        expect(page.locator("#verdict")).to_have_text(headline)
-    status["replicas"] = 0
-    expect(page.locator("#verdict-detail")).to_contain_text("Replication is turned off")
     partner = {"name": "garage", "address": "fe80::2", "state": "down", "phase": "a-new-state", "meaning": "It is off."}
     status["redundancy"]["peers"] = [partner | {"ends_s": 3600, "at_end": "It ends", "command": "ddhcpctl mend it"}]
+    page.reload()
     go(page, "servers")
     expect(page.locator("#servers")).to_contain_text(
         re.compile("a-new-state.*It is off. It ends in 1h.*ddhcpctl mend it")

@@ -1,14 +1,17 @@
-"""Waits in the dashboard, in Chromium against the lived-in network in virtual time."""
+"""Waits and findings in the dashboard, in Chromium against the lived-in network in virtual time."""
 
 from __future__ import annotations
 
 from dataclasses import replace
+from ipaddress import IPv4Address
 
 import pytest
 from playwright.sync_api import expect
 
 from ddhcp.core import events as e
+from ddhcp.dhcp import constants as c
 from support.browser import chromium, go, press, visit
+from support.lived_in.network import HOME, newcomer
 from support.lived_in.virtual import LivedInLan, lived_in
 from support.managed_lan6 import TOKEN
 
@@ -50,3 +53,20 @@ def test_a_release_beside_a_dead_partner_has_its_advice_and_a_failing_disk_has_n
         go(page, "servers")
         expect(page.locator("#servers")).to_contain_text("cannot write to its disk")
         expect(page.locator("#servers button")).to_have_count(0)
+
+
+def test_a_foreign_server_is_accepted_with_a_button(lived_in: LivedInLan) -> None:
+    server = lived_in.servers[0]
+    server.ctl("config", "set", f"accepted-servers={HOME}9")
+    device = newcomer(0)
+    router = int(IPv4Address(f"{HOME}1"))
+    request = lived_in.residents.message(device, c.REQUEST, requested=router + 50, server=router)
+    for message in (lived_in.residents.message(device, c.DISCOVER), request):
+        lived_in.deliver(device, message, c.BROADCAST_ADDRESS)
+    lived_in.pass_time(11)
+    with chromium() as browser, visit(browser, f"http://127.0.0.1:{server.serve_http()}/#token={TOKEN}") as page:
+        expect(page.locator("#service")).to_contain_text("wrong address")
+        press(page, f"Accept {HOME}1")
+        press(page, "Accept")
+        expect(page.locator("#service")).to_have_text("Known and new devices get addresses.")
+    assert len(lived_in.nodes[1].config.policy.accepted_servers) == 2

@@ -64,7 +64,7 @@ def test_a_replacement_answers_dns_keeps_the_takeover_rule_and_reports_the_death
         return [x["message"] for x in web.received if "garage" in x["title"] and "unreachable (cellar)" in x["message"]]
 
     wait_until(alerts, TIMEOUT_S, "the alert")
-    assert alerts()[0].startswith("Devices are still served.")
+    assert alerts()[0].startswith("Known and new devices get addresses.")
     assert alerts()[0].endswith(f"Dashboard: http://{THIRD}:8067/")
     peers = garage.json("ddhcpctl status")["redundancy"]["peers"]
     assert [x["ends_s"] for x in peers if x["name"] == "cellar"] == [None]

@@ -48,6 +48,7 @@ class NamedNode(TypedDict):
 class Remedy(TypedDict):
     command: Annotated[str, "A management command for this server, such as peer-down, retire or end-wait"]
     node: Annotated[str | None, "The command's argument, if it takes a server"]
+    values: NotRequired[Annotated[dict[str, str], "For config-set, the settings that accept that server"]]
 
 
 class Problem(TypedDict):
@@ -58,6 +59,41 @@ class Problem(TypedDict):
     remedies: Annotated[list[Remedy], "The commands that help, each under the condition in the text"]
     subnets: Annotated[list[str], "The first four subnets or prefix pools concerned"]
     server: Annotated[str | None, "In a check, the peer that has the problem; otherwise null"]
+
+
+class Consequence(TypedDict):
+    title: str
+    text: str
+
+
+class Attention(TypedDict):
+    name: Annotated[str, "The finding that is the cause"]
+    title: str
+    level: Annotated[str, one_of("warning", "failing")]
+    text: Annotated[str, "Cause and remedy"]
+    remedies: Annotated[list[Remedy], "The commands that help, each under the condition in the text"]
+    subnets: list[str]
+    consequences: Annotated[list[Consequence], "Further findings with this cause"]
+
+
+class PoolWait(TypedDict):
+    pool: Annotated[str, "A subnet or prefix pool"]
+    wait_s: Annotated[int | None, "Time until new devices are served; null if no running wait helps"]
+
+
+class DeviceService(TypedDict):
+    known: Annotated[str, "Which devices keep their addresses", one_of("all", "some", "none", "unknown")]
+    new: Annotated[str, "Which new devices get an address", one_of("all", "some", "none", "unknown")]
+    level: Health
+    text: Annotated[str, "The same for people, with times in the server's time zone"]
+    waits: Annotated[list[PoolWait], "Where new devices get no address now"]
+
+
+class Failover(TypedDict):
+    redundant: Annotated[bool, "Whether /redundantz answers 200"]
+    level: Annotated[str | None, "ok, warning or failing; null if there is nothing to judge by"]
+    headline: str
+    text: str
 
 
 class StartWait(TypedDict):
@@ -218,6 +254,10 @@ class Status(NamedNode, KeyAndConfig):
     node_id: NodeId
     client_address: ClientAddress
     health: Health
+    ready: NotRequired[Annotated[bool, "Whether /readyz answers 200"]]
+    devices: NotRequired[DeviceService]
+    failover: NotRequired[Failover]
+    attention: NotRequired[Annotated[list[Attention], "The problems, grouped by cause"]]
     problems: list[Problem]
     learning: bool
     waits: StartWait | None

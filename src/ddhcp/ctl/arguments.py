@@ -51,9 +51,9 @@ def add_subcommands(parser: argparse.ArgumentParser, common: Parser) -> None:
     add(
         "status",
         commands.status,
-        "show the server's health and problems",
+        "show whether devices get addresses, and the findings",
         "  ddhcpctl status\n  ddhcpctl status --json | jq .health",
-    )
+    ).add_argument("-v", "--verbose", action="store_true", help="show every finding and detail, as piped output does")
     add(
         "check", commands.check, "test whether each server would serve each subnet",
         "  ddhcpctl check\n  ddhcpctl check --json | jq .findings\n"

@@ -86,7 +86,9 @@ def status(daemon: Daemon, options: argparse.Namespace) -> Printed:
         show(options, lambda: views.classic_status(table))
         return table
     has_few = "addresses" in found and found["addresses"]["subnets"] <= STATUS_SUBNETS
-    show(options, lambda: views.status(found, daemon.ask(commands.SUBNETS)["subnets"] if has_few else ()))
+    is_brief = sys.stdout.isatty() and not options.verbose and "devices" in found
+    render = views.brief_status if is_brief else views.status
+    show(options, lambda: render(found, daemon.ask(commands.SUBNETS)["subnets"] if has_few else ()))
     return found
 
 

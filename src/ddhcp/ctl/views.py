@@ -50,12 +50,38 @@ def pairs(rows: Iterable[tuple[str, RenderableType]]) -> RenderableType:
 
 
 def status(found: replies.Status, subnets: Sequence[replies.Subnet] = ()) -> RenderableType:
-    """Render the node's status: servers, subnets and leases first, and the protocol's details last."""
-    health = Text(found["health"], HEALTH_STYLES.get(found["health"], ""))
+    """Render the whole status, as scripts read it: servers, subnets and leases first, and the protocol last."""
     rows = [*_server_rows(found), *_subnet_rows(found, subnets), *_lease_rows(found), ("", ""), *_detail_rows(found)]
-    return Group(
-        pairs([("health", health), *((name, text(value)) for name, value in rows)]), *problem_lines(found["problems"])
-    )
+    if "devices" in found:
+        rows.insert(0, ("devices", found["devices"]["text"]))
+    return Group(_status_table(found, rows), *problem_lines(found["problems"]))
+
+
+def brief_status(found: replies.Status, subnets: Sequence[replies.Subnet]) -> RenderableType:
+    """Render the status for a person: what devices get, one entry for each cause, and then servers and subnets."""
+    devices = found["devices"]
+    lines: list[RenderableType] = [text(devices["text"], HEALTH_STYLES.get(devices["level"], "")), Text("")]
+    for entry in found["attention"]:
+        lines.append(text(f"{entry['level']}: {entry['title']}", HEALTH_STYLES.get(entry["level"], "")))
+        lines.append(text(entry["text"]))
+        if titles := dict.fromkeys(each["title"] for each in entry["consequences"]):
+            lines.append(text(f"Same cause (see --verbose): {'; '.join(titles)}.", "dim"))
+        lines.append(Text(""))
+    failover = found["failover"]
+    rows = [("failover", f"{failover['headline']}. {failover['text']}"), *_server_rows(found)]
+    if not is_ipv6_only(found):
+        rows += _titled("subnets", _usage_lines(subnets) or [_pool(found)])
+    leased4, leased6 = count_leases(found)
+    rows.append(("leases", f"{count(leased4)} IPv4, {count(leased6)} IPv6" if found["ipv6"] else count(leased4)))
+    partners = sum(peer["partner"] for peer in _replica_peers(found))
+    is_mesh = not partners and any(peer["state"] == "up" for peer in _replica_peers(found))
+    rows += _detail_rows(found) if is_mesh else [("config", summary(found["config"]))]
+    return Group(*lines, _status_table(found, rows))
+
+
+def _status_table(found: replies.Status, rows: Iterable[tuple[str, str]]) -> RenderableType:
+    health = Text(found["health"], HEALTH_STYLES.get(found["health"], ""))
+    return pairs([("health", health), *((name, text(value)) for name, value in rows)])
 
 
 def _server_rows(found: replies.Status) -> Rows:
@@ -93,13 +119,21 @@ def _partner_rows(peer: replies.ReplicaPeer, *, is_muted: bool) -> Rows:
 def _subnet_rows(found: replies.Status, subnets: Sequence[replies.Subnet]) -> Rows:
     counts = found.get("subnet_redundancy", {}).items()
     states = ", ".join(f"{count(number)} {_REDUNDANCY_WORDS.get(state, state)}" for state, number in counts if number)
-    if dict(counts).get("unproven") and any(peer["partner"] for peer in _replica_peers(found)):
+    lacks_only_evidence = dict(counts).get("unproven") and not found.get("subnets_lacking_redundancy")
+    if lacks_only_evidence and any(peer["partner"] for peer in _replica_peers(found)):
         states += " (until a client asks, or `ddhcpctl check`)"
-    lines = [
+    yield from _titled("subnets", filter(None, (states, *_usage_lines(subnets))))
+
+
+def _usage_lines(subnets: Sequence[replies.Subnet]) -> list[str]:
+    return [
         f"{_subnet_name(x['network'], x['name'])}: {count(x['used'])} used, {count(x['free'])} free" for x in subnets
     ]
-    for number, line in enumerate(filter(None, (states, *lines))):
-        yield "" if number else "subnets", line
+
+
+def _titled(title: str, lines: Iterable[str]) -> Rows:
+    for number, line in enumerate(lines):
+        yield "" if number else title, line
 
 
 def _subnet_name(network: str, name: str | None) -> str:
@@ -357,7 +391,7 @@ def _servers(row: replies.SubnetFields) -> str | None:
     """List a subnet's servers that clients reach or may reach. Older daemons do not judge that."""
     judged = row.get("redundancy", {}).get("servers")
     names = [x["name"] for x in judged if x["state"] in ("proven", "unproven")] if judged else row["servers"]
-    return _abbreviate(names) or None
+    return _abbreviate(names, row["redundancy"]["possible"] if judged else 0) or None
 
 
 def _redundancy_notes(rows: Sequence[replies.SubnetFields]) -> Iterator[RenderableType]:
@@ -577,9 +611,9 @@ def event(found: replies.Event) -> Text:
     return line
 
 
-def _abbreviate(values: Sequence[object]) -> str:
-    """Join the first few values with commas, followed by "and N more"."""
-    more = len(values) - _MAX_LISTED
+def _abbreviate(values: Sequence[object], total: int = 0) -> str:
+    """Join the first few of ``total`` values with commas, followed by "and N more"."""
+    more = max(total, len(values)) - _MAX_LISTED
     return ", ".join(map(str, values[:_MAX_LISTED])) + (f" and {more} more" if more > 0 else "")
 
 

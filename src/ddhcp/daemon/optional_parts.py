@@ -161,7 +161,7 @@ class OptionalParts:
             background = self._config.runtime.background
             dashboard = self._api.cluster.evidence.dashboard
             self._alerts = Alerts(
-                self._node, health.findings, self._log, self._hooks, background, self._store.path, dashboard=dashboard
+                self._node, health, self._log, self._hooks, background, self._store.path, dashboard=dashboard
             )
             health.alerts = self._alerts
             self._timed.add(self._alerts.deadline, self._alerts.run)

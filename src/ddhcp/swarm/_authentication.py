@@ -148,6 +148,11 @@ def is_sealed(data: bytes) -> bool:
     return command_of(data) == c.SEALED
 
 
+def inner_command_of(data: bytes) -> int:
+    """Return the command within an authenticated datagram, without verifying it; 0 if the datagram is too short."""
+    return data[_INNER_AT] if len(data) > _INNER_AT else 0
+
+
 def key_id_of(data: bytes) -> bytes:
     """Return the ID of the key that an authenticated datagram names, without verifying it."""
     return data[c.HEADER_SIZE + 2 : c.HEADER_SIZE + 2 + _ID_SIZE]

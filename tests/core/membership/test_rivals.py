@@ -108,6 +108,14 @@ def test_a_server_behind_a_firewall_is_reported_although_every_client_selects_it
     assert lan.nodes[1].inspect.redundancy(lan.now).lease_cap_s is None
 
 
+@pytest.mark.parametrize(("serves_clients", "name"), [(False, "key-mismatch"), (True, "other-server")])
+def test_a_server_with_another_key_means_duplicates_only_if_it_claims_blocks(serves_clients, name):
+    lan = Lan({"keys": ONE}, {"keys": TWO, "serves_clients": serves_clients})
+    lan.restart(1)
+    lan.run_for(60)
+    assert [each.name for each in rival_problems(lan.nodes[0], lan.now)] == [name]
+
+
 def test_a_restart_does_not_silence_the_warning():
     lan = Lan({}, {}, cut=deaf(0, 1))
     lan.arrive(1)

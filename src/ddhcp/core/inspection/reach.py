@@ -136,7 +136,7 @@ class ReachInspection(Component):
         return found
 
     def servers(self, subnets: list[SubnetReach], peers: Collection[NodeIdentity]) -> dict[str, list[NodeIdentity]]:
-        """Return, by network, the first of ``peers`` that serve each subnet, or may as far as this node knows."""
+        """Return, by network, those of ``peers`` that serve each subnet, or may as far as this node knows."""
         whole = [(each.key, each.network) for each in subnets if each.key is not None]
         keyed = sorted([*whole, *((key & LOW_HALF, network) for key, network in whole if key > LOW_HALF)])  # for 0.4
         keys = [key for key, _ in keyed]
@@ -149,7 +149,7 @@ class ReachInspection(Component):
             untold = (0, keys[-1]) if is_ddhcp and keys else self._leases.plan.prefix.span
             for first, last in [untold] if peer.served is None else peer.served.spans:
                 for _, network in keyed[bisect_left(keys, first) : bisect_right(keys, last)]:
-                    if len(found[network]) < MAX_SERVERS and address not in found[network]:
+                    if address not in found[network][-1:]:
                         found[network].append(address)
         return found
 
@@ -172,7 +172,11 @@ class ReachInspection(Component):
         step = 1 + sum(map(len, extents)) // _SAMPLED_BLOCKS
         sample = [BlockIndex(index) for blocks in extents for index in blocks[::step]]
         unclaimed = (BlockState.FREE, BlockState.CLAIMING)
-        return not any(self._table.state(x) in unclaimed and arbitration.may_claim_alone(x, now) for x in sample)
+        waits = self._components.waits
+        return not any(
+            self._table.state(x) in unclaimed and arbitration.may_claim_alone(x, now) and waits.may_claim(x, now)
+            for x in sample
+        )
 
     def duid(self) -> str:
         """Return this node's DHCPv6 server identifier in hexadecimal, "" without DHCPv6."""

@@ -28,6 +28,7 @@ _MAC_SIZE: Final = 6
 
 # Reasons for silence that lie with this node, not with the client.
 _CANNOT_SERVE: Final = frozenset({"no-free-address", "reservation-unavailable", "too-many-waiting", "not-promised"})
+NO_ADDRESS_REASONS: Final = frozenset({"no-free-address", "too-many-waiting"})
 # Reasons for silence towards another server's client. If that server does not answer, a DISCOVER follows.
 LEFT_TO_OTHERS: Final = frozenset({"other-server-chosen", "not-ours"})
 
@@ -141,8 +142,22 @@ class ServiceInspection(Component):
                 refused.append((chaddr, found))
             elif found.silences >= FAILURES and now >= found.since + patience_s:
                 unanswered.append((chaddr, found))
+        if unanswered:
+            latest = dict(self._decisions.since(now - RECENT_S))
+            unanswered = [
+                (chaddr, x) for chaddr, x in unanswered if not self._is_shortage_over(chaddr, latest.get(chaddr))
+            ]
         contested = tuple(each for each in self._contested(now) if (each.address >= FIRST_SLOT) == ipv6)
         return ServiceView(self._summary(unanswered, now), self._summary(refused, now), contested)
+
+    def _is_shortage_over(self, chaddr: bytes, decision: Decision | None) -> bool:
+        """Return whether a new client found no free address, but will get one at its next attempt."""
+        if decision is None or decision.reason not in NO_ADDRESS_REASONS or not self._context.can_commit:
+            return False
+        scope = self._leases.plan.scope_at(decision.wanted_in)
+        if scope is None or self._leases.in_scope(scope, b"", chaddr) is not None:
+            return False
+        return self._leases.free_in_scope(scope) > 0
 
     def _summary(self, clients: list[tuple[bytes, Attempts]], now: float) -> Unserved | None:
         # A peer may have served the client unnoticed: by Rapid Commit, or at another access point.

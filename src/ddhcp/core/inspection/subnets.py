@@ -18,6 +18,7 @@ from .reach import ReachInspection
 from .room import RoomInspection
 from .slots import SlotInspection
 from .subnets6 import Subnet6Inspection
+from .supply import SupplyInspection
 
 
 @dataclass(slots=True)
@@ -60,6 +61,7 @@ class SubnetInspection(Component):
         self._slots = slots
         self.reach = ReachInspection(components)
         self.room = RoomInspection(components)
+        self.supply = SupplyInspection(components, self.room)
         self.ipv6 = Subnet6Inspection(components, self.reach)
         self._policies = components.policies
         self._usage = components.usage

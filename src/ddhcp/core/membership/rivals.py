@@ -15,7 +15,8 @@ from typing import Final
 
 from ...dhcp.constants import BROADCAST_ADDRESS, SERVER_PORT
 from ...primitives.identifiers import NO_ADDRESS, NO_PEER, Address, NodeIdentity
-from ...swarm import DecodeError, decode, is_sealed, key_id_of
+from ...swarm import DecodeError, decode, inner_command_of, is_sealed, key_id_of
+from ...swarm.constants import UPDATECLAIM, WIDE
 from ...swarm.notice import KEY_HINT_SIZE, NOTICE, Notice, read_notice, write_notice
 from ..effects import SendDhcp
 from ..events import DhcpReceived
@@ -50,12 +51,14 @@ class RivalView:
     ``server``: its IP address. ``address``: one that it has leased, or 0. ``cause``: "no-key-here", "no-key-there",
     "other-key", "block-size", "firewall-here", "firewall-there", "firewall" (on either side), "no-route", or "unknown"
     for a server on the link that may not run ddhcp. ``is_ddhcp``: it has identified itself.
+    ``is_leasing``: False if a wrong key is the only sign, as from a server that waits to join.
     """
 
     server: str
     cause: str
     address: Address
     is_ddhcp: bool
+    is_leasing: bool = True
 
 
 @dataclass(slots=True)
@@ -86,6 +89,7 @@ class _Rejections:
     span: tuple[int, int]
     since: float
     at: float
+    has_claimed: bool
 
 
 class Rivals(Component):
@@ -174,7 +178,10 @@ class Rivals(Component):
         before = self._rejected.get(source)
         since = before.since if before is not None and now < before.at + SELECTION_LASTS_S else now
         span = network_of(header.prefix, min(32, header.prefix_len)).span
-        remember(self._rejected, source, _Rejections(cause, span, since, now), MAX_RIVALS)
+        command = inner_command_of(data) if is_sealed(data) else header.command
+        had_claimed = before is not None and before.since == since and before.has_claimed
+        has_claimed = had_claimed or command in (UPDATECLAIM, UPDATECLAIM + WIDE)
+        remember(self._rejected, source, _Rejections(cause, span, since, now, has_claimed), MAX_RIVALS)
         # With long leases this node is silent for long, so the rival would see no sign. A large swarm is not.
         if not self._has_met_rival and now >= since + CHECK_AFTER_S and len(self._peers) <= MAX_PARTNERS:
             self._has_met_rival = self._overlaps_ranges(*span)
@@ -301,7 +308,11 @@ class Rivals(Component):
         for source, each in self._rejected.items():
             is_lasting = each.since + CHECK_AFTER_S <= each.at and now < each.at + REJECTION_LASTS_S
             if is_lasting and each.cause not in causes and self._overlaps_ranges(*each.span):
-                found.append(RivalView(address_text(source), each.cause, NO_ADDRESS, each.cause != "no-key-there"))
+                found.append(
+                    RivalView(
+                        address_text(source), each.cause, NO_ADDRESS, each.cause != "no-key-there", each.has_claimed
+                    )
+                )
         return found
 
     def _overlaps_ranges(self, first: int, last: int) -> bool:

@@ -84,7 +84,7 @@ class Episodes:
                 episode.alert = replace(episode.alert, lasted_s=max(0.0, unix_time - episode.alert.since))
             if now >= max(episode.gone_at + delay_s, episode.kept_until):
                 self._end(episode, changes)
-        names = {name for name, _ in (*self._episodes, *present)}
+        names = {name for name, _ in (*self._episodes, *present) if not FINDINGS[name].is_quiet}
         for alert in present.values():
             definition = FINDINGS[alert.name]
             episode = self._episodes.setdefault(alert.key, _Episode(alert, now))

@@ -12,7 +12,6 @@ from typing import Any, Final
 
 from ...console.errors import StartError
 from ...core import Node
-from ...core.inspection.redundancy import RECOVERING
 from ...settings import Settings, schema
 from ...store import stored_files
 from ...system.clock import boot_time
@@ -20,6 +19,7 @@ from ..api.arguments import RequestError
 from ..health.findings import FINDINGS
 from ..health.occurrences import Problem, finding
 from ..health.redundancy import label
+from ..health.status import Health
 from ..hooks import Hooks
 from ..logs.event_log import EventLog
 from ..runtime.deferred import Deferred
@@ -27,7 +27,6 @@ from . import saved_state
 from .delivery import Job, deliver
 from .destinations import NO_TOPIC, Destination, pinned, read_destinations
 from .episodes import NEW_DEVICE, Alert, Episodes
-from .impact import impact_of
 from .known_devices import NewDevice
 from .messages import compose, device_line, framed, trial_message
 from .outbox import Outbox
@@ -37,7 +36,7 @@ LOOK_EVERY_S: Final = 5.0
 
 
 class Alerts:
-    """The alerts of one daemon. ``findings()``: those of its status. The state is saved beside the lease ``store``.
+    """The alerts of one daemon. The state is saved beside the lease ``store``.
 
     ``dashboard()``: the URL of its dashboard without a token, or "".
     """
@@ -45,7 +44,7 @@ class Alerts:
     def __init__(
         self,
         node: Node,
-        findings: Callable[[], list[Problem]],
+        health: Health,
         log: EventLog,
         hooks: Hooks | None,
         run_in_thread: Callable[[Callable[[], Any]], Deferred[Any]],
@@ -54,7 +53,7 @@ class Alerts:
         dashboard: Callable[[], str] = str,
     ) -> None:
         self._node = node
-        self._findings = findings
+        self._health = health
         self._log = log
         self._hooks = hooks
         self._run_in_thread = run_in_thread
@@ -105,7 +104,7 @@ class Alerts:
             outbox = self._outboxes[each.digest]
             if error := outbox.error if pinned(each.url) else NO_TOPIC:
                 retry = " Delivery is retried." if outbox.waiting else ""
-                text = f"Alerts do not reach {each.label}: {error}.{retry} {FINDINGS['alerts-failing'].cure}"
+                text = f"Alerts do not reach {each.label}: {error}.{retry} {FINDINGS['alerts-failing'].remedy}"
                 yield finding("alerts-failing", text, subjects=[each.label])
 
     def deadline(self) -> float:
@@ -117,7 +116,7 @@ class Alerts:
         if now < self._look_at:
             return
         self._look_at = now + LOOK_EVERY_S
-        found = [*self._findings(), *self._partners_down(now)]
+        found = [*self._health.findings(), *self._partners_down(now)]
         changes = self._episodes.observe(found, self._delay_s, now, time.time())
         for alert in changes.all:
             self._report(alert)
@@ -125,14 +124,14 @@ class Alerts:
         for digest, outbox in self._outboxes.items():
             outbox.add(each for each in changes.to_send if each.key != ("alerts-failing", labels.get(digest)))
         self._is_unsaved |= bool(changes.all or changes.to_send)
-        self._send(found, now)
+        self._send(now)
         self._save()
 
     def _partners_down(self, now: float) -> Iterator[Problem]:
         """The status stops warning of a partner once it is declared down, which must not pass for its return."""
         for peer in self._node.inspect.known_peers(now):
             if peer.is_partner and peer.state == "down":
-                text = f"{label(peer)} is down. {FINDINGS['peer-missing'].cure}"
+                text = f"{label(peer)} is down. {FINDINGS['peer-missing'].remedy}"
                 yield finding("peer-missing", text, subjects=[label(peer)])
 
     def _report(self, alert: Alert) -> None:
@@ -167,11 +166,6 @@ class Alerts:
             self._is_unsaved = True
             self._look_at = self._clock()
 
-    def _impact(self, found: list[Problem], now: float) -> str:
-        peers = self._node.inspect.known_peers(now)
-        running = [peer for peer in peers if peer.is_partner and peer.is_running]
-        return impact_of(found, list(map(label, running)), is_recovering=any(x.phase == RECOVERING for x in running))
-
     def _retired(self, alerts: Sequence[Alert], now: float) -> set[str]:
         """Return the subjects that are no peers since a retirement. A retired server's name goes when its wait ends."""
         inspect = self._node.inspect
@@ -179,7 +173,7 @@ class Alerts:
             return set()
         return {each.subject for each in alerts} - {label(peer) for peer in inspect.known_peers(now)}
 
-    def _send(self, found: list[Problem], now: float) -> None:
+    def _send(self, now: float) -> None:
         if self._is_sending:
             return
         batches: dict[Destination, list[Alert]] = {}
@@ -190,7 +184,9 @@ class Alerts:
                 batches[destination] = due
                 flapping = {each.name for each in due if outbox.messages_left(each.name, now) == 1}
                 message = compose(self._node.config.name, due, flapping, self._retired(due, now))
-                impact = "" if all(each.name == NEW_DEVICE for each in due) else self._impact(found, now)
+                impact = (
+                    "" if all(each.name == NEW_DEVICE for each in due) else self._health.status()["devices"]["text"]
+                )
                 jobs.append((destination.url, framed(message, self._dashboard(), impact)))
 
         def done(errors: list[str] | Exception) -> None:

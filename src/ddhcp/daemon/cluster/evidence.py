@@ -29,6 +29,7 @@ from .reports import (
     LocalSetting,
     Offered,
     Path,
+    PoolWait,
     Report,
     Resolver,
     Router,
@@ -266,8 +267,11 @@ class Evidence:
         unready = reach.unready([x for x in served.values() if x.is_served], now) if reach.has_partners else ()
         self._unready_since = {network: self._unready_since.get(network, now) for network in unready}
         ends_at = self._node.inspect.waits.ends_by_subnet(now)
+        supply = self._node.subnets.supply.waits(now) if reach.has_partners else {}
         subnets = [
-            self._subnet_report(subnet, self._served_since[key], ends_at.get(subnet.network, now), now)
+            self._subnet_report(
+                subnet, self._served_since[key], ends_at.get(subnet.network, now), supply.get(subnet.network, {}), now
+            )
             for key, subnet in served.items()
         ]
         absentees = [
@@ -278,7 +282,9 @@ class Evidence:
         identifiers = [*self.addresses(), *filter(None, [reach.duid()])]
         return Report(identifiers, subnets, absentees, self.dashboard(), self._node.config.lead_time_s, self.settings())
 
-    def _subnet_report(self, subnet: SubnetReach, since: float, waits_end_at: float, now: float) -> SubnetReport:
+    def _subnet_report(
+        self, subnet: SubnetReach, since: float, waits_end_at: float, pool_waits: dict[str, float], now: float
+    ) -> SubnetReport:
         arrivals = [*(("", each) for each in subnet.links.values()), *subnet.relays.items()]
         tried = [self._tried[link] for name in subnet.links if (link := Link(name, subnet.is_ipv6)) in self._tried]
         return SubnetReport(
@@ -288,6 +294,7 @@ class Evidence:
             age(max((at for at, _ in tried), default=-math.inf), now), [x for _, answers in tried for x in answers],
             age(self._unready_since.get(subnet.network, -math.inf), now),
             not self._with_router.isdisjoint(subnet.links), age(now, waits_end_at),
+            [PoolWait(pool, age(0.0, wait_s)) for pool, wait_s in pool_waits.items()],
         )  # fmt: skip
 
     def _run_trial(self, now: float) -> Deferred[Trial]:

@@ -32,6 +32,13 @@ class Answer(NamedTuple):
     server: str
 
 
+class PoolWait(NamedTuple):
+    """A pool in which the sender serves no new client for so long; ``NEVER`` if no running wait helps."""
+
+    pool: str
+    wait_ms: int
+
+
 class SubnetReport(NamedTuple):
     """A subnet that the sender has served for ``served_age``.
 
@@ -50,6 +57,7 @@ class SubnetReport(NamedTuple):
     unready_age: int
     hears_router: bool
     withheld_ms: int = 0
+    pool_waits: list[PoolWait] = []  # noqa: RUF012 - never changed
 
 
 class Absentee(NamedTuple):

@@ -9,12 +9,14 @@ from ...core import Node
 from ...core.inspection.reach import MAX_SERVERS
 from ...core.membership.foreign_servers import server_text
 from ...primitives.identifiers import NO_PEER, NodeIdentity
+from ...settings.addresses import read_ipv4
 from ..cluster.evidence import Dated, Evidence
 from ..cluster.reports import Offered, Trial
 from ..links.other_servers import THIS_MACHINE
 from ..runtime.deferred import Deferred
 from .findings import FAILING, WARNING
 from .occurrences import MAX_NAMED, Problem, finding, listed, worst_level
+from .rivals import acceptance
 from .subnet_redundancy import Judgement, SubnetRedundancy, is_from
 from .subnets import node_name
 
@@ -96,9 +98,10 @@ class Check:
             *_failing_resolvers(trials),
         ]
         found += _silent_routers(trials)
-        found += self._resolvers_on_one_server(offered, reports, judged)
+        found += self._resolvers_on_one_server(trials, reports, judged)
+        # Without the report of every peer, a reply may be a peer's.
         if all(peer.address in reports for peer in self._node.inspect.peers(now) if peer.state != "stopped"):
-            found += _foreign_servers(reports, self._known_servers(now), self._name)  # else the reply may be a peer's
+            found += _foreign_servers(self._node, reports, self._known_servers(now), self._name)
         if unchecked := [self._name(peer) for peer, state in states.items() if state == NO_ANSWER]:
             text = f"{listed(unchecked)} did not take part. It has just failed, or is older than version 0.5."
             found.append(finding("not-checked", text))
@@ -145,11 +148,15 @@ class Check:
                 )
 
     def _resolvers_on_one_server(
-        self, offered: list[Offered], reports: Reports, judged: Mapping[str, Judgement]
+        self, trials: Mapping[NodeIdentity, Trial], reports: Reports, judged: Mapping[str, Judgement]
     ) -> Iterator[Problem]:
         shared = {network for network, each in judged.items() if len(each.servers) > 1}
         for peer, dated in reports.items():
-            addresses = set(dated.report.identifiers)
+            elsewhere = {x for other, each in reports.items() if other != peer for x in each.report.identifiers}
+            addresses = set(dated.report.identifiers) - elsewhere
+            # A mesh node may be the DNS server of its own clients, which roam when it is down.
+            tellers = [other for other in trials if other != peer or self._node.subnets.reach.has_partners]
+            offered = [each for teller in tellers for each in trials[teller].offered]
             dependent = [x.network for x in offered if x.dns_servers and addresses.issuperset(x.dns_servers)]
             if networks := [network for network in dict.fromkeys(dependent) if network in shared]:
                 yield finding(
@@ -211,7 +218,9 @@ def _failing_resolvers(trials: Mapping[NodeIdentity, Trial]) -> Iterator[Problem
         )
 
 
-def _foreign_servers(reports: Reports, known: list[str], name_of: Callable[[NodeIdentity], str]) -> Iterator[Problem]:
+def _foreign_servers(
+    node: Node, reports: Reports, known: list[str], name_of: Callable[[NodeIdentity], str]
+) -> Iterator[Problem]:
     ours = [each for dated in reports.values() for each in dated.report.identifiers]
     found = {
         f"a program on {name_of(peer)} itself" if answer.source == THIS_MACHINE else answer.source: subnet.network
@@ -226,4 +235,5 @@ def _foreign_servers(reports: Reports, known: list[str], name_of: Callable[[Node
             f"Another DHCP server answers the clients in {network}: {source}. Switch it off, make it a partner if "
             "it runs ddhcp, or list it in `accepted-servers`.",
             subnets=[network],
+            remedies=[acceptance(node, source)] if read_ipv4(source) else [],
         )

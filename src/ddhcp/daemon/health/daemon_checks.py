@@ -16,7 +16,7 @@ from ..links.dhcp6_status import Dhcp6Status
 from ..links.own_addresses import OwnAddress
 from ..logs.recent import RecentEvents
 from ..rows import UNKNOWN, address_text
-from .findings import FAILING
+from .findings import FAILING, SHORTAGES, Impact
 from .occurrences import MAX_NAMED, Problem, counted, finding, listed
 
 DISPUTED_WITHIN_S = 600.0  # how long a lost block is reported
@@ -196,6 +196,7 @@ def _registry(registry: RegistryView | None) -> Iterable[Problem]:
             f"etcd is unavailable ({registry.problem}). This server leases from its own blocks {left}, and claims no "
             "others.",
             is_failing=not registry.left_s,
+            impact=None if registry.left_s else Impact.THIS_SERVER,
         )
     elif registry.warning:
         yield finding("registry-degraded", f"etcd: {registry.warning}. This server's existing claims stay valid.")
@@ -215,6 +216,7 @@ def _waiting(totals: Totals) -> Iterable[Problem]:
             "clients-waiting",
             f"{counted(totals.clients_waiting, 'client waits', 'clients wait')} for an address. Unless a wait or a "
             "missing partner withholds free ones, `ddhcpctl subnets` shows which ranges are full.",
+            causes=SHORTAGES,
         )
 
 

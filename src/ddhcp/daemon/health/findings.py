@@ -1,4 +1,4 @@
-"""The catalogue of findings: all that the status and ``check`` can report, with severity, cause and cure.
+"""The catalogue of findings: all that the status and ``check`` can report, with severity, impact and remedy.
 
 Names are a stable interface: add to them, never change them. Metrics and alerts follow this list, and the tables in
 docs/how-to/metrics.md are generated from it.
@@ -8,10 +8,22 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass
+from enum import StrEnum
 from typing import Final
 
 WARNING: Final = "warning"
 FAILING: Final = "failing"
+
+
+class Impact(StrEnum):
+    """What a finding means for devices. The sentence about devices and the severity of a rule derive from this."""
+
+    NONE = "none"
+    FAILOVER = "failover"  # none yet, but another failure may have one
+    NEW_DEVICES = "new-devices"  # fewer addresses are left for them; the core says whether any is
+    WRONG_ANSWERS = "wrong-answers"  # some devices may get an address or settings that do not work
+    SOME_DEVICES = "some-devices"  # they may get no address
+    THIS_SERVER = "this-server"  # it leaves some devices to its partners; all of them if the finding is failing
 
 
 @dataclass(frozen=True, slots=True)
@@ -21,16 +33,20 @@ class Finding:
     name: str
     title: str
     cause: str
-    cure: str
+    remedy: str
+    impact: Impact
     level: str = WARNING
     failing_if: str = ""  # when an occurrence is failing although ``level`` is not
-    follows: tuple[str, ...] = ()  # findings that explain this one, which then needs no message of its own
+    follows: tuple[str, ...] = ()  # findings that explain this one, which then joins their entry and message
     is_quiet: bool = False  # it ends by itself or may be intended, so it needs no message
     page: str = ""  # where the manual says more
+    lacks_remedy: bool = False  # the text of an occurrence may have none, so its entry adds ``remedy``
     names_clients: bool = False  # its message has the occurrence's ``example`` too
 
 
 _LOST_CONTACT: Final = ("peer-missing", "peer-partitioned", "server-link-down")
+WAITS: Final = ("recovering", "unconfirmed", "takeover-pending")
+SHORTAGES: Final = ("pool-full", *WAITS, *_LOST_CONTACT)  # why no address is left for a new client
 
 STATUS_FINDINGS: Final = (
     # --- partners and other servers
@@ -39,6 +55,7 @@ STATUS_FINDINGS: Final = (
         "Server unreachable",
         "A partner, or a server with copies of leases, is unreachable.",
         "Start that server, or retire it if it will stay off.",
+        Impact.FAILOVER,
         page="how-to/two-servers.md#when-a-server-stays-down",
     ),
     Finding(
@@ -46,19 +63,23 @@ STATUS_FINDINGS: Final = (
         "Partner cut off",
         "A partner runs on the client network, but does not replicate leases.",
         "Check the cable, key and firewall of the server link.",
+        Impact.FAILOVER,
     ),
     Finding(
         "leases-unreplicated",
         "Leases not replicated",
         "Leases are stored on fewer reachable servers than intended (`swarm.replicas`).",
         "Bring back the missing server, or add one.",
-        follows=_LOST_CONTACT,
+        Impact.FAILOVER,
+        follows=(*_LOST_CONTACT, *WAITS),
     ),
     Finding(
         "no-peers",
         "No other server",
         "No other server has been seen for three times `claiming.block-timeout`.",
         "Add a server, or check the link, key and firewalls.",
+        Impact.FAILOVER,
+        follows=(*_LOST_CONTACT, *WAITS, "leases-unreplicated"),
         is_quiet=True,
         page="how-to/troubleshooting.md#the-servers-do-not-discover-each-other",
     ),
@@ -67,6 +88,7 @@ STATUS_FINDINGS: Final = (
         "Listed servers silent",
         "None of the servers in `swarm.peers` has answered.",
         "Check their key, the route and the firewalls.",
+        Impact.FAILOVER,
         follows=_LOST_CONTACT,
     ),
     Finding(
@@ -74,12 +96,14 @@ STATUS_FINDINGS: Final = (
         "Server name not resolved",
         "A host name in `swarm.peers` cannot be resolved; its last addresses stay in use.",
         "Correct the name, or give an IP address.",
+        Impact.FAILOVER,
     ),
     Finding(
         "server-link-down",
         "Server interface down",
         "The server interface is down or unusable.",
         "Check the interface and its IPv6 link-local address.",
+        Impact.FAILOVER,
         level=FAILING,
     ),
     Finding(
@@ -87,6 +111,8 @@ STATUS_FINDINGS: Final = (
         "Routed port closed",
         "`swarm.peers` is set, but `swarm.routed-port` cannot be opened.",
         "Free the port, or choose another on all servers.",
+        Impact.FAILOVER,
+        lacks_remedy=True,
         level=FAILING,
     ),
     Finding(
@@ -94,19 +120,29 @@ STATUS_FINDINGS: Final = (
         "Multicast filtered",
         "Other servers answer by unicast, but their multicasts do not arrive.",
         "Let UDP port 1234 to `ff02::1234` and `ff02::1235` pass.",
+        Impact.FAILOVER,
     ),
     Finding(
         "other-server",
         "Range shared with a foreign server",
         "A server that is no partner leases from the same range.",
         "Make the two partners, stop one, or separate the ranges.",
+        Impact.WRONG_ANSWERS,
         page="how-to/troubleshooting.md#another-server-leases-from-the-same-range",
+    ),
+    Finding(
+        "key-mismatch",
+        "Server with another key",
+        "A server's messages are rejected for their key, and it is not known to lease addresses.",
+        "Join that server with the present token, or stop it.",
+        Impact.FAILOVER,
     ),
     Finding(
         "other-dhcp-server",
         "Foreign DHCP server",
         "A DHCP server that is no partner has won a client in the last hour, or answers `check`.",
         "Switch that server off, or list it in `accepted-servers`.",
+        Impact.WRONG_ANSWERS,
         page="how-to/troubleshooting.md#a-foreign-dhcp-server",
         names_clients=True,
     ),
@@ -115,24 +151,28 @@ STATUS_FINDINGS: Final = (
         "Incompatible servers",
         "All other servers have an incompatible block size or prefix.",
         "Give all the same `block-bits` and `network`.",
+        Impact.WRONG_ANSWERS,
     ),
     Finding(
         "equal-node-ids",
         "Duplicate node ID",
         "Classic servers share a node ID, and may own the same block.",
         "Upgrade those servers.",
+        Impact.WRONG_ANSWERS,
     ),
     Finding(
         "plans-differ",
         "Servers configured differently",
         "Another server configures a common subnet differently, or a partner has another lease time.",
         "Make both configurations agree.",
+        Impact.WRONG_ANSWERS,
     ),
     Finding(
         "settings-differ",
         "Partners set up differently",
         "Partners differ in alerts, DNS answers, tokens, TLS or failover settings, or one overrides a shared value.",
         "Make the servers agree, or list the setting in `swarm.may-differ`.",
+        Impact.FAILOVER,
         page="how-to/setup.md#what-each-server-needs",
     ),
     Finding(
@@ -140,6 +180,7 @@ STATUS_FINDINGS: Final = (
         "Block lost",
         "A block was lost to another server's claim in the last ten minutes.",
         "If this recurs, check the server link.",
+        Impact.NONE,
     ),
     # --- waits
     Finding(
@@ -147,6 +188,8 @@ STATUS_FINDINGS: Final = (
         "Waiting for partners",
         "After a long absence, this server waits for its partners.",
         "Start the partners, or wait.",
+        Impact.NEW_DEVICES,
+        follows=("recovering", *_LOST_CONTACT),
         is_quiet=True,
         page="reference/failover.md#states",
     ),
@@ -155,13 +198,18 @@ STATUS_FINDINGS: Final = (
         "Recovering leases",
         "This server may lack leases, so new clients wait.",
         "Start the server that has the leases, or wait.",
+        Impact.NEW_DEVICES,
+        lacks_remedy=True,
         is_quiet=True,
     ),
     Finding(
         "takeover-pending",
         "Takeover pending",
         "The free addresses of a server that was declared down are not usable yet.",
-        "Start that server, or wait.",
+        "Wait, or start that server. If it is gone, add another.",
+        Impact.NEW_DEVICES,
+        follows=("recovering", "unconfirmed"),
+        lacks_remedy=True,
         is_quiet=True,
     ),
     # --- clients and subnets
@@ -170,6 +218,7 @@ STATUS_FINDINGS: Final = (
         "Clients get no reply",
         "Clients have sent three messages and waited ten seconds without a reply.",
         "Run `ddhcpctl explain` for the client that the status names.",
+        Impact.SOME_DEVICES,
         failing_if="most clients get none",
         page="how-to/metrics.md#unserved-clients",
     ),
@@ -178,6 +227,7 @@ STATUS_FINDINGS: Final = (
         "Clients refused",
         "Clients got three NAKs and no lease since.",
         "Check the ranges, classes and reservations on all servers.",
+        Impact.SOME_DEVICES,
         failing_if="this server refuses most of its own offers",
         page="how-to/metrics.md#unserved-clients",
     ),
@@ -186,12 +236,14 @@ STATUS_FINDINGS: Final = (
         "Clients wait for an address",
         "Clients wait for an address, and no block is left to claim.",
         "Enlarge the range, or shorten the leases.",
+        Impact.NEW_DEVICES,
     ),
     Finding(
         "pool-full",
         "No free address",
         "A subnet or prefix pool is full, and no other on its link has room.",
         "Enlarge the range, or shorten the leases.",
+        Impact.NEW_DEVICES,
         failing_if="all of one family are",
     ),
     Finding(
@@ -199,6 +251,7 @@ STATUS_FINDINGS: Final = (
         "Few free addresses",
         "A subnet or prefix pool is 90% full. Those of one link count together.",
         "Enlarge the range, or shorten the leases.",
+        Impact.NEW_DEVICES,
         follows=("pool-full",),
     ),
     Finding(
@@ -206,6 +259,7 @@ STATUS_FINDINGS: Final = (
         "Address with two clients",
         "Two clients hold one address, as after two networks were joined.",
         "Reconnect the client that the status names.",
+        Impact.WRONG_ANSWERS,
         page="how-to/troubleshooting.md#another-server-leases-from-the-same-range",
     ),
     Finding(
@@ -213,12 +267,14 @@ STATUS_FINDINGS: Final = (
         "Subnet not served",
         "No server is known to serve a configured subnet.",
         "Give a server an interface there, or list the relay agent in `relays`.",
+        Impact.SOME_DEVICES,
     ),
     Finding(
         "subnet-not-redundant",
         "Subnet not redundant",
         "This server has a running partner, but only one server can serve a subnet.",
         "Connect the other server, or list the subnet in `single-server-subnets`.",
+        Impact.FAILOVER,
         follows=_LOST_CONTACT,
         page="how-to/troubleshooting.md#would-failover-work",
     ),
@@ -227,6 +283,7 @@ STATUS_FINDINGS: Final = (
         "Relay agent rejected",
         "Messages from a relay agent were rejected in the last ten minutes.",
         "Add the relay agent to its subnet's `relays`.",
+        Impact.SOME_DEVICES,
         page="how-to/relays.md",
     ),
     # --- interfaces
@@ -235,6 +292,7 @@ STATUS_FINDINGS: Final = (
         "Client interface down",
         "A client interface is missing, down or has no IPv4 address, or another program has port 67 there.",
         "Repair the interface, or stop that program.",
+        Impact.THIS_SERVER,
         failing_if="no interface is served",
     ),
     Finding(
@@ -242,6 +300,7 @@ STATUS_FINDINGS: Final = (
         "Interface left to a foreign server",
         "A foreign DHCP server answers on an interface that `auto-interfaces` found.",
         "Switch that server off, or list the interface in `client-interfaces`.",
+        Impact.NONE,
         page="how-to/vlans.md#what-is-served",
     ),
     Finding(
@@ -249,12 +308,14 @@ STATUS_FINDINGS: Final = (
         "Interface without a subnet",
         "No subnet matches a client interface; for DHCPv6, only while an IPv6 subnet is served nowhere.",
         "Add a subnet for the interface.",
+        Impact.SOME_DEVICES,
     ),
     Finding(
         "policy-missing",
         "Waiting for the configuration",
         "This server waits for a subnet of a client interface (`swarm.wait-for-policy`).",
         "Start a partner, or add the subnet.",
+        Impact.THIS_SERVER,
         failing_if="all interfaces wait",
     ),
     Finding(
@@ -262,12 +323,14 @@ STATUS_FINDINGS: Final = (
         "Server address unreliable",
         "This server's address in a subnet comes from DHCP, is leased to a client, is deprecated, or is gone.",
         "Give the server a static address outside the ranges.",
+        Impact.FAILOVER,
     ),
     Finding(
         "dhcp6-link-down",
         "DHCPv6 not served",
         "IPv6 is disabled on a client interface, or port 547 is taken.",
         "Enable IPv6, or stop the other DHCPv6 server.",
+        Impact.SOME_DEVICES,
         failing_if="DHCPv6 is served nowhere",
     ),
     Finding(
@@ -275,6 +338,7 @@ STATUS_FINDINGS: Final = (
         "DHCPv6 not advertised",
         "No router advertisement announces DHCPv6 on a link.",
         "Set the M flag on the router.",
+        Impact.SOME_DEVICES,
         page="how-to/ipv6.md#router-advertisements",
     ),
     Finding(
@@ -282,6 +346,7 @@ STATUS_FINDINGS: Final = (
         "Prefix pool without a prefix",
         "A prefix pool does not fit the present prefix of its link, so routers get dead prefixes or none.",
         "Write the pool relative to the provider's prefix.",
+        Impact.WRONG_ANSWERS,
         page="how-to/ipv6.md#a-prefix-that-changes",
     ),
     Finding(
@@ -289,6 +354,8 @@ STATUS_FINDINGS: Final = (
         "Prefix routes failing",
         "A route to a delegated prefix cannot be added or removed.",
         "Check that the daemon has `CAP_NET_ADMIN`.",
+        Impact.WRONG_ANSWERS,
+        lacks_remedy=True,
     ),
     # --- storage and configuration
     Finding(
@@ -296,6 +363,7 @@ STATUS_FINDINGS: Final = (
         "Leases cannot be stored",
         "Leases cannot be written to disk, so clients get no replies from this server.",
         "Free or replace the disk.",
+        Impact.THIS_SERVER,
         level=FAILING,
     ),
     Finding(
@@ -303,12 +371,14 @@ STATUS_FINDINGS: Final = (
         "Lease store replaced",
         "The lease store was corrupt at startup, less than a day ago, and no partner has restored its leases.",
         "Start the partner, and check the disk.",
+        Impact.WRONG_ANSWERS,
     ),
     Finding(
         "rebuilding",
         "Internal error",
         "After an internal error, this server waits to read its lease store again.",
         "If this lasts, check the disk and the log.",
+        Impact.THIS_SERVER,
         level=FAILING,
     ),
     Finding(
@@ -316,6 +386,8 @@ STATUS_FINDINGS: Final = (
         "etcd unavailable",
         "etcd is unavailable.",
         "Repair etcd, or the route to it.",
+        Impact.NEW_DEVICES,
+        lacks_remedy=True,
         failing_if="this server's claims have expired",
     ),
     Finding(
@@ -323,12 +395,15 @@ STATUS_FINDINGS: Final = (
         "etcd degraded",
         "etcd refuses writes, or an endpoint belongs to another etcd cluster.",
         "Check etcd's alarms and `registry.endpoints`.",
+        Impact.NEW_DEVICES,
+        lacks_remedy=True,
     ),
     Finding(
         "peers-unreachable",
         "Registered servers silent",
         "Servers are registered in etcd, but no message arrives from them.",
         "Check `registry.address`, the routes, key and firewalls.",
+        Impact.FAILOVER,
         follows=_LOST_CONTACT,
     ),
     Finding(
@@ -336,24 +411,28 @@ STATUS_FINDINGS: Final = (
         "Key rotation unfinished",
         "This server has a new key, and still accepts the former one.",
         "Give the new key to every server, and run `ddhcp rotate-key --finish`.",
+        Impact.NONE,
     ),
     Finding(
         "config-not-saved",
         "Configuration not saved",
         "The shared configuration is in force, but cannot be written to this server's disk.",
         "Free or replace the disk.",
+        Impact.FAILOVER,
     ),
     Finding(
         "config-rejected",
         "Shared settings ignored",
         "Entries of the shared configuration are invalid on this server, and are ignored.",
         "Correct the entries that `ddhcpctl config status` lists.",
+        Impact.WRONG_ANSWERS,
     ),
     Finding(
         "config-conflict",
         "Edit discarded",
         "One of two concurrent edits was discarded.",
         "Compare both with `ddhcpctl config status`.",
+        Impact.NONE,
         page="how-to/shared-configuration.md#concurrent-edits",
     ),
     Finding(
@@ -361,12 +440,15 @@ STATUS_FINDINGS: Final = (
         "Reservation not in force",
         "A shared reservation conflicts with this server's file or another reservation.",
         "Remove one of the two.",
+        Impact.WRONG_ANSWERS,
     ),
     Finding(
         "own-reservations-invalid",
         "Reservation in a server's file not in force",
         "A reservation in this server's own file is invalid, or its shared subnet or class was removed.",
         "Restore the subnet or class, or correct the file and reload.",
+        Impact.WRONG_ANSWERS,
+        lacks_remedy=True,
     ),
     # --- other services
     Finding(
@@ -374,6 +456,7 @@ STATUS_FINDINGS: Final = (
         "Alerts not delivered",
         "A message could not be delivered, or `alerts.url-file` is unusable.",
         "Check the URL and the service, and run `ddhcpctl test-alert`.",
+        Impact.NONE,
         page="how-to/alerts.md",
     ),
     Finding(
@@ -381,6 +464,8 @@ STATUS_FINDINGS: Final = (
         "Hook cannot be run",
         "The hook command cannot be started.",
         "Check its path, owner and mode.",
+        Impact.NONE,
+        lacks_remedy=True,
         page="reference/hooks.md",
     ),
     Finding(
@@ -388,12 +473,14 @@ STATUS_FINDINGS: Final = (
         "Hook too slow",
         "A slow hook has missed calls in the last ten minutes.",
         "Make the hook return at once.",
+        Impact.NONE,
     ),
     Finding(
         "names-failing",
         "Hosts file not written",
         "The hosts file cannot be written.",
         "Let the daemon's user write there.",
+        Impact.NONE,
         page="how-to/names.md",
     ),
     Finding(
@@ -401,6 +488,8 @@ STATUS_FINDINGS: Final = (
         "DNS updates failing",
         "Dynamic DNS updates fail.",
         "Check the name server, its zones and the key.",
+        Impact.NONE,
+        lacks_remedy=True,
         page="how-to/names.md",
     ),
     Finding(
@@ -408,6 +497,8 @@ STATUS_FINDINGS: Final = (
         "Token or certificate unusable",
         "An edited token or certificate file is unusable, so its earlier content stays in force.",
         "Correct the file.",
+        Impact.NONE,
+        lacks_remedy=True,
         page="reference/api.md#tls",
     ),
 )
@@ -419,44 +510,57 @@ CHECK_FINDINGS: Final = (
         "Server address in use",
         "Another host has a server's IPv4 address.",
         "Give one of the two another address.",
+        Impact.WRONG_ANSWERS,
     ),
-    Finding("no-router", "No router", "The clients of a subnet get no router.", "Set `routers`."),
+    Finding("no-router", "No router", "The clients of a subnet get no router.", "Set `routers`.", Impact.WRONG_ANSWERS),
     Finding(
         "router-outside-subnet",
         "Router outside the subnet",
         "Clients get a router outside their network.",
         "Correct `routers`.",
+        Impact.WRONG_ANSWERS,
     ),
     Finding(
         "router-silent",
         "Router silent",
         "No host answers ARP for a router's address.",
         "Start the router, or correct `routers`.",
+        Impact.WRONG_ANSWERS,
     ),
-    Finding("no-dns-server", "No DNS server", "The clients of a subnet get no DNS server.", "Set `dns-servers`."),
+    Finding(
+        "no-dns-server",
+        "No DNS server",
+        "The clients of a subnet get no DNS server.",
+        "Set `dns-servers`.",
+        Impact.WRONG_ANSWERS,
+    ),
     Finding(
         "dns-failing",
         "DNS server failing",
         "A DNS server of the clients does not resolve `example.com`.",
         "Repair that server, or correct `dns-servers`.",
+        Impact.WRONG_ANSWERS,
     ),
     Finding(
         "dns-not-redundant",
         "DNS not redundant",
         "All DNS servers of the clients run on one DHCP server.",
         "Add a second one to `dns-servers`.",
+        Impact.FAILOVER,
     ),
     Finding(
         "directory-writable",
         "Directory open to others",
         "Other users can write to a directory with a server's settings, secrets or leases.",
         "Run `chmod go-w` on the directory, and inspect its files.",
+        Impact.NONE,
     ),
     Finding(
         "not-checked",
         "Server not checked",
         "A server has just failed, or is older than version 0.5.",
         "Repeat the check, or upgrade that server.",
+        Impact.NONE,
     ),
 )
 

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from .findings import FAILING, FINDINGS, WARNING
+from .findings import FAILING, FINDINGS, WARNING, Impact
 from .remedies import Remedy
 
 if TYPE_CHECKING:
@@ -22,6 +22,7 @@ class Problem:
     ``example`` names clients, so it is left out of the ``summary``, which is shown without a token. ``subjects``: the
     servers, interfaces or subnets concerned; alerts follow each separately. ``remedies`` and ``subnets``: the commands
     and networks that the text names. ``server``: the peer that has the problem, in a check.
+    ``causes``: further findings whose entry it joins, although it has a message of its own.
     """
 
     name: str
@@ -32,6 +33,8 @@ class Problem:
     remedies: tuple[Remedy, ...] = ()
     subnets: tuple[str, ...] = ()
     server: str | None = None
+    impact: Impact = Impact.NONE
+    causes: tuple[str, ...] = ()
 
     def as_json(self) -> replies.Problem:
         """Return the health problem in the API's format."""
@@ -56,8 +59,13 @@ def finding(
     subjects: Iterable[str] = (),
     remedies: Iterable[Remedy] = (),
     subnets: Iterable[str] = (),
+    impact: Impact | None = None,
+    causes: tuple[str, ...] = (),
 ) -> Problem:
-    """Report an occurrence of a finding in the catalogue. ``is_failing``: its ``failing_if`` applies."""
+    """Report an occurrence of a finding in the catalogue. ``is_failing``: its ``failing_if`` applies.
+
+    ``impact`` replaces that of the catalogue where the occurrence tells more.
+    """
     return Problem(
         name,
         FAILING if is_failing else FINDINGS[name].level,
@@ -66,6 +74,8 @@ def finding(
         subjects=tuple(subjects),
         remedies=tuple(remedies)[:MAX_NAMED],
         subnets=tuple(dict.fromkeys(subnets))[:MAX_NAMED],
+        impact=impact or FINDINGS[name].impact,
+        causes=causes,
     )
 
 

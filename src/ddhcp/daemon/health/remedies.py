@@ -14,14 +14,23 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Remedy:
-    """A command to run on this server, for the server ``node`` if it takes one. As text, it is the command line."""
+    """A command to run on this server, for the server ``node`` if it takes one. As text, it is the command line.
+
+    ``accepted``: for ``config-set``, the new value of `accepted-servers`, in which ``node`` is the last.
+    """
 
     command: Command[Any]
     node: str | None = None
+    accepted: str = ""
 
     def __str__(self) -> str:
+        if self.accepted:
+            return f"ddhcpctl config set accepted-servers={self.accepted}"
         return f"ddhcpctl {self.command}" + ("" if self.node is None else f" {quote(self.node)}")
 
     def as_json(self) -> replies.Remedy:
         """Return the remedy in the API's format."""
-        return {"command": self.command, "node": self.node}
+        found: replies.Remedy = {"command": self.command, "node": self.node}
+        if self.accepted:
+            found["values"] = {"accepted-servers": self.accepted}
+        return found

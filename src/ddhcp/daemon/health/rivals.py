@@ -4,11 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from ...control_protocol import commands
 from ...core import Node, dotted
 from ...core.membership.foreign_servers import MAX_WINS, ForeignServerView, server_text
 from ...core.membership.rivals import RivalView
 from .device_names import device_text
 from .occurrences import MAX_NAMED, Problem, counted, finding, listed
+from .remedies import Remedy
 
 _PORTS = "UDP ports 1234 and 1235"
 _ROUTED_PORT = "UDP port 1236 (swarm.routed-port)"
@@ -33,13 +35,21 @@ _CAUSES = {
 def rival_problems(node: Node, now: float) -> Iterator[Problem]:
     """Yield one problem for each of the first few rivals, and for each foreign server."""
     for rival in node.service.rivals(now)[:MAX_NAMED]:
-        yield finding("other-server", _text(rival))
-    accepted = [server_text(each) for each in node.config.policy.accepted_servers]
+        if rival.is_leasing:
+            yield finding("other-server", _text(rival))
+        else:
+            yield finding("key-mismatch", f"Server {rival.server} cannot become a partner. {_CAUSES[rival.cause]}")
     for server in node.service.foreign_servers(now):
-        yield _foreign(server, accepted)
+        yield _foreign(server, acceptance(node, server.server))
 
 
-def _foreign(found: ForeignServerView, accepted: list[str]) -> Problem:
+def acceptance(node: Node, server: str) -> Remedy:
+    """Return the command that accepts a foreign server, beside those that are accepted already."""
+    accepted = map(server_text, node.config.policy.accepted_servers)
+    return Remedy(commands.CONFIG_SET, server, ",".join([*accepted, server]))
+
+
+def _foreign(found: ForeignServerView, accept: Remedy) -> Problem:
     server = f"The DHCPv6 server with the DUID {found.server}" if ":" in found.server else f"Server {found.server}"
     won = len(found.devices)
     names = [device_text(x.hex(":").upper(), name.decode(errors="replace")) for x, name in found.devices[:MAX_NAMED]]
@@ -47,9 +57,10 @@ def _foreign(found: ForeignServerView, accepted: list[str]) -> Problem:
         "other-dhcp-server",
         f"{server} is no partner, but has given addresses to {'at least ' if won == MAX_WINS else ''}"
         f"{counted(won, 'device')} heard on {found.link}. Switch its DHCP service off, and reconnect the devices. If "
-        f"that server is intended, run `ddhcpctl config set accepted-servers={','.join([*accepted, found.server])}`.",
+        f"that server is intended, run `{accept}`.",
         f"Devices: {listed(names, won)}.",
         subjects=[found.server],
+        remedies=[accept],
     )
 
 

@@ -17,6 +17,9 @@ from ..process.open_directories import open_directory_warnings
 from ..rows import address_text
 from .config_status import config_problems, config_status, rotation_problems
 from .daemon_checks import problems
+from .device_service import device_service
+from .entries import entries
+from .failover_verdict import FailoverVerdict
 from .findings import FAILING
 from .local_settings import Tokens, describe, setting_problems
 from .muted import known_while_muted
@@ -113,6 +116,10 @@ class Health:
         found.sort(key=lambda problem: problem.level != FAILING)
         wait = inspect.wait(now)
         margin_s = inspect.promise_margin_s(now)
+        judged = self.subnets.judgements(now).values()
+        failover = FailoverVerdict(judged, self._host.shared_config.effective.settings)
+        level = worst_level(found)
+        is_ready = not (level == FAILING or totals.is_learning or totals.is_stopping)
         status: replies.Status = {
             "version": __version__,
             "build": build(),
@@ -123,7 +130,11 @@ class Health:
             "address": address_text(inspect.address),
             "name": inspect.name_of(inspect.address) or None,
             "client_address": inspect.client_address(inspect.address) or None,
-            "health": worst_level(found),
+            "health": level,
+            "ready": is_ready,
+            "devices": device_service(node, found, redundancy, judged, now),
+            "failover": failover.as_json(redundancy, node.config.replicas, is_ready=is_ready),
+            "attention": entries(found),
             "problems": [problem.as_json() for problem in found],
             "learning": totals.is_learning,
             "waits": None if wait is None else {"reason": wait.reason, "seconds": round(wait.seconds, 1)},
@@ -158,8 +169,8 @@ class Health:
             "peers": _peer_counts(peers),
             "redundancy": redundancy_status(redundancy, inspect.client_address, is_muted=inspect.is_muted),
             "subnet_redundancy": self.subnets.counts(now),
-            "stop": stop_safety(node, redundancy, self.subnets.judgements(now).values()),
-            "subnets_lacking_redundancy": self.subnets.lacking(self._host.shared_config.effective.settings, now),
+            "stop": stop_safety(node, redundancy, judged),
+            "subnets_lacking_redundancy": failover.lacking,
             "registry": None
             if registry is None
             else {

@@ -22,6 +22,11 @@ def stop_safety(node: Node, view: RedundancyView, judged: Iterable[Judgement]) -
     served = [each for each in judged if each.subnet.is_served and each.servers]
     if reason := next(_objections(node, view, served), ""):
         return {"safe": False, "reason": reason}
+    if not node.subnets.reach.has_partners and _without_other(served, PROVEN):
+        return {
+            "safe": True,
+            "reason": "Other servers have all leases. Devices that reach only this server wait for its return.",
+        }
     reason = "Other servers have all leases, and serve every subnet."
     if unproven := _without_other(served, PROVEN):
         reason += f" No client or check has yet shown that for {listed(unproven)}."
@@ -38,10 +43,14 @@ def _objections(node: Node, view: RedundancyView, served: Sequence[Judgement]) -
         yield f"There is no contact with {labels(missing)}."
     if behind := [peer for peer in view.peers if peer.state == "up" and peer.phase != NORMAL.name]:
         yield f"This server and {labels(behind)} are still recovering or synchronising leases."
-    # Only partners are known to share their clients: in a mesh each node has its own.
-    has_partner = any(peer.is_partner and peer.state == "up" for peer in view.peers)
-    if alone := _without_other(served, PROVEN, UNPROVEN) if has_partner else _without_other(served, PROVEN):
+    # In a mesh each node has its own clients, so no evidence comes. Such a node is no stand-in for a lost partner.
+    partners = [peer for peer in view.peers if peer.is_partner]
+    needs_proof = bool(partners) and not any(peer.state == "up" for peer in partners)
+    states = [PROVEN] if needs_proof else [PROVEN, UNPROVEN]
+    if alone := _without_other(served, *states):
         yield f"No other server is ready to serve {listed(alone)}."
+    if view.leases and not view.peers:
+        yield "No other server has copies of the leases."
     if view.unreplicated:
         yield f"{counted(view.unreplicated, 'lease is', 'leases are')} on too few servers."
     if wait_s(view) > 0:

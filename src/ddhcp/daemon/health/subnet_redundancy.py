@@ -19,6 +19,7 @@ from ...primitives.identifiers import NO_PEER, NodeIdentity
 from ...settings import Settings, dhcp
 from ..cluster.evidence import SETTLE_S, TRIAL_S, Dated, Evidence
 from ..cluster.reports import NEVER, Answer, SubnetReport
+from .findings import WAITS
 from .muted import MUTED
 from .occurrences import MAX_NAMED, Problem, counted, finding, listed
 from .subnets import node_name
@@ -42,6 +43,7 @@ class Server:
     """What is known about one server in one subnet. ``at``: the time of the evidence. ``relay``: one that misses it.
 
     ``is_settling``: it has been unready only for as long as a start or a new subnet explains.
+    ``pools_open_at``: for a partner, when it serves new clients again in the pools where it does not.
     """
 
     name: str
@@ -51,33 +53,52 @@ class Server:
     relay: str = ""
     is_on_link: bool = True
     is_settling: bool = False
+    pools_open_at: dict[str, float] | None = None
 
 
 @dataclass(slots=True)
 class Judgement:
-    """The servers of a subnet. ``is_muted``: this server cannot write to its disk, and so asks no partner."""
+    """The servers of a subnet. ``is_muted``: this server cannot write to its disk, and so asks no partner.
+
+    ``unlisted``: how many further servers announce the subnet. ``has_partners``: this server has, unlike a mesh node.
+    """
 
     subnet: SubnetReach
     servers: list[Server] = field(default_factory=list)
     is_muted: bool = False
+    has_partners: bool = True
+    unlisted: int = 0
 
     def count(self, *states: str) -> int:
         """Return the number of servers in these states."""
         return len([server for server in self.servers if server.state in states])
 
     @property
+    def possible(self) -> int:
+        """The number of servers that serve the subnet, or may."""
+        return self.count(PROVEN, UNPROVEN) + self.unlisted
+
+    @property
+    def is_withheld(self) -> bool:
+        """Whether several servers renew leases, but none could serve new clients alone."""
+        return self.count(UNREADY) > 1 and not self.possible
+
+    @property
     def state(self) -> str:
         """One of ``STATES``."""
         if self.subnet.key is None:
             return UNUSED
-        possible = self.count(PROVEN, UNPROVEN)
-        return REDUNDANT if self.count(PROVEN) > 1 else UNPROVEN if possible > 1 else SINGLE if possible else NONE
+        if self.count(PROVEN) > 1:
+            return REDUNDANT
+        if self.possible > 1 or self.is_withheld:
+            return UNPROVEN
+        return SINGLE if self.possible else NONE
 
     @property
     def is_at_risk(self) -> bool:
         """Whether a running partner has a lasting reason not to serve beside the only server."""
         faulty = [x for x in self.servers if x.state in (UNREACHED, SILENT, NOT_SERVING, UNREADY) and not x.is_settling]
-        return self.state == SINGLE and bool(faulty)
+        return (self.state == SINGLE or self.is_withheld) and bool(faulty)
 
     @property
     def text(self) -> str:
@@ -86,6 +107,16 @@ class Judgement:
             return ""
         if self.is_muted:
             return MUTED
+        if self.is_withheld:
+            return (
+                "Leases are renewed, but each server lacks free addresses or lease records. "
+                "`ddhcpctl status` on each shows what it waits for."
+            )
+        if self.state == UNPROVEN and not self.has_partners:
+            return (
+                f"{counted(self.possible, 'server')} announce it. In a mesh each has its own clients, which keep "
+                "their addresses when they roam."
+            )
         if self.state == UNPROVEN:
             names = listed([server.name for server in self.servers if server.state == UNPROVEN])
             test = "Between failover partners, the next client shows that, or `ddhcpctl check` on a common link."
@@ -106,7 +137,7 @@ class Judgement:
         return {
             "state": self.state,
             "proven": self.count(PROVEN),
-            "possible": self.count(PROVEN, UNPROVEN),
+            "possible": self.possible,
             "text": self.text,
             "servers": [
                 {
@@ -165,6 +196,9 @@ class _Seen:
         self.since, self.until = dated.at - report.served_age / 1000, dated.at
         self.informed_at, self.tried_at = instant(report.informed_age), instant(report.trial_age)
         self.unready_s = None if report.unready_age == NEVER else report.unready_age / 1000
+        self.pools_open_at = {
+            x.pool: math.inf if x.wait_ms == NEVER else dated.at + x.wait_ms / 1000 for x in report.pool_waits
+        }
         self.paths = [(path.relay, instant(path.age), instant(path.thrice_age)) for path in report.paths]
         self.heard_at = max((at for _, at, _ in self.paths), default=-math.inf)
 
@@ -205,7 +239,7 @@ def _compared(name: str, own: _Seen, running: list[_Seen], gone: list[_Seen]) ->
     trials = [other for other in others if own.since <= other.tried_at + SLACK_S <= own.informed_at + SLACK_S]
     if trials and not any(is_from(answer, own.identifiers) for other in trials for answer in other.answers):
         return Server(name, SILENT, BY_CHECK, trials[0].tried_at)
-    if own.unready_s is not None and any(other.unready_s is None for other in running):
+    if own.unready_s is not None and running:
         return Server(name, UNREADY, is_settling=own.unready_s < SETTLE_S)
     relays = {relay for other in others for relay, at, _ in other.paths if at > -math.inf}
     if any(own.heard_from(relay) == -math.inf for relay in ("", *relays)):
@@ -268,7 +302,10 @@ class SubnetRedundancy:
         serving = node.subnets.reach.servers(subnets, [*partners, *others])
         compared = {peer: reports[peer] for peer in (NO_PEER, *partners) if peer in reports}
         last = [x for peer, x in self._evidence.latest.items() if not partners.get(peer, True) and peer not in reports]
-        found = {subnet.network: Judgement(subnet, is_muted=inspect.is_muted) for subnet in subnets}
+        found = {
+            subnet.network: Judgement(subnet, is_muted=inspect.is_muted, has_partners=bool(partners))
+            for subnet in subnets
+        }
         names = {peer: node_name(node, peer or inspect.address) for peer in (NO_PEER, *partners, *others)}
         for subnet in subnets:
             if subnet.key is None:
@@ -277,7 +314,9 @@ class SubnetRedundancy:
             seen = _seen_in(network, compared, now)
             gone = [_Seen(x, x.subnets[network], now) for x in last if network in x.subnets]
             servers = _possible_servers(subnet, serving[network], partners, seen)
-            for peer in list(dict.fromkeys([NO_PEER, *partners, *servers]))[:MAX_SERVERS]:
+            concerned = list(dict.fromkeys([NO_PEER, *partners, *servers]))
+            found[network].unlisted = len(concerned[MAX_SERVERS:])
+            for peer in concerned[:MAX_SERVERS]:
                 name = names[peer]
                 if not partners.get(peer, True):
                     server = Server(name, ABSENT)
@@ -285,6 +324,8 @@ class SubnetRedundancy:
                     server = Server(name, NOT_SERVING)
                 elif peer in seen or peer in partners:
                     server = self._in_round(name, peer, seen, gone)
+                    if peer != NO_PEER and peer in seen:
+                        server.pools_open_at = seen[peer].pools_open_at
                 else:
                     server = self._elsewhere(name, peer, network, now)
                 found[network].servers.append(server)
@@ -321,27 +362,26 @@ class SubnetRedundancy:
             "none": found[NONE],
         }
 
-    def lacking(self, settings: Settings, now: float) -> int:
-        """Count the subnets with fewer servers than intended, whatever the cause."""
-        judged = self.judgements(now).values()
-        return len(_unserved(judged)) + len(_single_by_accident(judged, settings))
-
     def problems(self, settings: Settings, now: float) -> Iterator[Problem]:
         """Report the subnets without a server, and those that a running partner is meant to serve but cannot."""
         if self._node.inspect.totals().is_learning:  # it may not know its peers yet
             return
         judged = self.judgements(now).values()
-        yield from _grouped("subnet-unserved", "No server is known to serve", _unserved(judged))
+        yield from _grouped("subnet-unserved", "No server is known to serve", unserved(judged))
         if self._node.subnets.reach.has_partners:  # a partner's absence is a problem of its own
-            single = [x for x in _single_by_accident(judged, settings) if x.is_at_risk]
+            single = [x for x in single_by_accident(judged, settings) if x.is_at_risk]
             yield from _grouped("subnet-not-redundant", "Only one server serves", single)
+            withheld = [x for x in judged if x.is_withheld and x.is_at_risk]
+            yield from _grouped("subnet-not-redundant", "No server could stand alone in", withheld)
 
 
-def _unserved(judged: Iterable[Judgement]) -> list[Judgement]:
+def unserved(judged: Iterable[Judgement]) -> list[Judgement]:
+    """Return the subnets that are meant to have a server, and have none."""
     return [x for x in judged if x.state == NONE and (x.subnet.is_configured or x.subnet.is_served)]
 
 
-def _single_by_accident(judged: Iterable[Judgement], settings: Settings) -> list[Judgement]:
+def single_by_accident(judged: Iterable[Judgement], settings: Settings) -> list[Judgement]:
+    """Return the subnets with one server that `single-server-subnets` does not list."""
     on_purpose = set(map(str, settings[dhcp.SINGLE_SERVER_SUBNETS]))
     return [x for x in judged if x.state == SINGLE and x.subnet.network not in on_purpose]
 
@@ -351,7 +391,9 @@ def _grouped(name: str, lead: str, judged: list[Judgement]) -> Iterator[Problem]
     for each in judged:
         by_cause.setdefault(each.text, []).append(each.subnet.network)
     groups = list(by_cause.items())
+    waiting = {each.text for each in judged if each.count(UNREADY)}
     for text, networks in groups[:MAX_NAMED]:
-        yield finding(name, f"{lead} {listed(networks)}. {text}", subjects=networks, subnets=networks)
+        causes = WAITS if text in waiting else ()
+        yield finding(name, f"{lead} {listed(networks)}. {text}", subjects=networks, subnets=networks, causes=causes)
     if more := [network for _, networks in groups[MAX_NAMED:] for network in networks]:
         yield finding(name, f"{lead} {counted(len(more), 'further subnet')}. See `ddhcpctl subnets`.", subjects=more)

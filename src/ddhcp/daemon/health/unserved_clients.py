@@ -9,18 +9,18 @@ from ...control_protocol import commands
 from ...core import Node, dotted
 from ...core.inspection.redundancy import RECOVERING
 from ...core.inspection.room import Room
-from ...core.inspection.service import ContestedAddress, Unserved
+from ...core.inspection.service import NO_ADDRESS_REASONS, ContestedAddress, Unserved
 from ...core.pool import FIRST_SLOT
 from ...core.views import RedundancyView
 from ...primitives.identifiers import Address
 from ..rows import mac_text
+from .findings import SHORTAGES, Impact
 from .occurrences import MAX_NAMED, Problem, counted, finding, listed
 from .redundancy import label, partners_waits
 from .remedies import Remedy
 from .subnets import cure_for, networks_of, room_of
 from .waits import WHEN_TO_END, can_be_ended, time_left
 
-_NO_ADDRESS = ("no-free-address", "too-many-waiting")
 _OWNER_SILENT = "the server that owns the address does not answer. Check that server and the server link"
 _RATE_LIMITED = "a rate limit drops the requests. Find the host that floods this server, or raise the [limits]"
 # Cause and cure, by the reason in the decision log.
@@ -66,10 +66,15 @@ def _unanswered(
     subnets: list[str] = []
     remedies: list[Remedy] = []
     is_failing = found.is_failing
+    impact = Impact.NEW_DEVICES
+    causes: tuple[str, ...] = SHORTAGES
     if node.inspect.is_muted:
         cause = "this server cannot write to its disk"
-    elif found.reason not in _NO_ADDRESS:
+        causes = ("store-failing",)
+    elif found.reason not in NO_ADDRESS_REASONS:
         cause = _SILENCES.get(found.reason, f"{found.reason}. See the log")
+        impact = Impact.SOME_DEVICES
+        causes = ("store-failing",)
     elif full := [each for each in rooms if not each.free]:
         subnets = networks_of(node, full)
         cause = f"no address is free in {listed(subnets)}. {cure_for(node, full, redundancy)}"
@@ -83,6 +88,8 @@ def _unanswered(
         is_failing=is_failing,
         remedies=remedies,
         subnets=subnets,
+        impact=impact,
+        causes=causes,
     )
 
 

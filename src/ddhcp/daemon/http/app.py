@@ -28,7 +28,7 @@ from .routes import ENDPOINTS, EVENT_STREAM, PREFIX
 from .static_files import FILES
 
 if TYPE_CHECKING:
-    from ...control_protocol import replies
+    pass
 
 _STATUS_CODES = {"bad-request": 400, "not-found": 404, "conflict": 409}
 
@@ -105,7 +105,7 @@ async def _readiness(queries: Queries, request: Request) -> Response:
     status = await queries.status()
     public = [{"name": x["name"], "level": x["level"], "text": x["summary"]} for x in status["problems"]]
     failing, warnings = ([x for x in public if x["level"] == level] for level in ("failing", "warning"))
-    is_ready = _is_ready(status)
+    is_ready = status["ready"]
     state = "stopping" if status["stopping"] else "learning" if status["learning"] else status["health"]
     answer = {"ready": is_ready, "state": state, "problems": failing} | ({"warnings": warnings} if warnings else {})
     return _json(answer, 200 if is_ready else 503)
@@ -113,14 +113,10 @@ async def _readiness(queries: Queries, request: Request) -> Response:
 
 async def _redundancy(queries: Queries, request: Request) -> Response:
     status = await queries.status()
-    is_ready, lacking = _is_ready(status), status["subnets_lacking_redundancy"]
-    is_redundant = is_ready and not lacking
-    answer = {"redundant": is_redundant, "ready": is_ready, "subnets_lacking_redundancy": lacking}
+    is_redundant = status["failover"]["redundant"]
+    lacking = status["subnets_lacking_redundancy"]
+    answer = {"redundant": is_redundant, "ready": status["ready"], "subnets_lacking_redundancy": lacking}
     return _json(answer, 200 if is_redundant else 503)
-
-
-def _is_ready(status: replies.Status) -> bool:
-    return not (status["health"] == "failing" or status["learning"] or status["stopping"])
 
 
 async def _openapi(request: Request) -> Response:

@@ -13,6 +13,7 @@ from prometheus_client.registry import Collector
 
 from ...control_protocol import replies
 from ...primitives.histogram import Histogram
+from ..health.device_service import ALL, UNKNOWN
 from ..health.findings import FAILING, STATUS_FINDINGS
 from ..health.redundancy import PHASES
 from ..health.subnet_redundancy import UNUSED
@@ -185,8 +186,9 @@ def _node(status: Measured) -> Iterable[Metric]:
         yield _gauge(
             "ddhcp_promise_margin_seconds", "Time until this node's first address block claim expires", margin_s
         )
-    is_failing = any(problem.get("level") == FAILING for problem in status["problems"])
-    yield _gauge("ddhcp_failing", "Whether a health problem is rated as failing", is_failing)
+    yield _gauge("ddhcp_failing", "Whether a health problem is rated as failing", status["health"] == FAILING)
+    unserved = {kind: status["devices"][kind] not in (ALL, UNKNOWN) for kind in ("known", "new")}
+    yield _gauges("ddhcp_devices_unserved", "Whether some known or new devices get no address", "devices", unserved)
     found = {problem["name"] for problem in status["problems"]}
     yield _gauges(
         "ddhcp_problem",

@@ -32,6 +32,14 @@ const COMMANDS = {
     done: "The wait has ended.",
     path: "end-wait",
   }),
+  "config-set": (name, values) => ({
+    title: `Accept ${plain(name)}`,
+    help: "For a DHCP server that is intended. Its clients keep their addresses, and it is reported only if the ranges overlap.",
+    action: "Accept",
+    done: `${plain(name)} is accepted.`,
+    isReady: true,
+    request: () => ({ method: "PATCH", path: "config", body: { values } }),
+  }),
 };
 
 // The pages on which problems are mended, by a part of the problem's name.
@@ -43,23 +51,30 @@ const PAGES = [
   [/^peer|^subnet-not-redundant|unreplicated/, href("servers"), "Open the servers"],
 ];
 
-export function Remedy({ command, node }) {
-  const { path, ...change } = COMMANDS[command](node);
-  const run = () => openChange({ ...change, isImmediate: true, isDestructive: true, request: () => ({ method: "POST", path }) });
+export function Remedy({ command, node, values }) {
+  const { path, ...change } = COMMANDS[command](node, values);
+  const atOnce = path && { isImmediate: true, isDestructive: true, request: () => ({ method: "POST", path }) };
+  const run = () => openChange({ ...change, ...atOnce });
   return html`<${Action} run=${run}>${change.title}<//>`;
 }
 
 // `networks`: the subnets that have a page.
-export function Problem({ problem: { name, level, text, remedies, subnets }, networks }) {
+export function Problem({ problem: { name, level, title, text, remedies, subnets, consequences = [] }, networks }) {
   const named = subnets.filter((network) => networks.includes(network)).slice(0, MAX_LINKS);
-  const [, page, title] = PAGES.find(([names]) => names.test(name)) ?? [];
+  const [, page, link] = PAGES.find(([names]) => names.test(name)) ?? [];
   return html`
     <li class="problem" data-level=${level}>
-      <p><strong>${level}: </strong><${Prose} text=${text} /></p>
+      <strong><span>${level}</span>${title && `: ${title}`}</strong>
+      <p><${Prose} text=${text} /></p>
+      ${consequences.length > 0 && html`
+        <details>
+          <summary>Same cause: ${[...new Set(consequences.map((each) => each.title))].join("; ")}</summary>
+          ${consequences.map((each) => html`<p><${Prose} text=${each.text} /></p>`)}
+        </details>`}
       <div class="tools">
         ${remedies.map((remedy) => html`<${Remedy} ...${remedy} />`)}
         ${named.map((network) => html`<a class="button" href=${href("subnets", network)}>Open ${network}</a>`)}
-        ${page && html`<a class="button" href=${page}>${title}</a>`}
+        ${page && html`<a class="button" href=${page}>${link}</a>`}
       </div>
     </li>`;
 }

@@ -1,4 +1,4 @@
-// The first page: whether every subnet is redundant, what needs attention, and use over time.
+// The first page: whether devices get addresses, whether they would after a failure, and what needs attention.
 
 import { get, send } from "../api.js";
 import { refresh, status, useData } from "../data.js";
@@ -18,28 +18,6 @@ const check = shared({}); // {isRunning, answer, at, further: the findings that 
 
 // What a check's findings depend on, as far as the status shows it.
 const basisOf = ({ config, problems }) => JSON.stringify([config.version, problems.map(({ name }) => name)]);
-
-// Returns [level, headline, detail]. Only evidence for every subnet makes it "Redundant".
-function verdict({ data, error }) {
-  if (error || !data) return [null, error ? "Unknown" : "…", error ? "This server is not responding." : ""];
-  const { redundant, unproven, single, none } = data.subnet_redundancy;
-  const { peers, ...leases } = data.redundancy;
-  const unreplicated = leases.unreplicated + leases.unreplicated6;
-  const up = peers.filter((peer) => peer.state === "up");
-  const total = redundant + unproven + single + none;
-  const some = (number, what) => `${count(number)} of ${plural(total, "subnet")} ${number === 1 ? "has" : "have"} ${what}.`;
-  if (!total) return [null, "Nothing to lease", "No subnet has a range or a reserved address."];
-  if (none) return ["failing", "Not redundant", some(none, "no server")];
-  if (data.replicas === 0) return ["warning", "Not redundant", "Replication is turned off (swarm.replicas)."];
-  if (up.length && !unreplicated && !peers.some((peer) => peer.partner) && redundant < total) {
-    return ["ok", "Replicated", "All leases are replicated, but clients must roam to reach another server."];
-  }
-  if (single) return ["warning", "Not redundant", some(single, "only one server")];
-  if (unreplicated) return ["warning", "Degraded", `Too few copies for ${plural(unreplicated, "lease")}.`];
-  if (up.length < peers.length) return ["warning", "Degraded", `${count(up.length)} of ${plural(peers.length, "other server")} up.`];
-  if (unproven) return [null, "Unproven", `${some(unproven, "no evidence yet that clients reach two servers")} A check finds out.`];
-  return ["ok", "Redundant", "In every subnet, clients' messages reach at least two servers."];
-}
 
 // `kept`: what stays on the page meanwhile.
 async function runCheck(kept = {}) {
@@ -66,13 +44,11 @@ function CheckResult({ answer: { servers, subnets, findings }, at }) {
   return html`<p id="check-result">Checked ${plural(subnets.length, "subnet")} on ${shortList(names)} at ${dateAndTime(at)}: ${result}.</p>`;
 }
 
-// The worst problems come first, and among equals those that a button mends.
 function Problems({ id, title, problems, networks }) {
-  const rank = ({ level, remedies }) => 2 * (level !== "failing") + !remedies.length;
   return problems.length > 0 && html`
     <${Panel} title=${title}>
       <ul id=${id} class="problems">
-        ${problems.toSorted((a, b) => rank(a) - rank(b)).map((problem) => html`<${Problem} problem=${problem} networks=${networks} />`)}
+        ${problems.map((problem) => html`<${Problem} problem=${problem} networks=${networks} />`)}
       </ul>
     <//>`;
 }
@@ -112,9 +88,9 @@ export function Overview() {
   const loaded = useData("subnets");
   const subnets = byUrgency(allSubnets(loaded.data));
   const networks = subnets.map(({ network }) => network);
-  const [level, headline, detail] = verdict(current);
-  const problems = current.data?.problems ?? [];
-  const stop = current.error ? null : current.data?.stop;
+  const silent = { devices: { text: "This server is not responding." }, failover: { headline: "Unknown" } };
+  const { devices = { text: "…" }, failover = {}, stop } = current.error ? silent : current.data ?? {};
+  const problems = current.data?.attention ?? [];
   const isOutdated = answer?.findings.length > 0 && current.data && basisOf(current.data) !== basis;
   const findings = isOutdated ? [] : further;
   useEffect(() => {
@@ -125,9 +101,12 @@ export function Overview() {
     <${Head} title="Overview">
       <${Action} class="primary" run=${runCheck} aria-disabled=${Boolean(isRunning)}>${isRunning ? "Checking…" : "Check now"}<//>
     <//>
-    <section class="panel verdict" data-level=${level} aria-label="Redundancy">
-      <p id="verdict" role="status">${headline}</p>
-      <p id="verdict-detail" class="quiet">${detail}</p>
+    <section class="panel service" data-level=${devices.level} aria-label="Service">
+      <p id="service" role="status">${plain(devices.text)}</p>
+    </section>
+    <section class="panel verdict" data-level=${failover.level} aria-label="Redundancy">
+      <p id="verdict" role="status">${failover.headline}</p>
+      <p id="verdict-detail" class="quiet">${failover.text}</p>
       ${stop && html`<p id="stop" class="quiet">This server is ${stop.safe ? "safe" : "not safe"} to stop now. ${plain(stop.reason)}</p>`}
       <div role="status">${answer && html`<${CheckResult} answer=${answer} at=${at} />`}</div>
     </section>

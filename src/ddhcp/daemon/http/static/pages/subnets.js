@@ -54,7 +54,7 @@ export const SubnetTable = ({ subnets }) => (subnets.length ? html`
         <tr key=${subnet.network}>
           <td><a class="mono" href=${href("subnets", subnet.network)}>${subnet.network}</a><p class="quiet small clip">${nameOf(subnet)}</p></td>
           <td><${Redundancy} ...${subnet.redundancy} /></td>
-          <td class="wide clip">${shortList(serving(subnet).map(({ name }) => plain(name)))}</td>
+          <td class="wide clip">${shortList(serving(subnet).map(({ name }) => plain(name)), subnet.redundancy.possible - serving(subnet).length)}</td>
           <td><${Usage} of=${subnet} name=${subnet.network} /></td>
         </tr>`)}
     </tbody>

@@ -1,0 +1,125 @@
+"""Read-only queries about when this node can give a new client an address. No decision depends on them."""
+
+from __future__ import annotations
+
+import math
+import random
+from collections.abc import Iterator
+from typing import Final
+
+from ...primitives.identifiers import Address, BlockIndex, ScopeNumber
+from ..compat.capabilities import lends_addresses
+from ..state.component import Component
+from ..state.lease import SELF
+from ..state.peers import Peers
+from ..wiring import Components
+from .room import Room, RoomInspection
+from .waits import WaitInspection
+
+SAMPLED_BLOCKS: Final = 32  # of a scope's stored blocks, and of its unclaimed ones
+
+
+class SupplyInspection(Component):
+    """Finds the first address that becomes available. Cheap while this node has free addresses."""
+
+    def __init__(self, components: Components, room: RoomInspection) -> None:
+        super().__init__(components)
+        self._components = components
+        self._room = room
+        self._running = WaitInspection(components)
+
+    def waits(self, now: float) -> dict[str, dict[str, float]]:
+        """Return the seconds until a new client is served, by subnet and pool. Pools that serve at once are left out.
+
+        Infinity means that no running wait helps: the pool is full, or other servers have its free addresses.
+        """
+        rooms = [room for room in self._room.ipv4(now) + self._room.ipv6(now) if not self._has_free(room)]
+        rooms = [room for room in rooms if not (room.free and self._has_lender(room, now))]
+        blocks = self._known_blocks() if rooms else {}
+        found: dict[str, dict[str, float]] = {}
+        for room in rooms:
+            wait_s = min([self._scope_wait_s(scope, blocks.get(scope, []), now) for scope in room.scopes])
+            for scope in room.scopes if wait_s > 0 else ():
+                found.setdefault(self._running.subnet_of(scope), {})[self._room.name_of(scope)] = wait_s
+        return found
+
+    def _has_free(self, room: Room) -> bool:
+        return any(self._leases.free_in_scope(scope) for scope in room.scopes)
+
+    def _has_lender(self, room: Room, now: float) -> bool:
+        """Return whether a node of the mesh may lend an address. A partner reports its own waits instead."""
+        address = self._leases.plan.address_in(room.scopes[0])
+        for owner in self._table.claims_of if self._context.has_carrier else ():
+            peer = self._peers.get(owner)
+            if peer is None or peer.partner_address or peer.is_unreachable or Peers.is_missing(peer, now):
+                continue
+            if lends_addresses(peer) and peer.serves(address):
+                return True
+        return False
+
+    def _known_blocks(self) -> dict[ScopeNumber, list[BlockIndex]]:
+        """Return, by scope, the blocks that this node is claiming, and some stored ones with unbound addresses."""
+        stored = [each.index for each in self._replica_sets.all()]
+        found: dict[ScopeNumber, list[BlockIndex]] = {}
+        for index in [*self._table.claiming, *stored]:
+            if self._leases.has_block(index) and self._leases.usage(index)[1] == self._context.pool.block_size:
+                continue
+            for scope in self._leases.plan.scopes_in(index):
+                blocks = found.setdefault(scope, [])
+                if len(blocks) < SAMPLED_BLOCKS:
+                    blocks.append(index)
+        return found
+
+    def _scope_wait_s(self, scope: ScopeNumber, known: list[BlockIndex], now: float) -> float:
+        unclaimed = self._table.free.sample(random.Random(0), SAMPLED_BLOCKS, self._leases.plan.blocks_of(scope))
+        shortest_s = math.inf
+        for index in [*known, *unclaimed]:
+            for address in self._examples(index, scope):
+                shortest_s = min(shortest_s, self._wait_s(address, index, now))
+                if shortest_s <= 0:
+                    return 0.0
+        return shortest_s
+
+    def _examples(self, index: BlockIndex, scope: ScopeNumber) -> Iterator[Address]:
+        """Yield one unbound address for each allocator in a block. That allocator's others have the same wait."""
+        leases = self._leases
+        seen = set()
+        for address in leases.plan.dynamic_addresses(index):
+            allocator = leases.allocator(address) if leases.has_block(index) else None
+            if allocator in seen or leases.binding(address) is not None or leases.is_reserved(address):
+                continue
+            if leases.plan.scope_at(address) == scope:
+                seen.add(allocator)
+                yield address
+
+    def _wait_s(self, address: Address, index: BlockIndex, now: float) -> float:
+        wait = self._running.at(address, now)
+        wait_s = 0.0 if wait is None else wait.ends_s
+        standing = self._components.standing
+        if not standing.state.allocates:
+            wait_s = max(wait_s, standing.ends_at - now)
+        replicas = self._replica_sets.get(index)
+        if replicas is None or not replicas.epoch:
+            return self._claim_wait_s(index, wait_s, now)
+        allocator = self._leases.allocator(address)
+        if allocator != SELF:
+            is_inherited = wait is not None and not replicas.has_live(allocator)
+            return wait_s if is_inherited else math.inf
+        authority = self._components.authority
+        if wait_s > 0 or authority.state(index, now).is_allocating:
+            return wait_s
+        return authority.ends_at(index, now) - now
+
+    def _claim_wait_s(self, index: BlockIndex, wait_s: float, now: float) -> float:
+        """Return when a block can be claimed that the running waits withhold for ``wait_s``."""
+        components = self._components
+        missing = components.arbitration.missing_claimants(index, now)
+        if not self._context.link_up or not all(map(self._running.is_down, missing)):
+            return math.inf
+        for partner in components.arbitration.partners_to_ask(index, now):
+            wait_s = max(wait_s, components.waits.for_lost_stores(partner, index).ends_at - now)
+        if wait_s > 0:
+            return wait_s
+        if components.arbitration.is_withheld(index, now) or not components.waits.may_claim(index, now):
+            return math.inf
+        return components.learning.left_s(now) if components.learning.is_running else 0.0

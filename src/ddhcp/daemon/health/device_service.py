@@ -1,0 +1,124 @@
+"""The one answer to "Do my devices get addresses?", for the status, the dashboard, probes, metrics and alerts.
+
+It follows from the impact of the findings, and from when the core of each server can serve a new client.
+"""
+
+from __future__ import annotations
+
+import math
+import time
+from collections.abc import Iterable, Mapping, Sequence
+from typing import TYPE_CHECKING, Final
+
+from ...console.durations import at_most, is_endless
+from ...core import Node
+from ...core.views import RedundancyView
+from .findings import FAILING, WARNING, Impact
+from .occurrences import Problem, listed
+from .redundancy import labels
+from .subnet_redundancy import PROVEN, UNPROVEN, UNREADY, Judgement
+
+if TYPE_CHECKING:
+    from ...control_protocol import replies
+
+ALL: Final = "all"
+SOME: Final = "some"
+NONE: Final = "none"
+UNKNOWN: Final = "unknown"  # it depends on a partner that cannot report
+COUNTDOWN_S: Final = 120.0  # a longer wait is given as a time of day
+MAX_TIMES: Final = 3  # in the sentence; the JSON has all
+_REACHED: Final = (PROVEN, UNPROVEN, UNREADY)
+
+
+def device_service(
+    node: Node, found: Sequence[Problem], view: RedundancyView, judged: Iterable[Judgement], now: float
+) -> replies.DeviceService:
+    """Return the status's "devices" object."""
+    running = [peer for peer in view.peers if peer.is_partner and peer.is_running]
+    if any(each.impact is Impact.THIS_SERVER and each.level == FAILING for each in found):
+        if running:
+            text = f"Devices get no addresses from this server, but a partner still runs: {labels(running)}."
+            return _answer(UNKNOWN, UNKNOWN, WARNING, text, {})
+        served = UNKNOWN if node.subnets.reach.has_partners else NONE  # its own fault may hide a partner
+        text = "Devices get no addresses from this server, and no partner is in contact."
+        return _answer(served, served, FAILING, text, {})
+    subnets = [each for each in judged if each.count(*_REACHED)]
+    if not subnets:
+        return _answer(NONE, NONE, WARNING, "No device gets an address, as no subnet is served.", {})
+
+    impacts = {each.impact for each in found}
+    has_gaps = Impact.SOME_DEVICES in impacts or (Impact.THIS_SERVER in impacts and not running)
+    known = SOME if has_gaps else ALL
+    sentences = ["Some devices may get no address." if has_gaps else "Known devices keep their addresses."]
+    waits = _shortest_waits(node, subnets, now)
+    cut_off = [peer for peer in running if peer.state != "up"]
+    is_everywhere = all(each.subnet.network in waits for each in subnets)
+    if waits and cut_off:
+        new = UNKNOWN
+        where = "" if is_everywhere else f" in {listed(list(waits))}"
+        sentences.append(f"New ones{where} depend on {labels(cut_off)}, which is cut off.")
+    elif waits:
+        new = NONE if is_everywhere else SOME
+        sentences.append(_about_waits(waits, is_everywhere=is_everywhere))
+    elif any(each.name == "clients-unanswered" for each in found) and not has_gaps:
+        new = SOME  # what clients have got outranks the forecast
+        sentences.append("Some new ones have got none.")
+    else:
+        new = known
+    if new == ALL:
+        sentences = [_about_full_service(node, now)]
+    is_doubtful = Impact.WRONG_ANSWERS in impacts
+    if is_doubtful:
+        sentences.append("Some may get a wrong address or wrong settings.")
+    level = "ok" if new == ALL and not is_doubtful else WARNING
+    return _answer(known, new, level, " ".join(sentences), waits)
+
+
+def _about_full_service(node: Node, now: float) -> str:
+    has_ranges = any(each.size for each in node.subnets.usage(now)) or node.subnets.room.ipv6(now)
+    return "Known and new devices get addresses." if has_ranges else "Devices with a reservation get their addresses."
+
+
+def _answer(known: str, new: str, level: str, text: str, waits: Mapping[str, float]) -> replies.DeviceService:
+    rows: list[replies.PoolWait] = [
+        {"pool": pool, "wait_s": None if is_endless(wait_s) else math.ceil(wait_s)} for pool, wait_s in waits.items()
+    ]
+    return {"known": known, "new": new, "level": level, "text": text, "waits": rows}
+
+
+def _shortest_waits(node: Node, subnets: Sequence[Judgement], now: float) -> dict[str, float]:
+    """Return the pools in which neither this server nor a partner serves new clients, and when the first one will."""
+    own = node.subnets.supply.waits(now)
+    found = {}
+    for each in subnets:
+        this_server, *others = each.servers
+        told = [x.pools_open_at for x in others if x.state in _REACHED and x.pools_open_at is not None]
+        by_server = [{pool: at - now for pool, at in pools.items()} for pools in told]
+        if this_server.state in _REACHED:
+            by_server.append(own.get(each.subnet.network, {}))
+        for pool in by_server[0] if by_server else ():
+            wait_s = min(waits.get(pool, 0.0) for waits in by_server)
+            if wait_s > 0:
+                found[pool] = wait_s
+    return found
+
+
+def _about_waits(waits: Mapping[str, float], *, is_everywhere: bool) -> str:
+    by_time: dict[str, list[str]] = {}
+    for pool in sorted(waits, key=waits.__getitem__):
+        by_time.setdefault(_what_and_when(waits[pool]), []).append(pool)
+    if is_everywhere and len(by_time) == 1:
+        return f"New ones get {next(iter(by_time))}."
+    parts = [f"{outcome} in {listed(pools)}" for outcome, pools in by_time.items()]
+    rest = "; and wait longer in further subnets" if len(parts) > MAX_TIMES else ""
+    return f"New ones get {'; '.join(parts[:MAX_TIMES])}{rest}."
+
+
+def _what_and_when(wait_s: float) -> str:
+    if is_endless(wait_s):
+        return "none"
+    if wait_s <= COUNTDOWN_S:
+        return f"one within {at_most(wait_s)}"
+    end = time.localtime(60 * math.ceil((time.time() + wait_s) / 60))
+    is_today = end[:3] == time.localtime()[:3]
+    return f"one from {time.strftime('%H:%M %Z' if is_today else '%Y-%m-%d %H:%M %Z', end)}"

@@ -1,0 +1,73 @@
+"""The one answer to "Would devices be served after another failure?", for the status, dashboard and ``/redundantz``."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import TYPE_CHECKING, Final
+
+from ...core.views import RedundancyView
+from ...settings import Settings
+from .findings import FAILING, WARNING
+from .occurrences import counted
+from .subnet_redundancy import SINGLE, UNPROVEN, UNUSED, Judgement, single_by_accident, unserved
+
+if TYPE_CHECKING:
+    from ...control_protocol import replies
+
+_NOT_REDUNDANT: Final = "Not redundant"
+
+
+class FailoverVerdict:
+    """Sums up the subnets. ``lacking``: how many have fewer servers than intended, whatever the cause."""
+
+    def __init__(self, judged: Iterable[Judgement], settings: Settings) -> None:
+        self._used = [each for each in judged if each.state != UNUSED]
+        self._unserved = unserved(self._used)
+        self._single = single_by_accident(self._used, settings)
+        self._withheld = [each for each in self._used if each.is_withheld]
+        self.lacking = len(self._unserved) + len(self._single) + len(self._withheld)
+
+    def as_json(self, view: RedundancyView, replicas: int, *, is_ready: bool) -> replies.Failover:
+        """Return the status's "failover" object."""
+        if objection := self._objection(replicas, is_ready=is_ready):
+            severity = FAILING if self._unserved else WARNING
+            return {"redundant": False, "level": severity, "headline": _NOT_REDUNDANT, "text": objection}
+        level, headline, text = self._grade(view)
+        return {"redundant": True, "level": level, "headline": headline, "text": text}
+
+    def _objection(self, replicas: int, *, is_ready: bool) -> str:
+        if self._unserved:
+            return self._share(self._unserved, "no server")
+        if not replicas:
+            return "Replication is turned off (swarm.replicas)."
+        if self._single:
+            return self._share(self._single, "only one server")
+        if self._withheld:
+            return self._share(self._withheld, "no server that could serve new devices alone")
+        return "" if is_ready else "This server is starting, stopping or failing."
+
+    def _grade(self, view: RedundancyView) -> tuple[str | None, str, str]:
+        """Return level, headline and text. Only evidence for every subnet makes the headline "Redundant"."""
+        if not self._used:
+            return None, "Nothing to lease", "No subnet has a range or a reserved address."
+        if view.unreplicated:
+            return WARNING, "Degraded", f"Too few copies for {counted(view.unreplicated, 'lease')}."
+        up = [peer for peer in view.peers if peer.state == "up"]
+        unproven = [each for each in self._used if each.state == UNPROVEN]
+        is_mesh = bool(up) and not any(peer.is_partner for peer in view.peers)
+        if is_mesh and unproven:
+            return "ok", "Replicated", "All leases are replicated, but clients must roam to reach another server."
+        if len(up) < len(view.peers):
+            return WARNING, "Degraded", f"{len(up)} of {counted(len(view.peers), 'other server')} up."
+        if unproven:
+            text = self._share(unproven, "no evidence yet that clients reach two servers")
+            return None, "Unproven", f"{text} A check finds out."
+        intended = [each for each in self._used if each.state == SINGLE]
+        if len(intended) == len(self._used):
+            return None, "One server", "Every subnet is listed in single-server-subnets."
+        which = "every subnet outside single-server-subnets" if intended else "every subnet"
+        return "ok", "Redundant", f"In {which}, clients' messages reach at least two servers."
+
+    def _share(self, subnets: list[Judgement], what: str) -> str:
+        verb = "has" if len(subnets) == 1 else "have"
+        return f"{len(subnets):,} of {counted(len(self._used), 'subnet')} {verb} {what}."

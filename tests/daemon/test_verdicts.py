@@ -1,0 +1,263 @@
+"""After random failures, every surface says what a known and a new device then get."""
+
+from __future__ import annotations
+
+import os
+import random
+from dataclasses import replace
+from itertools import count
+
+import pytest
+
+from ddhcp.core import Pool
+from ddhcp.core import events as e
+from ddhcp.ctl import views
+from ddhcp.ctl.formatting import console
+from ddhcp.daemon.http import queries
+from ddhcp.dhcp import constants as c
+from ddhcp.sim.disk import Disk
+from ddhcp.store.backup import rollback_rows
+from support.api_host import CONFIG, Host
+from support.lived_in.network import ANNEX, GUESTS, HOME, newcomer, shared_configuration
+from support.lived_in.virtual import lived_in  # noqa: F401
+from support.segment import say
+from support.virtual_swarm import VirtualSwarm
+
+SEEDS = range(int(os.environ.get("DDHCP_VERDICT_SEEDS", "4")))
+STEPS = 5
+ASKING_S = 10  # for which a device keeps asking
+
+
+class Site:
+    """The lived-in network, with what can befall it."""
+
+    def __init__(self, lan):
+        self.lan = lan
+        self.backups = [disk.copy() for disk in lan.disks]
+        self.numbers = count()
+        self.has_lost_leases = False
+
+    def start(self, number, disk=None):
+        self.has_lost_leases |= disk is not None
+        self.lan.restart(number, disk)
+        self.lan.manage_anew(number).ask("config-apply", toml=shared_configuration("client0"))
+
+    def set_disk(self, number, error):
+        server = self.lan.servers[number]
+        state = replace(server.daemon_state(), store_error=error)
+        server.daemon_state = lambda: state
+        self.lan.feed(number, e.StoreHealth(error is None))
+
+    def restore(self, number):
+        for each in self.lan.running():
+            self.lan.stopped.add(each)
+        self.lan.run_for(60)
+        disk = self.backups[number].copy()
+        for row in rollback_rows(disk.start_event(), self.lan.now):
+            disk.apply(row)
+        self.start(number, disk)
+
+    def fill(self, link):
+        while self.lan.residents.boot(newcomer(next(self.numbers), link), attempts=2):
+            self.lan.residents.renew(list(self.lan.residents.devices.values())[-1:])
+
+    def wait(self, seconds):
+        self.lan.run_for(seconds)
+        self.lan.pass_time(12)  # partners exchange reports
+
+    def befall(self, rng):
+        lan = self.lan
+        number = rng.choice(lan.running())
+        other = 1 - number
+        events = {
+            "time passes": lambda: lan.run_for(700),
+            "disk toggles": lambda: self.set_disk(
+                number, None if lan.servers[number].daemon_state().store_error else "full"
+            ),
+            "new disk": lambda: self.start(number, Disk()),
+            "restart": lambda: self.start(number),
+            "restore": lambda: self.restore(number),
+        }
+        if not self.has_lost_leases:  # else only probes protect the residents, which answer none
+            events["crowd"] = lambda: self.fill(HOME)
+        if other in lan.stopped:
+            events["partner returns"] = lambda: self.start(other)
+            events["peer-down"] = lambda: lan.declare_down(other, at=number)
+        else:
+            events["crash"] = lambda: lan.kill(number)
+            events["link toggles"] = lambda: lan.partition(not lan.cut(0, 1), splits_lan=False)
+            if not lan.nodes[number].inspect.is_muted and not lan.cut(0, 1):
+                events["stop"] = lambda: lan.stop(number)
+        name = rng.choice(list(events))
+        print(name, number)
+        events[name]()
+        self.wait(rng.choice([75, 200]))
+
+    def statuses(self):
+        return [self.lan.servers[number].ask("status") for number in self.lan.running()]
+
+    def is_renewed(self, name):
+        residents = self.lan.residents
+        device = residents.devices[name]
+        for secs in (0, 4, 8):
+            request = residents.message(device, c.REQUEST, ciaddr=residents.acks[name].yiaddr)
+            request.secs = secs
+            self.lan.deliver(device, request, c.BROADCAST_ADDRESS)
+            self.lan.pass_time(1)
+            for answer in self.lan.answers:
+                is_stored = self.lan.servers[answer.node].daemon_state().store_error is None
+                if is_stored and answer.message.xid == request.xid:  # a daemon sends no ACK that it cannot store
+                    return answer.message.message_type == c.ACK
+        return False
+
+    def is_offered(self, link):
+        device = newcomer(next(self.numbers), link)
+        for secs in (0, 4):
+            discover = self.lan.residents.message(device, c.DISCOVER)
+            discover.secs = secs
+            if self.lan.deliver(device, discover, c.BROADCAST_ADDRESS):
+                return True
+        return False
+
+
+@pytest.fixture
+def site(lived_in):  # noqa: F811
+    return Site(lived_in)
+
+
+def wait_in(status, link):
+    """Return the seconds until a status promises a new device an address, None if it does not."""
+    devices = status["devices"]
+    if devices["known"] == "none":
+        return None
+    return next((x["wait_s"] for x in devices["waits"] if x["pool"] == f"{link}0/24"), 0)
+
+
+def assert_surfaces_agree(server):
+    printed = " ".join(server.ctl("status").split())
+    status = server.ask("status")
+    devices = status["devices"]
+    assert devices["text"].partition(" get one ")[0] in printed
+    server.http("/readyz", status=200 if status["ready"] else 503)
+    server.http("/redundantz", status=503 if status["failover"]["headline"] == "Not redundant" else 200)
+    metrics = server.http("/metrics")
+    for kind in ("known", "new"):
+        assert f'ddhcp_devices_unserved{{devices="{kind}"}} {float(devices[kind] in ("some", "none"))}' in metrics
+
+
+def assert_verdicts_hold(site):
+    statuses = site.statuses()
+    for status in statuses:
+        print("  ", status["devices"]["text"], [(x["name"], len(x["consequences"])) for x in status["attention"]])
+    is_renewed = all(site.is_renewed(name) for name in ("tv", "laptop", "desk1", "nas"))
+    for status in statuses:
+        if status["devices"]["known"] in ("all", "none"):
+            assert is_renewed == (status["devices"]["known"] == "all")
+    for link in (HOME, GUESTS, ANNEX):
+        statuses = site.statuses()
+        is_offered = site.is_offered(link)
+        for status in statuses:
+            wait_s = wait_in(status, link)
+            ends_meanwhile = bool(wait_s) and wait_s < ASKING_S
+            if status["devices"]["new"] != "unknown" and not ends_meanwhile:
+                assert is_offered == (wait_s == 0), link
+            if not is_offered:
+                assert status["health"] != "ok"
+                assert status["devices"]["level"] != "ok"
+                is_full = any(each["name"] == "pool-full" for each in status["problems"])
+                assert is_full or not status["failover"]["redundant"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", SEEDS)
+def test_verdicts_agree_with_what_devices_get(site, seed, monkeypatch):
+    monkeypatch.setattr(queries, "STATUS_TTL_S", 0)
+    rng = random.Random(seed)
+    for _ in range(STEPS):
+        site.befall(rng)
+        assert_surfaces_agree(site.lan.servers[site.lan.running()[0]])
+        assert_verdicts_hold(site)
+    wait_s = wait_in(site.statuses()[0], HOME)
+    if wait_s and wait_s < 3600:
+        site.wait(wait_s)
+        assert site.is_offered(HOME)
+
+
+@pytest.mark.slow
+def test_a_restored_pair_names_its_wait_and_is_not_redundant(site, capsys):
+    lan = site.lan
+    site.restore(0)
+    site.wait(15)
+    lan.servers[0].ask("retire", node="cellar")
+    lan.join()
+    site.wait(120)
+    assert_verdicts_hold(site)
+    restored, joined = site.statuses()
+    for status in (restored, joined):
+        assert status["devices"]["text"].startswith("Known devices keep their addresses. New ones get one from ")
+        assert not status["subnet_redundancy"]["redundant"]
+    assert len(restored["problems"]) > len(restored["attention"]) == 1
+    capsys.readouterr()
+    console().print(views.brief_status(restored, []))
+    brief = capsys.readouterr().out
+    assert brief.startswith("Known devices keep")
+    assert brief.count("warning:") == 1
+    assert "blocks" not in brief
+    lan.run_for(wait_in(joined, GUESTS) - 20)
+    assert not site.is_offered(GUESTS)
+    site.wait(0)
+    assert site.is_offered(GUESTS)
+
+
+def test_the_finding_about_an_unanswered_device_ends_with_the_wait(site):
+    site.restore(0)
+    site.wait(120)
+    server = site.lan.servers[0]
+    assert not site.lan.residents.boot(newcomer(0))
+    site.wait(30)
+    assert "clients-unanswered" in [each["name"] for each in server.ask("status")["problems"]]
+    server.ask("retire", node="cellar")
+    server.ask("end-wait")
+    site.lan.pass_time(5)
+    assert server.ask("status")["devices"]["text"] == "Known and new devices get addresses."
+    assert site.lan.residents.boot(newcomer(0))
+
+
+@pytest.mark.slow
+def test_each_subnet_has_the_time_of_its_own_wait(site):
+    survivor = site.lan.retire_after_service_alone()
+    site.wait(120)
+    site.fill(HOME)
+    site.fill(GUESTS)
+    status = survivor.ask("status")
+    assert 0 == wait_in(status, ANNEX) < wait_in(status, GUESTS) < 3600 < wait_in(status, HOME)
+    assert status["devices"]["text"].count("one from") == 2
+    ends_at = site.lan.now + wait_in(status, GUESTS)
+    residents = site.lan.residents
+    while site.lan.now < ends_at - 20:  # a lease that ends would free an address sooner
+        residents.renew([each for each in residents.awake if each.name.startswith("newcomer")])
+        site.lan.run_until(min(site.lan.now + 50, ends_at - 20))
+    assert not site.is_offered(GUESTS)
+    site.wait(5)
+    assert site.is_offered(GUESTS)
+    assert not site.is_offered(HOME)
+
+
+def test_a_subnet_with_one_server_on_purpose_is_no_warning(site):
+    server = site.lan.servers[0]
+    site.lan.feed(1, e.ClientLinkDown("guest0"))
+    site.wait(30)
+    assert server.ask("status")["failover"]["text"] == "1 of 5 subnets has only one server."
+    server.ctl("config", "set", f"single-server-subnets={GUESTS}0/24")
+    assert server.ask("status")["failover"]["headline"] == "Redundant"
+    server.http("/redundantz")
+
+
+def test_a_mesh_node_that_must_borrow_addresses_serves_new_devices():
+    mesh = VirtualSwarm(3, replace(CONFIG, pool=Pool(0x0A000000, 26, 32)))
+    mesh.run_for(60)
+    number = next(number for number, node in enumerate(mesh.nodes) if not node.subnets.free_here())
+    assert Host(mesh, number).status()["devices"]["new"] == "all"
+    mesh.client_sends(number, say(c.DISCOVER, 1))
+    mesh.run_for(5)
+    assert [each.message.message_type for each in mesh.answers] == [c.OFFER]
