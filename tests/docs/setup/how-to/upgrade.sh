@@ -5,4 +5,5 @@ fi
 . "$ROOT/tests/docs/pair.sh"
 make_pair
 mount -t tmpfs tmpfs /mnt
+mkdir /mnt/usb
 lease eth0 -x hostname:laptop
