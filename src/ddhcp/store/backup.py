@@ -27,6 +27,7 @@ def copy_database(source: Path, target: Path) -> None:
             contextlib.closing(sqlite3.connect(f"{source.absolute().as_uri()}?mode=ro", uri=True)) as original,
             contextlib.closing(sqlite3.connect(target)) as copy,
         ):
+            original.execute("pragma user_version")  # fails on a locked database, for which a backup waits for ever
             original.backup(copy)
             if copy.execute("pragma quick_check(1)").fetchone() != ("ok",):
                 raise sqlite3.DatabaseError("the integrity check failed")

@@ -21,7 +21,7 @@ from ..core.effects import StoreEffect
 from ..core.pool import Pool
 from ..system.clock import boot_id, boot_time, wall_minus_boot
 from ..system.durable_files import make_directory
-from . import stored_files
+from . import disk_space, stored_files
 from .changes import Changes
 from .contents import StoreContents, read_clock, read_contents
 from .lease_rows import insert_leases
@@ -35,6 +35,7 @@ _BUSY_TIMEOUT_S = 2.0  # for a backup that reads the file; the lock file keeps o
 _MAX_WAL_BYTES = 4 << 20
 _PREALLOCATED_BYTES = 2 << 20  # preallocated at the first commit; enough for several hundred commits
 _MIN_FREE_FACTOR = 16  # preallocate only if this multiple of the size is free
+_TIGHT_LOG_PAGES = 64  # between checkpoints while space is low, so that the log need not grow
 _FILE_MODE = 0o600
 _CORRUPTION = (sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB)
 _SIDE_FILES = ("-wal", "-shm")
@@ -129,6 +130,8 @@ class SqliteStore:
                 self._contents.set_aside = set_aside
         except (sqlite3.Error, OSError, _CorruptError) as error:
             self.close()
+            if disk_space.is_full(path):
+                raise StartError(f"store {path}: the disk is full; free some space on it") from None
             why = getattr(error, "strerror", None) or error
             raise StartError(f"store {path}: {why}; check the disk, or use another path with --store PATH") from None
         except StartError:
@@ -141,6 +144,7 @@ class SqliteStore:
         self._db: sqlite3.Connection | None = None
         self._is_recreated = False  # reported with the next successful commit
         self._inode: int | None = None
+        self._excludes_readers = False
         self._is_preallocated = self._is_marked = False
         self._contents = StoreContents()
         # Timestamps in the file are boot time plus this offset. _is_clock_saved: it is recorded for this boot.
@@ -181,7 +185,8 @@ class SqliteStore:
 
     def commit(self, effects: Iterable[StoreEffect]) -> bool:
         """Write changes in one synced transaction. Returns True if the database had to be recreated."""
-        if self._db is not None and self._inode != _inode(self.path):
+        can_admit_readers = self._excludes_readers and not disk_space.is_full(self.path)
+        if self._db is not None and (self._inode != _inode(self.path) or can_admit_readers):
             self.disconnect()
         clock = self._wall_minus_boot, self._is_clock_saved
         try:
@@ -258,16 +263,31 @@ class SqliteStore:
         """Open and migrate the database; return whether it is new."""
         # Create the file with our mode, which SQLite copies to its side files.
         os.close(os.open(self.path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, _FILE_MODE))
+        self._excludes_readers = False
+        try:
+            return self._connect_once(pool)
+        except sqlite3.OperationalError:
+            if not disk_space.is_full(self.path):
+                raise
+        self._excludes_readers = True  # SQLite then keeps the log's index in memory
+        return self._connect_once(pool)
+
+    def _connect_once(self, pool: Pool | None) -> bool:
+        disk_space.reuse_spares(self.path)
         db = sqlite3.connect(self.path, timeout=_BUSY_TIMEOUT_S, isolation_level=None, check_same_thread=False)
         try:
+            if self._excludes_readers:
+                db.execute("pragma locking_mode = exclusive")
             db.execute("pragma journal_mode = wal")
             db.execute("pragma synchronous = full")
             db.execute(f"pragma journal_size_limit = {_MAX_WAL_BYTES}")
+            if disk_space.free_bytes_if_low(self.path) is not None:
+                db.execute(f"pragma wal_autocheckpoint = {_TIGHT_LOG_PAGES}")
             is_new = self._migrate(db, pool)
             if is_new and self._pool is not None:
                 save_pool(db, self._pool)
         except BaseException:
-            db.close()
+            disk_space.close(db, self.path)
             raise
         self._db, self._inode, self._is_preallocated = db, _inode(self.path), False
         if is_new:
@@ -299,8 +319,7 @@ class SqliteStore:
     def disconnect(self) -> None:
         """Close the database; the next commit reopens it."""
         if self._db is not None:
-            with contextlib.suppress(sqlite3.Error):
-                self._db.close()
+            disk_space.close(self._db, self.path)
             self._db = None
 
     def _rename_corrupt_file(self) -> Path:

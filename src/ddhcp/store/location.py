@@ -14,7 +14,7 @@ from ..console.errors import StartError
 from ..core.pool import FIRST_SLOT, Pool
 from ..settings import Settings, load, schema
 from ..system.durable_files import make_directory, replacing, sync_directory
-from . import stored_files
+from . import disk_space, stored_files
 
 SYSTEM_STORES = Path("/var/lib/ddhcp")
 SERVICE_CONFIGURATIONS = Path("/etc/ddhcp")
@@ -51,10 +51,22 @@ def link_legacy_store(path: Path, name: str) -> None:
             path.with_name(f"{name}.sqlite").symlink_to(path.name)
 
 
+@contextlib.contextmanager
+def _reading(path: Path) -> Iterator[sqlite3.Connection]:
+    """Open a lease database without taking the store's lock. Raises sqlite3.Error."""
+    db = sqlite3.connect(f"{path.absolute().as_uri()}?mode=rw", uri=True)
+    try:
+        if disk_space.is_full(path):
+            db.execute("pragma locking_mode = exclusive")  # needs no space for the log's index
+        yield db
+    finally:
+        disk_space.close(db, path)
+
+
 def stored_pool(path: Path) -> Pool | None:
     """Read the pool prefix and block size of the previous run from the lease database; None on failure."""
     try:
-        with contextlib.closing(sqlite3.connect(f"{path.absolute().as_uri()}?mode=rw", uri=True)) as db:
+        with _reading(path) as db:
             return Pool(*db.execute("select prefix, prefix_len, block_size from pool").fetchone())
     except (sqlite3.Error, ValueError, TypeError):
         return None
@@ -63,7 +75,7 @@ def stored_pool(path: Path) -> Pool | None:
 def leased_span(path: Path) -> tuple[int, ...]:
     """Return the lowest and highest leased IPv4 address in the database; nothing if it has none or on failure."""
     try:
-        with contextlib.closing(sqlite3.connect(f"{path.absolute().as_uri()}?mode=rw", uri=True)) as db:
+        with _reading(path) as db:
             span = db.execute(f"select min(address), max(address) from lease where address < {FIRST_SLOT}").fetchone()
     except sqlite3.Error:
         return ()
@@ -73,7 +85,7 @@ def leased_span(path: Path) -> tuple[int, ...]:
 def is_only_imported(path: Path) -> bool:
     """Return whether a store exists on which no daemon has run since ``ddhcp-import`` wrote it."""
     try:
-        with contextlib.closing(sqlite3.connect(f"{path.absolute().as_uri()}?mode=rw", uri=True)) as db:
+        with _reading(path) as db:
             has_run = db.execute("select 1 from node union all select 1 from replica_set").fetchone()
     except sqlite3.Error:
         return False

@@ -33,5 +33,21 @@ LOCK = StoredFile(".lock", is_durable=False, backup=None)  # held by the daemon
 NAMES = StoredFile(".names", is_durable=False, backup="bytes")  # when each client first used its name
 PARTNER = StoredFile(".partner", is_durable=False, backup="bytes")  # shows that even an emptied store had a partner
 REGISTERED = StoredFile(".registered", is_durable=False, backup="bytes")  # IPv6 addresses that clients chose
+SPARE_LOG = StoredFile(".spare-wal", is_durable=False, backup=None)  # holds space on a full disk
+SPARE_INDEX = StoredFile(".spare-shm", is_durable=False, backup=None)  # likewise
 
-ALL = (LEASES, CONFIG, DDNS, FORMER_KEY, ADDRESS, ALERTS, DEVICES, LOCK, NAMES, PARTNER, REGISTERED)
+ALL = (
+    LEASES,
+    CONFIG,
+    DDNS,
+    FORMER_KEY,
+    ADDRESS,
+    ALERTS,
+    DEVICES,
+    LOCK,
+    NAMES,
+    PARTNER,
+    REGISTERED,
+    SPARE_LOG,
+    SPARE_INDEX,
+)

@@ -1,0 +1,63 @@
+"""Let a lease store be opened again on a full disk.
+
+An open database works within the space of its write-ahead log. SQLite deletes that log and its index when it closes the
+database, and whatever fills the disk then takes their space. So while space is low, both files get a second name before
+each close, and are used again at the next opening. Freed blocks would not do, since ext4 gives its last ones to root.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import sqlite3
+from pathlib import Path
+
+from . import stored_files
+
+LOW_BYTES = 256 << 20  # space is low below both this and LOW_SHARE
+LOW_SHARE = 0.1  # of the disk
+FULL_BYTES = 256 << 10  # with less, a write error is blamed on the lack of space
+_HEADER_BYTES = 32  # of the log; SQLite ignores all that follows an invalid header
+_SPARES = {"-wal": stored_files.SPARE_LOG, "-shm": stored_files.SPARE_INDEX}
+
+
+def free_bytes_if_low(store: Path) -> int | None:
+    """Return the free space on a store's disk; None if there is plenty, or if that is unknown."""
+    try:
+        disk = os.statvfs(store.parent)
+    except OSError:
+        return None
+    free_bytes = disk.f_bavail * disk.f_frsize
+    is_low = free_bytes < LOW_BYTES and disk.f_bavail < LOW_SHARE * disk.f_blocks
+    return free_bytes if is_low else None
+
+
+def is_full(store: Path) -> bool:
+    """Return whether a store's disk has next to no space left."""
+    free_bytes = free_bytes_if_low(store)
+    return free_bytes is not None and free_bytes < FULL_BYTES
+
+
+def close(db: sqlite3.Connection, store: Path) -> None:
+    """Close a database. If space is low, its log and index remain as spares."""
+    if free_bytes_if_low(store) is not None:
+        for suffix, spare in _SPARES.items():
+            with contextlib.suppress(OSError):
+                os.link(f"{store}{suffix}", spare.beside(store))
+    with contextlib.suppress(sqlite3.Error):
+        db.close()
+
+
+def reuse_spares(store: Path) -> None:
+    """Before a database is opened, turn the spares into an empty log and index. The caller holds the store's lock."""
+    for suffix, kind in _SPARES.items():
+        spare = kind.beside(store)
+        with contextlib.suppress(OSError):
+            was_deleted = spare.stat().st_nlink == 1  # otherwise, the log may hold commits that the database lacks
+            if was_deleted:
+                with spare.open("r+b", buffering=0) as file:
+                    file.write(bytes(_HEADER_BYTES))
+                    os.fsync(file.fileno())
+                os.link(spare, f"{store}{suffix}")  # unlike a rename, this never replaces a file
+        with contextlib.suppress(OSError):
+            spare.unlink()

@@ -1,0 +1,102 @@
+"""A store that works on a full disk goes on working after a restart."""
+
+from __future__ import annotations
+
+import contextlib
+import shutil
+import sqlite3
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from ddhcp.console.errors import StartError
+from ddhcp.core import Pool
+from ddhcp.core.effects import SaveLease
+from ddhcp.store import disk_space, stored_files
+from ddhcp.store.database import SqliteStore
+from ddhcp.store.location import stored_pool
+from support.stores import lease
+
+POOL = Pool(0x0A000000, 24, 32)
+
+
+@pytest.fixture
+def path(isolated, tmp_path):
+    """A store with one lease on a disk of 40 MB."""
+    subprocess.run(["mount", "-t", "tmpfs", "-o", "size=40m", "ddhcp-test", tmp_path], check=True)
+    with contextlib.closing(SqliteStore(tmp_path / "store", POOL)) as store:
+        store.commit([SaveLease(lease(1))])
+    yield store.path
+    subprocess.run(["umount", "--lazy", tmp_path], check=True)
+
+
+def fill(path: Path) -> None:
+    with path.with_name("syslog").open("ab", buffering=0) as log:
+        log.write(bytes(shutil.disk_usage(path).free))
+
+
+def addresses(contents) -> list[int]:
+    return sorted(each.address for each in contents.leases)
+
+
+def stop_on_a_full_disk(path: Path) -> None:
+    with contextlib.closing(SqliteStore(path)) as store:
+        store.commit([SaveLease(lease(2))])
+        fill(path)
+    fill(path)
+
+
+@pytest.mark.parametrize("has_index", [True, False])
+def test_commits_go_on_after_each_restart(path, has_index):
+    stop_on_a_full_disk(path)
+    if not has_index:
+        stored_files.SPARE_INDEX.beside(path).unlink()
+    for address in (3, 4, 5):
+        fill(path)
+        assert stored_pool(path) == POOL
+        with contextlib.closing(SqliteStore(path)) as store:
+            assert addresses(store.load()) == list(range(1, address))
+            for number in range(600):  # more than the log holds
+                store.commit([SaveLease(lease(address, hostname=b"%d" % number))])
+
+
+def test_readers_return_with_the_space(path):
+    stop_on_a_full_disk(path)
+    stored_files.SPARE_INDEX.beside(path).unlink()
+    fill(path)
+    with contextlib.closing(SqliteStore(path)) as store:
+        path.with_name("syslog").unlink()
+        store.commit([SaveLease(lease(3))])
+        assert addresses(store.reread()) == [1, 2, 3]
+    assert not list(path.parent.glob("*spare*"))
+
+
+def test_commits_that_the_database_has_no_room_for_stay_in_the_log(path):
+    with contextlib.closing(SqliteStore(path)) as store:
+        store.commit([SaveLease(lease(address)) for address in range(1, 2000)])
+        fill(path)
+    with contextlib.closing(SqliteStore(path)) as store:
+        assert addresses(store.load()) == list(range(1, 2000))
+
+
+def test_a_spare_log_does_not_change_a_restored_database(path):
+    backup = path.read_bytes()
+    stop_on_a_full_disk(path)
+    path.write_bytes(backup)
+    with contextlib.closing(SqliteStore(path)) as store:
+        assert addresses(store.load()) == [1]
+
+
+def test_a_disk_that_has_filled_since_the_stop_fails_only_the_commits(path):
+    fill(path)
+    with contextlib.closing(SqliteStore(path)) as store, pytest.raises(sqlite3.Error, match="full"):
+        store.commit([SaveLease(lease(2))])
+    with pytest.raises(StartError, match="the disk is full"):
+        SqliteStore(path.with_name("new"))
+
+
+def test_space_is_low_before_the_disk_is_full(path):
+    assert disk_space.free_bytes_if_low(path) is None
+    path.with_name("syslog").write_bytes(bytes(37 << 20))
+    assert disk_space.free_bytes_if_low(path) == shutil.disk_usage(path).free > 0
