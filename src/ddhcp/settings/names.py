@@ -22,6 +22,7 @@ SUGGESTED_PORT = 1053  # leaves port 53 to a resolver on the same machine
 _DNS_PORT = 53
 _LABEL = r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?"
 _DOMAIN = re.compile(rf"{_LABEL}(\.{_LABEL})*\.?", re.ASCII | re.IGNORECASE)
+_ON_INTERFACE = re.compile(r"0\.0\.0\.0%([^\s:/\0]{1,15})")
 _WITH_PORT = re.compile(r"(\[.+\]|[^:]+):([0-9]{1,5})|(.+)[#@]([0-9]{1,5})")
 
 
@@ -54,9 +55,20 @@ def parse_server(text: str) -> tuple[str, int]:
     return host, port
 
 
+def followed_interface(host: str) -> str | None:
+    """Return the interface of the listen address ``0.0.0.0%INTERFACE``; None for any other address."""
+    found = _ON_INTERFACE.fullmatch(host)
+    return found[1] if found else None
+
+
 def parse_listen(text: str) -> tuple[str, int]:
-    """Split a DNS listen address like :func:`parse_server`, but accept no host name. Raises BadValue."""
+    """Split a DNS listen address like :func:`parse_server`, but accept no host name. Raises BadValue.
+
+    The host may also be ``0.0.0.0%INTERFACE``.
+    """
     host, port = _split_address(text)
+    if followed_interface(host) and 0 < port < 65536:
+        return host, port
     with contextlib.suppress(ValueError):
         if not (address := ip_address(host)).is_multicast and 0 < port < 65536:
             return str(address), port
@@ -84,7 +96,8 @@ DOMAIN: Setting[str | None] = Setting(
 )  # fmt: skip
 LISTEN: Setting[tuple[str, ...]] = Setting(
     "names.listen", OneOrMore(Text("an IP address, optionally with :PORT", "ADDRESS", _check_listen), MAX_LISTEN), (),
-    "Where this server answers DNS queries for the names of all servers' clients; the default port is 53",
+    "Where this server answers DNS queries for the names of all servers' clients; the default port is 53. "
+    "0.0.0.0%INTERFACE stands for the current IPv4 addresses of that interface",
     "none: no queries are answered", example=f"10.0.0.2:{SUGGESTED_PORT}",
 )  # fmt: skip
 FORMAT = Setting(

@@ -19,7 +19,7 @@ from ..daemon.health.subnet_redundancy import REDUNDANT
 from ..daemon.process.start_notes import dashboard_url
 from ..daemon.process.swarm_keys import signing_secret
 from ..settings import Settings, names, schema
-from ..settings.listen_address import ListenAddress, parse_listen
+from ..settings.listen_address import ANY, ListenAddress, parse_listen
 from .host import Link
 from .instance import Instance
 from .notify import destination_labels
@@ -75,7 +75,9 @@ def collect(instance: Instance, settings: Settings, link: Link, status: replies.
         "config": str(instance.config),
         "unit": instance.unit if has_unit else None,
         "dashboard": _dashboard(instance, settings, link),
-        "dns": list(settings[names.LISTEN]),
+        "dns": [
+            each.replace(f"{ANY}%{link.interface.name}:", f"{link.address.ip}:") for each in settings[names.LISTEN]
+        ],
         "alerts": destination_labels(settings[schema.ALERT_URL_FILE]),
         "join_token": token,
         "join_command": f"ddhcp join {link.address.ip} {token}"

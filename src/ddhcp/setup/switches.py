@@ -34,7 +34,7 @@ def dashboard_settings(instance: Instance, link: Link) -> dict[str, object]:
 
 def dns_settings(link: Link) -> dict[str, object]:
     """Return the usual values for DNS answers."""
-    return {names.LISTEN.key: f"{link.address.ip}:{names.SUGGESTED_PORT}"}
+    return {names.LISTEN.key: f"{ANY}%{link.interface.name}:{names.SUGGESTED_PORT}"}
 
 
 def dashboard_address(options: argparse.Namespace) -> str | None:

@@ -91,7 +91,7 @@ class NameService:
 
             self._answers = DnsAnswers(config.listen, node, exchange, self._on_loop, self._warn)
             steps["dns"] = self._answers.server.serve
-            for address in self._answers.missing_addresses():
+            for address in self._answers.missing_addresses:
                 self._warn(f"no interface has {address}; DNS is answered there once one has")
         self._threads = {
             name: threading.Thread(target=self._repeat, args=(step,), name=f"ddhcp-{name}", daemon=True)
@@ -113,6 +113,10 @@ class NameService:
         if not self._collector.domains.all:  # not a start-up error: the shared configuration may yet bring one
             return replace(reconciler.status, error="no domain is configured; set names.domain")
         return reconciler.status
+
+    def listen_faults(self) -> tuple[str, ...]:
+        """Return why DNS is not answered at some of the listen addresses."""
+        return () if self._answers is None else tuple(self._answers.faults())
 
     def statistics(self) -> dict[str, int]:
         """Return the gauges of dynamic DNS and the counters of DNS answers, as far as these are on."""

@@ -47,14 +47,15 @@ class _Connection:
 class DnsServer:
     """Listens on ``addresses`` from construction until :meth:`close`. Raises :class:`StartError`.
 
-    ``counts``: the queries that were "answered" and "dropped". Any thread may set ``further``: addresses on which to
-    listen as well, after :meth:`wake`. ``warn`` is called with the reason if that fails.
+    ``counts``: the queries that were "answered" and "dropped". Any thread may replace ``addresses``, and then calls
+    :meth:`wake`. If a new address cannot be opened, the reason goes to ``warn`` and into ``failures``.
     """
 
     def __init__(
         self, addresses: Iterable[tuple[str, int]], respond: Respond, warn: Callable[[str], None] = lambda text: None
     ) -> None:
-        self.further: frozenset[tuple[str, int]] = frozenset()
+        self.addresses = frozenset(addresses)
+        self.failures: dict[tuple[str, int], str] = {}  # replaced as a whole, as other threads read it
         self._warn = warn
         self.counts = {"answered": 0, "dropped": 0}
         self._respond = respond
@@ -62,11 +63,11 @@ class DnsServer:
         self._woken, self._waker = socket.socketpair()
         self._selector.register(self._woken, selectors.EVENT_READ, lambda now: self._woken.recv(MAX_QUERY_BYTES))
         self._listeners: dict[tuple[str, int], list[socket.socket]] = {}
-        self._further_open: frozenset[tuple[str, int]] = frozenset()
+        self._followed = self.addresses
         self._connections: dict[socket.socket, _Connection] = {}  # in the order of their timeouts
         self._queries: dict[bytes, int] = {}  # by packed source address, in the current second
         self._second_ends_at = self._cpu_repaid_at = 0.0
-        for host, port in addresses:
+        for host, port in sorted(self.addresses):
             if reason := self._open(host, port):
                 self.close()
                 raise StartError(reason)
@@ -88,13 +89,16 @@ class DnsServer:
                 self._selector.unregister(listener)
             listener.close()
 
-    def follow_further(self) -> None:
-        """Open and close sockets to match ``further``. Once a thread serves, only that one may call this."""
-        before, self._further_open = self._further_open, self.further
-        for address in before - self._further_open:
+    def follow_addresses(self) -> None:
+        """Open and close sockets to match ``addresses``. Once a thread serves, only that one may call this."""
+        before = self._followed
+        self._followed = self.addresses
+        for address in before - self._followed:
             self._close(*address)
-        for address in sorted(self._further_open - before):
+            self.failures = {each: reason for each, reason in self.failures.items() if each != address}
+        for address in sorted(self._followed - before):
             if reason := self._open(*address):
+                self.failures = self.failures | {address: reason}
                 self._warn(reason)
 
     def _listen(self, host: str, port: int, kind: socket.SocketKind) -> None:
@@ -118,7 +122,7 @@ class DnsServer:
     def serve(self) -> float:
         """Answer DNS queries, after waiting for one or for :meth:`wake`. Returns the pause before the next call."""
         started_at = time.thread_time()
-        self.follow_further()
+        self.follow_addresses()
         ready = self._selector.select(_TIMEOUT_CHECK_S if self._connections else None)
         now = time.monotonic()
         if now >= self._second_ends_at:

@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+import contextlib
 import math
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
-from ipaddress import IPv4Network, IPv6Network, ip_address
+from ipaddress import IPv4Address, IPv4Network, IPv6Network, ip_address
 
 from ....core import Node
-from ...links.interfaces import interface_with_address
+from ....settings.names import followed_interface
+from ...links.interfaces import get_interface, interface_with_address
 from ..collector import LoopCall
 from ..domains import Domains
 from ..exchange import NameExchange
@@ -24,6 +26,21 @@ SERVER_NAME_INTERVAL_S = 60.0  # between requests to one peer
 FIRST_REQUESTS = 3  # sent sooner, while the peer has not replied; older versions never do
 
 
+def _addresses_of(host: str) -> list[str]:
+    """Return the IP addresses for which a listen address stands at present. Raises OSError."""
+    name = followed_interface(host)
+    if name is None:
+        return [host]
+    interface = get_interface(name)
+    if interface is None:
+        return []
+    return [str(IPv4Address(address)) for address, _ in filter(None, (interface.ipv4, *interface.more_ipv4))]
+
+
+def _current_addresses(listen: Sequence[tuple[str, int]]) -> list[tuple[str, int]]:
+    return [(address, port) for host, port in listen for address in _addresses_of(host)]
+
+
 class DnsAnswers:
     """Answers DNS queries on ``listen`` while a thread calls ``server.serve``. Raises :class:`StartError`."""
 
@@ -31,9 +48,10 @@ class DnsAnswers:
         self, listen: Sequence[tuple[str, int]], node: Node, exchange: NameExchange, on_loop: LoopCall,
         warn: Callable[[str], None] = lambda text: None,
     ) -> None:  # fmt: skip
-        self._listen = listen
+        self._configured = listen
+        self._listen = _current_addresses(listen)
         self._zones = Zones()
-        self.server = DnsServer(listen, partial(respond, self._zones), warn)
+        self.server = DnsServer(self._listen, partial(respond, self._zones), warn)
         self._node = node
         self._exchange = exchange
         self._on_loop = on_loop
@@ -42,11 +60,24 @@ class DnsAnswers:
         self._requests: dict[bytes, tuple[int, float]] = {}  # by peer: how many were sent, and when the last
         self._sources: object = None  # of the current zones
         self.survey_at = math.inf
-        exchange.dns_addresses = [ip_address(host) for host, _ in listen]
+        self.missing_addresses: list[str] = []  # configured, but on no interface; they are served once they appear
+        self._follow_interfaces()
         self._own = exchange.server_name()
         self._domains: Domains | None = None  # at the latest survey that :meth:`publish` asked for
-        self.server.further = self._ipv6_addresses()
-        self.server.follow_further()
+        self.server.follow_addresses()
+
+    def _follow_interfaces(self) -> None:
+        """Adapt the sockets and this server's own DNS name to the machine's current addresses."""
+        self._listen = _current_addresses(self._configured)
+        hosts = [ip_address(host) for host, _ in self._listen]
+        specific = [each for each in hosts if not (each.is_unspecified or each.is_loopback)]
+        missing = [each for each in specific if interface_with_address(each.packed) is None]
+        self.missing_addresses = [*map(str, missing), *(x for x, _ in self._configured if not _addresses_of(x))]
+        self._exchange.dns_addresses = [each for each in hosts if each not in missing]
+        addresses = self._ipv6_addresses().union(self._listen)
+        if addresses != self.server.addresses:
+            self.server.addresses = addresses
+            self.server.wake()
 
     def _ipv6_addresses(self) -> frozenset[tuple[str, int]]:
         """Return the IPv6 addresses of the client interfaces on which DNS is answered in IPv4, unless any is listed."""
@@ -60,10 +91,9 @@ class DnsAnswers:
             for address in own6
         )
 
-    def missing_addresses(self) -> list[str]:
-        """Return the listen addresses that no interface has. They are served once they appear."""
-        specific = (each for each in self._exchange.dns_addresses if not (each.is_unspecified or each.is_loopback))
-        return [str(each) for each in specific if interface_with_address(each.packed) is None]
+    def faults(self) -> list[str]:
+        """Return why DNS is not answered at some of the listen addresses. Safe in any thread."""
+        return [f"no interface has {each}" for each in self.missing_addresses] + list(self.server.failures.values())
 
     def receive(self, peer: bytes, name: ServerName) -> None:
         """Accept a peer's own name. Runs on the event loop."""
@@ -73,9 +103,8 @@ class DnsAnswers:
     def publish(self, changes: Mapping[int, Name | None], domains: Domains, now: float, *, is_complete: bool) -> None:
         """Apply changed host names. ``is_complete``: the peers have been polled."""
         self._zones.publish(changes)
-        if (further := self._ipv6_addresses()) != self.server.further:
-            self.server.further = further
-            self.server.wake()
+        with contextlib.suppress(OSError):  # the next call reads the interfaces again
+            self._follow_interfaces()
         before, self._own = self._own, self._exchange.server_name()
         if self._own != before or domains is not self._domains:
             self._on_loop(partial(self.survey, now))
