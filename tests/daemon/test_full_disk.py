@@ -13,12 +13,16 @@ import pytest
 from ddhcp.console.errors import StartError
 from ddhcp.core import Pool
 from ddhcp.core.effects import SaveLease
+from ddhcp.core.records import StoredLease
 from ddhcp.store import disk_space, stored_files
 from ddhcp.store.database import SqliteStore
 from ddhcp.store.location import stored_pool
-from support.stores import lease
 
 POOL = Pool(0x0A000000, 24, 32)
+
+
+def lease(address: int, hostname: bytes = b"") -> StoredLease:
+    return StoredLease(address, b"\1" + address.to_bytes(4), bytes(16), "leased", 1e9, hostname)
 
 
 @pytest.fixture

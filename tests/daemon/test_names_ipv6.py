@@ -256,12 +256,12 @@ def test_further_addresses_come_and_go_and_a_taken_one_is_reported() -> None:
         closing(DnsServer([], lambda wire, is_tcp: wire, warnings.append)) as server,
     ):
         free = ("127.0.0.2", taken.getsockname()[1])
-        server.further = frozenset((free, taken.getsockname()))
-        server.follow_further()
+        server.addresses = frozenset((free, taken.getsockname()))
+        server.follow_addresses()
         assert ["another program" in each for each in warnings] == [True]
         socket.create_connection(free).close()
-        server.further = frozenset()
-        server.follow_further()
+        server.addresses = frozenset()
+        server.follow_addresses()
         with pytest.raises(ConnectionRefusedError):
             socket.create_connection(free)
 
