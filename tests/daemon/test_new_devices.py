@@ -1,5 +1,6 @@
 """Which notices of new devices the operator of the lived-in network gets, in virtual time."""
 
+import random
 from dataclasses import replace
 from types import SimpleNamespace
 
@@ -8,7 +9,7 @@ import pytest
 from ddhcp.core import effects as f
 from ddhcp.daemon.alerts import new_devices, service
 from ddhcp.daemon.alerts.episodes import NEW_DEVICE, Alert
-from ddhcp.daemon.alerts.known_devices import KNOWN_FOR_S, Sighting, save
+from ddhcp.daemon.alerts.known_devices import KNOWN_FOR_S, Sighting, load, save
 from ddhcp.daemon.alerts.messages import compose
 from ddhcp.daemon.alerts.outbox import MAX_DEVICES, Outbox
 from ddhcp.dhcp import constants as c
@@ -16,6 +17,7 @@ from ddhcp.settings import parse
 from support.lived_in.network import ANNEX, GUESTS, HOME, newcomer
 from support.lived_in.virtual import lived_in
 from support.shared_config import run_inline
+from support.slow_link import slow_down
 
 __all__ = ["lived_in"]
 
@@ -185,6 +187,20 @@ def test_a_replacement_still_knows_its_partners_devices_when_that_has_died(site,
     site.residents.move_in(ages_s)
     assert site.wait() == ["New device"]
     assert "newcomer2" in site.inbox[0].body
+
+
+def test_devices_are_copied_over_a_slow_link_and_written_once(site):
+    macs = [random.Random(number).randbytes(6).hex(":").upper() for number in range(600)]
+    save(site.directory / "devices0", {mac: Sighting(0, int(site.time()) - 997 * n) for n, mac in enumerate(macs)}, [])
+    slow_down(site.lan)
+    site.restart(0, 1)
+    copy = site.directory / "devices1"
+    site.wait(50)
+    assert 0 < len(load(copy)[0].keys() & macs) < len(macs)
+    with copy.open() as file:  # a rewrite would replace this file
+        assert site.wait(150) == []
+        text = file.read()
+    assert {text.count(mac) for mac in macs} == {1}
 
 
 def test_a_flood_of_devices_displaces_no_finding():

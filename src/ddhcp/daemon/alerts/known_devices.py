@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import json
+import os
 from collections import OrderedDict
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
+from functools import partial
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -36,11 +38,33 @@ class Sighting(NamedTuple):
 
 
 class KnownDevices:
-    """The sightings by device, the least recent first. ``is_unsaved``: they differ from the file."""
+    """The sightings by device, the least recent first.
+
+    Changed sightings are appended to the file. ``must_rewrite``: that is not enough, as after a removal or a failure.
+    """
 
     def __init__(self, sightings: Mapping[str, Sighting]) -> None:
         self.sightings = OrderedDict(sightings)
-        self.is_unsaved = False
+        self.must_rewrite = False
+        self._changed: OrderedDict[str, Sighting] = OrderedDict()  # since the last write
+        self._rows = 0  # that this process has put into the file; an earlier one may have left half a line
+
+    @property
+    def is_unsaved(self) -> bool:
+        """Whether the sightings differ from the file."""
+        return self.must_rewrite or bool(self._changed)
+
+    def next_write(self, path: Path, waiting: Sequence[NewDevice]) -> Callable[[], None]:
+        """Return the work that updates the file. Any thread may run it, and it raises OSError."""
+        changed = self._changed
+        self._changed = OrderedDict()
+        is_mostly_outdated = self._rows + len(changed) > 2 * len(self.sightings)
+        if self._rows and not (self.must_rewrite or is_mostly_outdated):
+            self._rows += len(changed)
+            return partial(_append, path, changed)
+        self.must_rewrite = False
+        self._rows = len(self.sightings)
+        return partial(save, path, dict(self.sightings), waiting)
 
     def note(self, device: str, at: float) -> bool:
         """Remember that a device had a lease at a time. Returns whether it was unknown."""
@@ -55,7 +79,7 @@ class KnownDevices:
 
     def _set(self, device: str, sighting: Sighting) -> None:
         remember(self.sightings, device, sighting, MAX_KNOWN)
-        self.is_unsaved = True
+        remember(self._changed, device, sighting, MAX_KNOWN)
 
     def was_known(self, device: str, at: float) -> bool:
         """Return whether a device was announced, or had a lease before a time."""
@@ -65,20 +89,30 @@ class KnownDevices:
         """Forget the devices that have been away for long."""
         for device in [key for key, each in self.sightings.items() if unix_time > each.last_at + KNOWN_FOR_S]:
             del self.sightings[device]
-            self.is_unsaved = True
+            self.must_rewrite = True
 
 
 def save(path: Path, sightings: Mapping[str, Sighting], waiting: Sequence[NewDevice]) -> None:
     """Replace the file, which has one JSON array per line. Raises OSError."""
+    with replacing(path, is_durable=stored_files.DEVICES.is_durable) as file:
+        file.write(_encode(sightings, waiting))
+
+
+def _append(path: Path, sightings: Mapping[str, Sighting]) -> None:
+    with path.open("r+b") as file:  # fails if the file is gone
+        file.seek(0, os.SEEK_END)
+        file.write(_encode(sightings, ()))
+
+
+def _encode(sightings: Mapping[str, Sighting], waiting: Sequence[NewDevice]) -> bytes:
     # Row by row, because one call of the encoder would keep the event loop's thread waiting.
     lines = [json.dumps([device, *each]) for device, each in sightings.items()]
-    with replacing(path, is_durable=stored_files.DEVICES.is_durable) as file:
-        file.write("\n".join([*map(json.dumps, waiting), *lines, ""]).encode())
+    return "\n".join([*map(json.dumps, waiting), *lines, ""]).encode()
 
 
 def load(path: Path) -> tuple[dict[str, Sighting], list[NewDevice]]:
-    """Return what this version can read of the file."""
-    sightings = {}
+    """Return what this version can read of the file. A device's last row counts."""
+    sightings: OrderedDict[str, Sighting] = OrderedDict()
     waiting = []
     for line in read_text(path).splitlines():
         try:
@@ -87,7 +121,7 @@ def load(path: Path) -> tuple[dict[str, Sighting], list[NewDevice]]:
             continue
         match row:
             case [str(device), int(first_at), int(last_at)]:
-                sightings[device] = Sighting(first_at, last_at)
+                remember(sightings, device, Sighting(first_at, last_at), MAX_KNOWN)
             case [str(), str(), str(), str(), str()]:
                 waiting.append(NewDevice(*row))
     return sightings, waiting

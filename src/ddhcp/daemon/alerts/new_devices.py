@@ -17,7 +17,6 @@ import math
 import time
 from collections import OrderedDict
 from collections.abc import Callable, Sequence
-from functools import partial
 from ipaddress import IPv4Network, IPv6Network, ip_network
 from pathlib import Path
 from typing import Any, Final
@@ -47,6 +46,8 @@ LONGEST_GATHERING_S: Final = 300.0
 NEWS_FOR_S: Final = 900.0  # a partner may still announce a device whose lease alone has arrived here
 SAVE_EVERY_S: Final = 600.0  # unless the waiting devices have changed
 DEVICES_PER_PAGE: Final = 2000
+DEVICES_PER_DATAGRAM: Final = 80  # roughly; each datagram takes a round trip
+PAGE_WITHIN_S: Final = 4.0  # so that a page does not hold up the rest of its report on a slow link
 LEASES_PER_STEP: Final = 500  # read in one iteration of the event loop
 
 
@@ -126,7 +127,7 @@ class NewDevices:
             self._judge(now)
             self._announce_due(now)
             if list(self._waiting) != self._saved_waiting:
-                self._known.is_unsaved = True
+                self._known.must_rewrite = True
                 self._save_at = now
         if self._path is not None and now >= self._save_due_at():
             self._save(self._path, now)
@@ -204,16 +205,22 @@ class NewDevices:
         known = [each for each in asked - waiting if self._known.was_known(each, before)]
         latest = self._evidence.latest.get(partner)
         told = NO_DEVICE_NEWS if latest is None else latest.report.device_news
-        pages = [self._page(after, waiting) for after in told.wanted_after[:1]]
+        pages = [self._page(after, self._page_size(partner), waiting) for after in told.wanted_after[:1]]
         return DeviceNews(list(waiting), known, self._wanted_from(partner), pages)
 
     def _wanted_from(self, partner: NodeIdentity) -> list[str]:
         return self._wanted_after.get(partner, [""]) if self._is_on else []
 
-    def _page(self, after: str, waiting: set[str]) -> DevicePage:
+    def _page_size(self, partner: NodeIdentity) -> int:
+        round_trip_s = self._evidence.round_trips.seconds(partner)
+        if round_trip_s <= 0:
+            return DEVICES_PER_PAGE
+        return min(DEVICES_PER_PAGE, DEVICES_PER_DATAGRAM * math.ceil(PAGE_WITHIN_S / round_trip_s))
+
+    def _page(self, after: str, size: int, waiting: set[str]) -> DevicePage:
         """Leave out the waiting devices, or the partner might report that they are no news."""
         sightings = self._known.sightings
-        devices = heapq.nsmallest(DEVICES_PER_PAGE, (x for x in sightings if x > after and x not in waiting))
+        devices = heapq.nsmallest(size, (x for x in sightings if x > after and x not in waiting))
         return DevicePage(after, [KnownDevice(each, age(sightings[each].last_at, time.time())) for each in devices])
 
     def _copy(self, partner: NodeIdentity, news: DeviceNews) -> None:
@@ -230,14 +237,12 @@ class NewDevices:
     def _save(self, path: Path, now: float) -> None:
         def done(error: Exception | None) -> None:
             self._is_saving = False
-            self._known.is_unsaved |= error is not None  # a failing disk is a finding of its own
+            self._known.must_rewrite |= error is not None  # a failing disk is a finding of its own
 
         self._save_at = now + SAVE_EVERY_S
         self._saved_waiting = list(self._waiting)
-        work = partial(known_devices.save, path, dict(self._known.sightings), self._saved_waiting)
-        running = self._run_in_thread(work)
+        running = self._run_in_thread(self._known.next_write(path, self._saved_waiting))
         self._is_saving = True
-        self._known.is_unsaved = False
         running.then(done)
 
 
