@@ -14,7 +14,7 @@ from ddhcp.console.errors import StartError
 from ddhcp.core import Pool
 from ddhcp.core.effects import SaveLease
 from ddhcp.core.records import StoredLease
-from ddhcp.store import disk_space, stored_files
+from ddhcp.store import disk_space
 from ddhcp.store.database import SqliteStore
 from ddhcp.store.location import stored_pool
 
@@ -55,7 +55,7 @@ def stop_on_a_full_disk(path: Path) -> None:
 def test_commits_go_on_after_each_restart(path, has_index):
     stop_on_a_full_disk(path)
     if not has_index:
-        stored_files.SPARE_INDEX.beside(path).unlink()
+        Path(f"{path}-shm").unlink()
     for address in (3, 4, 5):
         fill(path)
         assert stored_pool(path) == POOL
@@ -67,7 +67,7 @@ def test_commits_go_on_after_each_restart(path, has_index):
 
 def test_readers_return_with_the_space(path):
     stop_on_a_full_disk(path)
-    stored_files.SPARE_INDEX.beside(path).unlink()
+    Path(f"{path}-shm").unlink()
     fill(path)
     with contextlib.closing(SqliteStore(path)) as store:
         path.with_name("syslog").unlink()

@@ -320,6 +320,7 @@ class SqliteStore:
         """Close the database; the next commit reopens it."""
         if self._db is not None:
             disk_space.close(self._db, self.path)
+            disk_space.reuse_spares(self.path)  # readers need an index too
             self._db = None
 
     def _rename_corrupt_file(self) -> Path:

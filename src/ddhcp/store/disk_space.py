@@ -2,7 +2,7 @@
 
 An open database works within the space of its write-ahead log. SQLite deletes that log and its index when it closes the
 database, and whatever fills the disk then takes their space. So while space is low, both files get a second name before
-each close, and are used again at the next opening. Freed blocks would not do, since ext4 gives its last ones to root.
+each close, and are put back empty afterwards. Freed blocks would not do, since ext4 gives its last ones to root.
 """
 
 from __future__ import annotations
@@ -49,7 +49,7 @@ def close(db: sqlite3.Connection, store: Path) -> None:
 
 
 def reuse_spares(store: Path) -> None:
-    """Before a database is opened, turn the spares into an empty log and index. The caller holds the store's lock."""
+    """Turn the spares of a closed database into an empty log and index. The caller holds the store's lock."""
     for suffix, kind in _SPARES.items():
         spare = kind.beside(store)
         with contextlib.suppress(OSError):
