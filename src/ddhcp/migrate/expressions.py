@@ -57,7 +57,7 @@ class Field:
 
 @dataclass(frozen=True)
 class Template:
-    """A concatenation of bytes and of values from dhcpd's configuration, which are named as it names them."""
+    """A concatenation of literal bytes and references to dhcpd's settings, under dhcpd's names."""
 
     parts: tuple[bytes | str, ...]
 
@@ -349,6 +349,14 @@ def _field_equals(field: Field, given: bytes, *, is_kea: bool) -> Condition:
         name, start, data = MAC, max(0, start - 1), data if start else data[1:]
     if name == VENDOR_CLASS and 0 < start <= len(_PXE) and re.match(_PXE + rb"000\d\d", _PXE[:start] + data):
         start, data = 0, _PXE[:start] + data
+    return _bytes_test(name, start, data, is_prefix=is_prefix, is_kea=is_kea)
+
+
+def _bytes_test(name: int | str, start: int, data: bytes, *, is_prefix: bool, is_kea: bool) -> Condition:
+    """Return the test that a field has ``data`` at ``start``, which counts from the end if it is negative.
+
+    ``is_prefix``: the field may have further bytes. Raises ValueError if ddhcp has no such test.
+    """
     if not data or max(0, start) + len(data) > MAX_OCTETS:
         raise ValueError(f"ddhcp compares 1 to {MAX_OCTETS} bytes")
     if name == MAC:
@@ -356,8 +364,10 @@ def _field_equals(field: Field, given: bytes, *, is_kea: bool) -> Condition:
             raise ValueError("ddhcp compares only the beginning of a MAC address")
         is_possible = len(data) == _MAC_SIZE or (is_prefix and len(data) < _MAC_SIZE)
         return Atom(Test.STARTS, MAC, data) if is_possible else NEVER
+    if start < 0 and is_prefix:
+        return Atom(Test.ENDS, name, data)
     if start < 0:  # of a shorter value, dhcpd takes all and Kea nothing
-        return Atom(Test.ENDS, name, data) if is_prefix else NEVER if is_kea else Atom(Test.EQUALS, name, data)
+        return NEVER if is_kea else Atom(Test.EQUALS, name, data)
     return Atom(Test.STARTS if is_prefix else Test.EQUALS, name, data, start)
 
 

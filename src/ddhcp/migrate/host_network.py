@@ -57,7 +57,10 @@ class HostNetwork:
         self._all.insert(0, (name, address))
 
     def adopt_local_addresses(self) -> None:
-        """Record that the imported server runs here, so clients get these addresses whatever this machine provides."""
+        """Record that the old server runs on this machine.
+
+        Its clients already get this machine as router or DNS server, so the import does not question those roles.
+        """
         self._missing_roles.clear()
 
     def network_of(self, *addresses: IPv4Address) -> IPv4Network | None:

@@ -11,9 +11,10 @@ from .host_network import HostNetwork
 
 
 class NewServer:
-    """This machine as ``ddhcp init`` sets it up from ``settings``. ``wanted``, from ``-c``, replaces their list.
+    """The interfaces on which this machine would serve DHCPv4 with the imported ``settings``.
 
-    ``interfaces``: all that get DHCPv4. ``further``: those of them that nobody has named.
+    ``wanted``: the interfaces given with ``-c``, which replace ``client-interfaces``. ``interfaces``: all served
+    interfaces. ``further``: the served interfaces that only ``auto-interfaces`` adds.
     """
 
     def __init__(self, settings: Settings, policy: Policy, host_network: HostNetwork, wanted: Sequence[str]) -> None:
@@ -31,15 +32,16 @@ class NewServer:
         return [name for name, address in self._host_network.local if int(address.ip) in network]
 
     def ignores(self, network: Network) -> bool:
-        """Return whether this machine serves other networks, but not its interface in this one."""
+        """Return whether this machine is attached to a network, but would serve only its other interfaces."""
         attached = self.interfaces_in(network)
         is_meant_for_here = not set(self.interfaces).isdisjoint(self._host_network.interfaces)
         return is_meant_for_here and bool(attached) and set(attached).isdisjoint(self.interfaces)
 
     def surroundings(self, network: Network) -> Surroundings | None:
-        """Return the source of a network's default options, for a node that has the old server's address.
+        """Return the router and DNS servers that this machine would give to a network by default.
 
-        To that node, this machine is another host. None if this machine is not in the network.
+        A capture is replayed on a node with the old server's address. So where this machine is the router or DNS
+        server, the result names its address. Returns None if this machine is not in the network.
         """
         for name, address in self._host_network.local:
             own = int(address.ip)

@@ -18,7 +18,11 @@ from .writer import summary
 
 @dataclass
 class Result:
-    """``output``: the configuration, which this run has generated if ``is_converted``. ``counts``: by family."""
+    """The outcome of an import.
+
+    ``output``: the configuration. ``is_converted``: this run has generated it. ``counts``: the leases by address
+    family.
+    """
 
     model: ImportModel
     config: NodeConfig

@@ -30,7 +30,10 @@ from .rules import (
 
 
 def resolve(condition: Condition, host: Host | None, pool: int | None = None) -> Condition:
-    """Simplify a client match condition, given the client's reservation (or None) and the index of its pool."""
+    """Simplify a condition by deciding the tests that depend only on the client's reservation and pool.
+
+    Example: "known and vendor class X" becomes "vendor class X" if ``host`` is a reservation. ``pool`` is an index.
+    """
 
     def replace(atom: Atom) -> Condition:
         match atom.test:
@@ -56,7 +59,9 @@ def evaluate(model: ImportModel, subnet: Subnet, host: Host | None = None) -> Pa
     """Return the options and lease times of an imported subnet, or of one reservation in it. Raises ValueError."""
     # ddhcp tries the ranges of classes before those of the subnet.
     pools = sorted(((at, x.condition) for at, x in enumerate(subnet.pools) if x.ranges), key=lambda x: x[1] == ALWAYS)
-    reserved = host.address if host and host.address else None if pools else subnet.network[0]
+    reserved = host.address if host else None
+    if not reserved and not pools:  # only clients with a reserved address are served here
+        reserved = subnet.network[0]
 
     def note(at: int, cause: str) -> None:
         if not reserved:
@@ -70,7 +75,11 @@ def across_pools(
     pools: list[tuple[int, Condition]], host: Host | None, in_pool: Callable[[int | None], Parameters],
     note: Callable[[int, str], None],
 ) -> Parameters:  # fmt: skip
-    """Give each client the parameters of the first of ``pools`` (index and condition) that it may use."""
+    """Merge the parameters of a subnet's pools, so that a client gets those of the first pool that admits it.
+
+    ``pools``: each pool's index and admission condition. ``in_pool(index)`` returns a pool's parameters. ``note(index,
+    cause)`` is called if two pools with different parameters may admit the same client.
+    """
     usable = [(at, condition) for at, each in pools if (condition := resolve(each, host)) != NEVER]
     if not usable:
         return in_pool(None)
@@ -89,7 +98,10 @@ def across_pools(
 
 
 def applying(inherited: list[list[Rule]], host: Host | None, pool: int | None) -> Parameters:
-    """Return the parameters that a subnet's scopes and a host's own give a client in a pool."""
+    """Return the parameters of a client in a pool, from the subnet's scopes and then from its reservation's.
+
+    A scope is a block of the old configuration, such as a group. A scope that both inherit is applied only once.
+    """
     applied = set(map(id, inherited))
     scopes = [*inherited, *(scope for scope in (host.scopes if host else ()) if id(scope) not in applied)]
     return collect((rule for scope in scopes for rule in scope), partial(resolve, host=host, pool=pool))

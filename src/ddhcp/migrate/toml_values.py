@@ -41,12 +41,8 @@ def duration(seconds: int) -> str:
     return text or "0s"
 
 
-def profile_table(
-    profile: Mapping[Key, Any], inherited: Collection[LeaseTimes], note: Callable[[str, str], None]
-) -> Table:
-    """Convert options and lease times to a TOML table. ``inherited``: the lease times that the table may inherit."""
-    given = {key: value for key, value in profile.items() if value or not isinstance(value, IncompleteAddresses)}
-    table = _times(given[TIMES], inherited) if TIMES in given else {}
+def _boot_fields(given: Mapping[Key, Any], note: Callable[[str, str], None]) -> Table:
+    table: Table = {}
     if NEXT_SERVER in given:
         table[NEXT_SERVER] = str(given[NEXT_SERVER] or "0.0.0.0")
     for key in filter(given.__contains__, (BOOT_FILE, SERVER_NAME)):
@@ -56,6 +52,16 @@ def profile_table(
             table[key] = text
         else:
             note(text, f"dropped; {key} takes up to {_MAX_TEXT} bytes of printable text")
+    return table
+
+
+def profile_table(
+    profile: Mapping[Key, Any], inherited: Collection[LeaseTimes], note: Callable[[str, str], None]
+) -> Table:
+    """Convert options and lease times to a TOML table. ``inherited``: the lease times that the table may inherit."""
+    given = {key: value for key, value in profile.items() if value or not isinstance(value, IncompleteAddresses)}
+    table = _times(given[TIMES], inherited) if TIMES in given else {}
+    table |= _boot_fields(given, note)
     if BROADCAST in given:
         table[BROADCAST] = "always" if given[BROADCAST] else "as-asked"
     if given.get(DENY):

@@ -50,6 +50,18 @@ class Output:
     key: str
 
 
+def _interface_settings(links: ClientInterfaces, links6: ClientInterfaces6, overrides: Overrides) -> Table:
+    only6 = [name for name in links6.interfaces if name not in links.interfaces]
+    interfaces = [*links.interfaces, *only6]
+    top = {
+        "server-interface": overrides.server_interface or "".join(interfaces[:1]),
+        "client-interfaces": interfaces,
+        "ipv6-only-interfaces": only6,
+    }
+    manual = {"auto-interfaces": False} if links.leaves_out_interface or links6.leaves_out_interface else {}
+    return {**{name: value for name, value in top.items() if value}, **manual}
+
+
 def write(model: ImportModel, host_network: HostNetwork, overrides: Overrides) -> Output:
     """Build ``ddhcp.toml``, adding to the import notes. Raises :class:`ImportFailed`."""
     subnets, subnets6 = select_subnets(model, overrides.network), ipv6.select_subnets(model, overrides.network)
@@ -61,21 +73,14 @@ def write(model: ImportModel, host_network: HostNetwork, overrides: Overrides) -
         global_settings, entries = _policy(model, subnets, subnets6, links, links6, overrides)
     except ValueError as error:
         raise ImportFailed(f"{error}; simplify the classes, or import fewer subnets with --network") from None
-    only6 = [name for name in links6.interfaces if name not in links.interfaces]
-    interfaces = [*links.interfaces, *only6]
-    top = {
-        "server-interface": overrides.server_interface or "".join(interfaces[:1]),
-        "client-interfaces": interfaces,
-        "ipv6-only-interfaces": only6,
-    }
-    manual = {"auto-interfaces": False} if links.leaves_out_interface or links6.leaves_out_interface else {}
+    top = _interface_settings(links, links6, overrides)
     options, options6 = global_settings.pop("options", {}), global_settings.pop("options6", {})
     model.advise(overrides.network if subnets6 else overrides.network or _ALL_IPV4)
     model.next_steps |= model.dhcp6.next_steps if subnets6 else {}
     name_resolution.add_steps(model, subnets, entries["subnet"], options)
     updates, key = ddns.convert(model, overrides.key_file)
     tables = [
-        ("", {name: value for name, value in top.items() if value} | manual),
+        ("", top),
         ("[dhcp]\n", select_switches(model, subnets, subnets6) | _server_settings(model, entries) | global_settings),
         ("[store]\n", {"path": overrides.store} if overrides.store else {}),
         ("[options]\n", options),

@@ -38,6 +38,7 @@ QUERY_INTERVAL_S = 30.0  # otherwise; another node's query may have led to a new
 UNANSWERED_QUERIES = 8  # after these, as when the peer is of an older version, only the longer interval applies
 FIRST_SWEEP_S = 3600.0  # for departed clients; by then the peers have reported their leases, and the clock is set
 SWEEP_INTERVAL_S = 86400.0  # a sweep may rewrite the file of first-use times
+_NEVER_ASKED = (-math.inf, 0)
 ETC_HOSTS = Path("/etc/hosts")
 
 T = TypeVar("T")
@@ -50,10 +51,13 @@ class LoopCall(Protocol):
 
 
 class NameCollector:
-    """Feeds the host name table from all sources. One thread calls its methods, unless they say otherwise.
+    """Feeds the host name table from all sources. The names thread calls the methods, unless they say otherwise.
 
-    Other threads append to ``peer_listings``, ``peer_rankings`` and ``presences``, set ``default_domain``, and read
-    ``rankings`` and ``domains``. ``first_use_path``: where first-use times are persisted, if anywhere.
+    The event loop appends to ``peer_listings``, ``peer_rankings`` and ``presences``. These queues need no lock: a
+    deque's appends and pops are atomic, and only the names thread pops, so a queue that it has found filled stays
+    filled. ``default_domain``, ``rankings`` and ``domains`` cross threads too, and are only ever replaced as a whole.
+
+    ``first_use_path``: where first-use times are persisted, if anywhere.
     """
 
     def __init__(
@@ -94,6 +98,21 @@ class NameCollector:
             self._directory.set_remote(self.peer_listings.pop(), now)
         if self._begun_scan or now + SCAN_AHEAD_S > self._scan_at:
             self._scan(now)
+        self._apply_lease_changes(now, wall_offset)
+        for _ in range(len(self.peer_rankings)):
+            self._table.merge(self.peer_rankings.popleft())
+        for _ in range(len(self.presences)):
+            self._table.note_presence(self.presences.popleft())
+        changes = self._table.resolve()
+        self.rankings = self._table.rankings()
+        with contextlib.suppress(Busy, Empty):  # the changes must not be lost
+            self._ask_presence(now)
+        self._sweep_if_due(now, wall_offset)
+        if time.monotonic() >= self._save_at:
+            self.save()
+        return changes
+
+    def _apply_lease_changes(self, now: float, wall_offset: float) -> None:
         has_more = self._leases.has_changes
         while has_more:
             leases, has_more = self._on_loop(self._leases.take_changed)
@@ -104,22 +123,13 @@ class NameCollector:
                 self._table.remove(address)
             else:
                 self._table.put(lease, self.domains.of_lease(lease), now, wall_offset)
-        for _ in range(len(self.peer_rankings)):
-            self._table.merge(self.peer_rankings.popleft())
-        for _ in range(len(self.presences)):
-            self._table.note_presence(self.presences.popleft())
-        changes = self._table.resolve()
-        self.rankings = self._table.rankings()
-        with contextlib.suppress(Busy, Empty):  # the changes must not be lost
-            self._ask_presence(now)
+
+    def _sweep_if_due(self, now: float, wall_offset: float) -> None:
         if self._sweep_at is None:
             self._sweep_at = now + FIRST_SWEEP_S
         elif now >= self._sweep_at:
             self._sweep_at = now + SWEEP_INTERVAL_S
             self._table.forget_departed(int(now + wall_offset))
-        if time.monotonic() >= self._save_at:
-            self.save()
-        return changes
 
     @property
     def is_outdated(self) -> bool:
@@ -127,7 +137,10 @@ class NameCollector:
         return self._leases.has_changes or self._node.config is not self._config
 
     def idle_s(self, now: float) -> float:
-        """Return for how long only news can give :meth:`update` work. Holders of contested names need probes."""
+        """Return how long the thread may sleep, unless a lease, a setting or a message wakes it.
+
+        The result is 0 while two clients want one name, because the holder has to be probed.
+        """
         return 0.0 if self._table.has_rivals else min(SCAN_INTERVAL_S, self._scan_at - now)
 
     @property
@@ -168,21 +181,26 @@ class NameCollector:
         """Ask whether the holders of contested names are still present, the longest overdue first."""
         queries = list(self._table.presence_queries(now))
         self.awaits_presence = any(result is None for _, result in queries)
-        self._asked = {query.address: self._asked.get(query.address, (-math.inf, 0)) for query, _ in queries}
+        self._asked = {query.address: self._asked.get(query.address, _NEVER_ASKED) for query, _ in queries}
         due: list[tuple[float, int, PresenceQuery]] = []
         for query, result in queries:
             asked_at, unanswered = self._asked[query.address]
             is_open = result is None or result.probed_at < query.since
             if not is_open:
                 self._asked[query.address] = (asked_at, 0)
-            if now >= asked_at + (QUERY_RETRY_S if is_open and unanswered < UNANSWERED_QUERIES else QUERY_INTERVAL_S):
+            expects_answer = is_open and unanswered < UNANSWERED_QUERIES
+            pause_s = QUERY_RETRY_S if expects_answer else QUERY_INTERVAL_S
+            if now >= asked_at + pause_s:
                 due.append((asked_at, unanswered + 1, query))
         for _, unanswered, query in sorted(due, key=lambda each: each[0])[:MAX_QUERIES]:
             self._asked[query.address] = (now, unanswered)
             self._on_loop(partial(self._exchange.ask_presence, query, self._directory.reporter(query.address), now))
 
     def begin_scan(self, now: float) -> None:
-        """Read the first leases of a scan that is due soon, while the event loop is awake anyway. Runs on the loop."""
+        """Read the first leases for the next scan, if that scan is due soon.
+
+        The event loop calls this when it is awake anyway, which saves the names thread from waking it.
+        """
         if now + SCAN_INTERVAL_S > self._scan_at:
             self._begun_scan.append(self._first_pages(now))
 

@@ -48,7 +48,7 @@ class Domains:
         return self._slots is not None and number is not None and self._slots.subnets[number].is_retired
 
     def of_lease(self, lease: NamedLease) -> str:
-        """Return the domain of a lease: as :meth:`of`, but a host takes its own domain to a dynamic address too."""
+        """Return the domain of a lease. If the client's reservation sets a domain, that applies to any address."""
         if self._finder is None or lease.address in self._of_hosts:
             return self.of(lease.address)
         options = {OPT_HOSTNAME: lease.label.encode(), OPT_CLIENT_ID: lease.client_id}

@@ -57,7 +57,10 @@ class NameExchange:
         self._askers: dict[int, set[NodeIdentity]] = {}  # of forwarded presence queries, by address
 
     def send(self, peer: NodeIdentity, message: m.Message, now: float) -> None:
-        """Send a host name message to a peer. A node that does not share its clients sends none that identifies one."""
+        """Send a host name message to a peer.
+
+        Without ``swarm.share-clients``, messages that identify a client are dropped.
+        """
         if self._shares_leases() or not isinstance(message, list | m.PresenceQuery | m.Presence):
             self._feed(SendMemo(m.encode(message, now), peer))
 
@@ -145,7 +148,10 @@ class NameExchange:
         return self._page(request, now) if self.leases.are_current() else None
 
     def _presence(self, source: NodeIdentity, query: m.PresenceQuery, now: float) -> m.Presence | None:
-        """Probe a client, or pass the query to the node where it last renewed: others may not reach its link."""
+        """Answer a peer's question whether a client is present. Returns None while there is no result.
+
+        If the client last renewed at another node, the question goes there, since only that node may reach its link.
+        """
         if not self._shares_leases() or self._node.subnets.network_at(query.address) is None:
             return None
         place = self._node.inspect.place(query.address)

@@ -159,14 +159,14 @@ class LocalLeases:
         )
 
     def pages(self, cursor: int) -> list[Page]:
-        """Return the next page, or all parts of a small table, which then takes only one turn of the event loop."""
+        """Return the next page of leases. A small table comes whole, so that it takes one turn of the event loop."""
         pages = [self.page(cursor)]
         while pages[-1].cursor in PART_CURSORS and sum(len(each.leases) for each in pages) < PAGE_SIZE:
             pages.append(self.page(pages[-1].cursor))
         return pages
 
     def _has_slots(self, *, copies: bool) -> bool:
-        """Return whether the node stores DHCPv6 leases, which a replica does whatever its configuration."""
+        """Return whether the node stores DHCPv6 leases. A node without IPv6 subnets may have replicas of some."""
         return self._node.inspect.leases(FIRST_SLOT, 0, copies=copies, ipv6=True)[1] is not None
 
     def _named(self, lease: StoredLease) -> NamedLease | None:
@@ -205,7 +205,7 @@ def _address_of(lease: StoredLease) -> int:
 
 
 def _mac_of(binding: Binding6) -> bytes:
-    """Return what best links a DHCPv6 client to its DHCPv4 lease: its MAC address, else the one in its DUID."""
+    """Return the MAC address that links a DHCPv6 client to its DHCPv4 lease, from the DUID if need be."""
     if len(binding.mac) == _MAC_SIZE:
         return binding.mac
     from ...dhcp6 import mac_in_duid  # a DHCPv4 server does not load it

@@ -92,11 +92,18 @@ def probe_clients(interface_names: Sequence[str], macs: Mapping[int, bytes]) -> 
             icmp.flush()  # an address without a route stays silent
             deadline = time.monotonic() + ATTEMPT_S
             while silent and (left_s := deadline - time.monotonic()) > 0:
-                ready = select.select([each.fileno() for each in links] + [icmp.fileno()], [], [], left_s)[0]
-                silent -= {reply.address for reply in icmp.receive(time.monotonic())}
-                senders = (parse_sender(x.recv(_MAX_FRAME), links[x].mac) for x in links if x.fileno() in ready)
-                silent -= {sender[0] for sender in senders if sender is not None}
+                silent -= _await_replies(links, icmp, left_s)
     return macs.keys() - silent
+
+
+def _await_replies(links: Mapping[socket.socket, Interface], icmp: IcmpProber, timeout_s: float) -> set[int]:
+    """Wait for the next ARP or ICMP packets, and return their senders' addresses."""
+    ready = select.select([each.fileno() for each in links] + [icmp.fileno()], [], [], timeout_s)[0]
+    answered: set[int] = {reply.address for reply in icmp.receive(time.monotonic())}
+    for link, interface in links.items():
+        if link.fileno() in ready and (sender := parse_sender(link.recv(_MAX_FRAME), interface.mac)):
+            answered.add(sender[0])
+    return answered
 
 
 def _arp_socket(interface: Interface) -> socket.socket:

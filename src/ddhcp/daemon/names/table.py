@@ -63,7 +63,10 @@ class _Candidate:
     is_refusal_reported: bool = False
 
     def is_sibling(self, other: _Candidate) -> bool:
-        """Whether a lease is this host's of another reach. Without a MAC address, the name must do."""
+        """Return whether another lease is the same host's, for another kind of address (IPv4, global or unique local).
+
+        If a MAC address is unknown, having the same name is enough.
+        """
         ours, theirs = self.lease, other.lease
         if ours.reach == theirs.reach:
             return False
@@ -190,7 +193,10 @@ class NameTable:
         return any(self._rivals.values())
 
     def presence_queries(self, now: float) -> Iterator[tuple[PresenceQuery, Presence | None]]:
-        """Yield what to ask about the holder of each contested name and its absent seniors, with the last result."""
+        """Yield the presence queries for names that several clients want, each with its last result.
+
+        The queries concern the name's holder, and the absent clients that would get the name back on their return.
+        """
         for rivals in (each for domains in self._rivals.values() for each in domains):
             last_arrival = max(each.arrived_at for each in rivals)
             for candidate in rivals:
@@ -230,8 +236,8 @@ class NameTable:
                 self.names[address] = name
         return changes
 
-    def _assign(self, label: str) -> dict[int, Name]:
-        """Pick the client that gets the host name ``label`` in each domain."""
+    def _ranked_candidates(self, label: str) -> dict[str, list[_Candidate]]:
+        """Return the leases that may have the host name ``label``, by domain and with the best claim first."""
         asking = self._by_label.get(label, {}).values()
         reserved = [each for each in asking if each.lease.is_configured]
         candidates = [x for x in asking if self._is_allowed(x.lease) or any(map(x.is_sibling, reserved))]
@@ -242,6 +248,11 @@ class NameTable:
         by_domain: dict[str, list[_Candidate]] = {}
         for candidate in sorted(candidates, key=_Candidate.rank):
             by_domain.setdefault(candidate.domain, []).append(candidate)
+        return by_domain
+
+    def _assign(self, label: str) -> dict[int, Name]:
+        """Pick the client that gets the host name ``label`` in each domain."""
+        by_domain = self._ranked_candidates(label)
         winners = {domain: _winners(ranked) for domain, ranked in by_domain.items()}
         self._contested.pop(label, None)
         self._rivals.pop(label, None)
@@ -295,7 +306,10 @@ def _rivals(candidates: list[_Candidate]) -> list[_Candidate]:
 
 
 def _order_renewals(candidates: list[_Candidate]) -> None:
-    """Date each lease of a client at least a second after its previous one, since peers exchange whole seconds."""
+    """Move the renewal times of a client's leases at least a second apart.
+
+    Peers exchange whole seconds, and would otherwise disagree about which lease was renewed last.
+    """
     previous: dict[tuple[bytes, int], tuple[float, int]] = {}
     for each in sorted(candidates, key=lambda each: each.lease.renewed_at):
         lease = each.lease

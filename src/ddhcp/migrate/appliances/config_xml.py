@@ -66,7 +66,10 @@ def _read_other_backends(context: Context, firewall: Firewall) -> list[str]:
 
 
 def _merge(dnsmasq: ImportModel, model: ImportModel) -> None:
-    """Add dnsmasq's subnets, which keep its rules of evaluation. Only the others have dhcpd's default-lease-time."""
+    """Add dnsmasq's subnets to those of the firewall's other DHCP servers.
+
+    They are still evaluated by dnsmasq's rules, so dhcpd's default-lease-time does not apply to them.
+    """
     model.subnets += dnsmasq.subnets
     model.hosts += dnsmasq.hosts
     model.last_host_wins = model.hosts == dnsmasq.hosts

@@ -17,7 +17,7 @@ _PROPERTY = re.compile(r'(?<!\S)[\w-]+=(?:"(?:\\.|[^"\\\n])*"|\S*)')
 
 
 def read(text: str, name: str, context: Context) -> None:
-    """Read the bound leases. Their remaining times count from now, so none ends before its client thinks so."""
+    """Read the bound leases. Remaining times count from now, so a lease may end late, but never early."""
     line = 1
     for row in _ROW_START.split(text):
         record = properties(_PROPERTY.findall(row), Location(name, line), {})

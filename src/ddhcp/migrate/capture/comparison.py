@@ -137,7 +137,10 @@ def _served_networks(policy: Policy) -> list[Network]:
 
 
 def _located(traffic: Traffic, links: Links) -> Iterator[Exchange]:
-    """Yield the unanswered requests whose link is known: a broadcast names none, but its answered neighbours do."""
+    """Yield the unanswered requests whose link is known.
+
+    A broadcast does not name its link, so the link is taken from answered requests that were captured beside it.
+    """
     by_segment = traffic.servers_by_segment()
     for request in traffic.unanswered():
         servers = {request.destination} if request.message.giaddr else by_segment.get(request.segment, set())

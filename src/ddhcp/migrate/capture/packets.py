@@ -102,7 +102,7 @@ def _pcap_frames(records: _Records) -> Iterator[_Frame]:
 
 
 def _pcapng_frames(records: _Records, skipped: Counter[int]) -> Iterator[_Frame]:
-    """Use dpkt's blocks without its reader, which takes every packet for one of the first interface."""
+    """Read a pcapng file block by block, since dpkt's reader assigns every packet to the first interface."""
     section, is_little, link_types = 0, True, list[int]()
     while block := records.read(_BLOCK_START):
         if block.startswith(PCAPNG_MAGIC):

@@ -45,7 +45,7 @@ class Outcome:
 
 @dataclass
 class _Round:
-    """Exchanges that one node can take: no address has two devices in them, and no device has two addresses."""
+    """Exchanges that can be replayed on one node, because they pair devices and addresses one to one."""
 
     exchanges: list[Exchange] = field(default_factory=list)
     holders: dict[int, Exchange] = field(default_factory=dict)  # by address
@@ -69,7 +69,10 @@ def replay(
 
 
 def _without_delays(config: NodeConfig, links: Links) -> NodeConfig:
-    """Remove what depends on pace, routes and other machines: a day's requests arrive at once, at a lone node."""
+    """Switch off the settings that depend on timing, routes or other machines.
+
+    The replay delivers a day's requests at once, to a single node.
+    """
     rates = replace(config.policy.limits, discover_per_s=0, total_discover_per_s=0, nak_per_s=0, total_nak_per_s=0)
     names = tuple(link.name for link in links.all())
     policy = replace(config.policy, limits=rates, conflicts=Conflicts(Probe.NEVER), relay_interfaces=names)

@@ -429,15 +429,20 @@ class Dnsmasq:
             if host.address is None and address and address not in reserved and index.find(address):
                 host.address = address
                 reserved.add(address)
-            if lacks_etc_hosts and name and not (host.address or address or addresses6):
+            is_resolved = any((host.address, address, addresses6))
+            if lacks_etc_hosts and name and not is_resolved:
                 self.model.note_missing(host.location, name, hosts_file.HOSTS, "this host's address")
-            # A host with addresses applies only in their families (dhcp-common.c, is_config_in_context).
-            if subnets6 and (addresses6 or not host.address):
-                self.model.dhcp6.hosts.append(host6(host, addresses6, subnets6))
-            if host.address or not addresses6:
-                self.model.hosts.append(host)
-            if host.address and self._service.stated_domains:
-                host.scopes.insert(0, [Rule(DEFAULT_DOMAIN, self.domain_at(host.address).encode() or None)])
+            self._add_host(host, addresses6)
+
+    def _add_host(self, host: Host, addresses6: list[IPv6Address]) -> None:
+        subnets6 = self.model.dhcp6.subnets
+        # A host with addresses applies only in their families (dhcp-common.c, is_config_in_context).
+        if subnets6 and (addresses6 or not host.address):
+            self.model.dhcp6.hosts.append(host6(host, addresses6, subnets6))
+        if host.address or not addresses6:
+            self.model.hosts.append(host)
+        if host.address and self._service.stated_domains:
+            host.scopes.insert(0, [Rule(DEFAULT_DOMAIN, self.domain_at(host.address).encode() or None)])
 
 
 def _host_field(host: Host, value: str) -> bool:

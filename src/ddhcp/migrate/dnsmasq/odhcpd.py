@@ -182,7 +182,11 @@ class Odhcpd:
             + b"".join(options.NTP_NAME.to_bytes(options.WIDTH) + each for each in named),
             _CAPTIVE_PORTAL: section.get("captive_portal_uri").encode(),
         }
-        rules = [options.option_rule(code, data) for code, data in values.items() if data]
+        return [options.option_rule(code, data) for code, data in values.items() if data] + self._boot_rules()
+
+    def _boot_rules(self) -> list[Rule]:
+        """Return the boot URLs. Those for one architecture come last, and so override the general URL."""
+        rules = []
         for boot in sorted(self._of_kind("boot6"), key=lambda each: bool(each.get("arch"))):
             architecture = options.encode_field("uint16", boot.get("arch", "0"))
             condition = Atom(Test.EQUALS, ARCHITECTURE, architecture) if boot.get("arch") else ALWAYS

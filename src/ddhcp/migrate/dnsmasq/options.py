@@ -28,9 +28,7 @@ def value_of(code: int, values: list[str]) -> tuple[bytes, Kind]:
     if not is_text and _HEX.fullmatch(text):
         return b"".join(parse_hex(part) or b"" for part in text.split(":")), Kind.BYTES
     if not is_text and (found := _NUMBER.fullmatch(text)):
-        number = int(found[1]) & 0xFFFFFFFF
-        size = _SUFFIXES.get(found[2]) or _SIZES.get(code) or (4 if number >> 16 else 2 if number >> 8 else 1)
-        return number.to_bytes(4, "big")[-size:], Kind.U32
+        return _number(int(found[1]), _SUFFIXES.get(found[2]) or _SIZES.get(code)), Kind.U32
     if not is_text and all(is_address(value.partition("/")[0]) for value in values):
         data = (b"\1" if code == SIP_SERVERS else b"") + b"".join(map(_address, values))  # RFC 3361 3
         return data, Kind.BYTES if code == SIP_SERVERS or "/" in text else Kind.ADDRESSES
@@ -39,6 +37,13 @@ def value_of(code: int, values: list[str]) -> tuple[bytes, Kind]:
     if kind_of(code) in (Kind.ADDRESS, Kind.ADDRESSES):
         raise ValueError("the option takes IPv4 addresses")
     return text.encode(), Kind.STRING
+
+
+def _number(number: int, size: int | None) -> bytes:
+    """Encode a number in ``size`` bytes. Without a size, dnsmasq takes the shortest of 1, 2 and 4 that fits."""
+    number &= 0xFFFFFFFF
+    size = size or next(each for each in (1, 2, 4) if number < 256**each)
+    return number.to_bytes(4, "big")[-size:]
 
 
 def _address(text: str) -> bytes:

@@ -52,6 +52,16 @@ class Range6:
         return bool(self.modes & _ADVERTISING)
 
 
+def _read_lease_time(found: Range6, rest: list[str]) -> None:
+    """Apply the last field of a dhcp-range, if there is one. Raises ValueError."""
+    if rest == ["deprecated"]:
+        found.is_deprecated = True
+    elif rest:
+        if rest[1:] or (lease_s := duration_s(rest[0])) is None:
+            raise ValueError("the mode or lease time is invalid")
+        found.lease_s, found.has_lease_time = lease_s, True
+
+
 def parse_range(location: Location, text: str, sets: list[str], requires: list[str], values: list[str]) -> Range6:
     """Parse the fields of a dhcp-range that follow its tags. Raises ValueError."""
     found, rest = Range6(location, text, sets, requires, IPv6Address(values[0])), list(filter(None, values[1:]))
@@ -63,12 +73,7 @@ def parse_range(location: Location, text: str, sets: list[str], requires: list[s
         found.constructor = interface or found.constructor
     if rest and rest[0].isascii() and rest[0].isdecimal() and int(rest[0]) <= ADDRESS_BITS:
         found.length = int(rest.pop(0))
-    if rest == ["deprecated"]:
-        found.is_deprecated = True
-    elif rest:
-        if rest[1:] or (lease_s := duration_s(rest[0])) is None:
-            raise ValueError("the mode or lease time is invalid")
-        found.lease_s, found.has_lease_time = lease_s, True
+    _read_lease_time(found, rest)
     if found.length < LINK_BITS or (found.constructor and int(found.last or found.first) >> LINK_BITS):
         raise ValueError("dnsmasq needs a prefix length of at least 64, and with constructor: an empty prefix")
     if found.first.is_unspecified and not found.constructor:

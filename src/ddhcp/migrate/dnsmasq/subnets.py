@@ -111,7 +111,10 @@ class SubnetBuilder:
                 model.note(setting.location, f"tag:{tag}", cause, severity)
 
     def _locate_domains(self, interfaces: dict[IPv4Network, str]) -> None:
-        """Find the networks of each ``domain=NAME,INTERFACE``, by the ranges first: this may be another machine."""
+        """Find the networks of each ``domain=NAME,INTERFACE``.
+
+        The ranges count before this machine's interfaces, since the old server may be another machine.
+        """
         for location, name, where in self._service.stated_domains:
             if isinstance(where, str):
                 served = [network for network, interface in interfaces.items() if interface == where]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from fnmatch import fnmatchcase
 from ipaddress import IPv6Address, IPv6Interface, IPv6Network
@@ -18,7 +19,7 @@ from ..ipv6.options import DNS_SERVERS, DOMAIN_SEARCH, REFRESH_TIME, pack_spaces
 from ..model import Host, Host6, ImportModel, Pool6, Subnet6
 from ..options import LEASE_TIME
 from ..report import Location, Severity
-from ..rules import DENY, INFINITE_S, TIMES, UNSET, IncompleteAddresses, Parameters, Rule, combine
+from ..rules import DENY, INFINITE_S, TIMES, UNSET, IncompleteAddresses, Key, Parameters, Rule, combine
 from .options6 import Addresses
 from .radvd import Link, RaParameters, radvd_lines
 from .ranges6 import DEFAULT_LEASE_S, LINK_BITS, Range6
@@ -99,7 +100,8 @@ class SubnetBuilder6:
             cause = "ddhcp has no names for SLAAC addresses, only for those that it leases"
             note(given.location, "ra-names", cause, Severity.OPERATION)
 
-    def _constructed(self, template: Range6) -> list[tuple[Range6, str]]:
+    def _constructor_addresses(self, template: Range6) -> list[tuple[str, IPv6Interface]]:
+        """Return the interfaces and addresses from which a range with ``constructor:`` takes its prefixes."""
         known = [(name, each) for name, each in self._host_network.addresses6 if not each.is_link_local]
         excluded = self._model.dhcp6.excluded_interfaces
         is_wild = "*" in template.constructor
@@ -111,7 +113,14 @@ class SubnetBuilder6:
         ]  # fmt: skip
         if not found and len({each.constructor for each in self._service.ranges} - {""}) == 1:
             found = [("" if is_wild else template.constructor, each) for name, each in known if not name]
-        if self._can_follow(template, found[0][0] if found else "" if is_wild else template.constructor):
+        return found
+
+    def _constructed(self, template: Range6) -> list[tuple[Range6, str]]:
+        """Expand a range with ``constructor:`` into a range for each prefix, with the prefix's interface."""
+        found = self._constructor_addresses(template)
+        named_interface = "" if "*" in template.constructor else template.constructor
+        first_interface = found[0][0] if found else named_interface
+        if self._can_follow(template, first_interface):
             names = dict.fromkeys(name for name, _ in found) or [template.constructor]
             prefixes = {self._followed(x, [each for name, each in found if name == x]): x for x in names}
         else:
@@ -168,12 +177,16 @@ class SubnetBuilder6:
             select([each for each in options if each.tags], late, early),  # these beat the tags of a range
             select(service.flags, early),
         ]
-        set_tags = {*late, *self._interfaces.values(), *(tag for each in service.ranges for tag in each.sets)}
+        self._note_unset_tags(set(late))
+        return subnet
+
+    def _note_unset_tags(self, evaluated: set[str]) -> None:
+        service = self._service
+        set_tags = {*evaluated, *self._interfaces.values(), *(tag for each in service.ranges for tag in each.sets)}
         for setting in service.options:
             for tag in sorted({tag.lstrip("!") for tag in setting.tags} - set_tags):
                 cause = "nothing sets this tag in DHCPv6; if it names an interface, import on the old server"
                 self._model.note(setting.location, f"tag:{tag}", cause)
-        return subnet
 
     def _settings(self, location: Location, ranges: list[Range6]) -> list[Tagged]:
         """Return the configured options, after dnsmasq's defaults."""
@@ -220,17 +233,21 @@ class SubnetBuilder6:
         self._model.dhcp6.next_steps[step] = [line for each in links.items() for line in radvd_lines(self._link(*each))]
         return True
 
+    def _advertised_resolvers(self, values: Mapping[Key, object], network: IPv6Network) -> list[IPv6Address]:
+        own = self._own(_LINK_LOCAL, network) or self._own(_GLOBAL, network)
+        given = values.get(DNS_SERVERS, Addresses(own if self._has_dns else ()))
+        servers = [x for each in given for x in self._own(each, network)] if isinstance(given, Addresses) else []
+        if network in self._follows:  # radvd has no way to name the router's address in a changing prefix
+            servers = [own[0] if own and [each] == self._own(_GLOBAL, network) else each for each in servers]
+        return servers
+
     def _link(self, interface: str, networks: _Ranges) -> Link:
         """Describe the advertisements on an interface. They carry the DNS options of clients without tags."""
         network, ranges = next(iter(networks.items()))
         names = (interface, *(tag for each in networks.values() for one in each for tag in one.sets))
         rules = select(self._service.options, self._service.tags.evaluate((name, ALWAYS) for name in names))
         values = {rule.key: rule.value for rule in rules if rule.condition == ALWAYS}
-        own = self._own(_LINK_LOCAL, network) or self._own(_GLOBAL, network)
-        given = values.get(DNS_SERVERS, Addresses(own if self._has_dns else ()))
-        servers = [x for each in given for x in self._own(each, network)] if isinstance(given, Addresses) else []
-        if network in self._follows:  # radvd has no way to name the router's address in a changing prefix
-            servers = [own[0] if own and [each] == self._own(_GLOBAL, network) else each for each in servers]
+        servers = self._advertised_resolvers(values, network)
         search = values.get(DOMAIN_SEARCH)
         domains = option_text(DOMAIN_SEARCH, search).split(", ") if isinstance(search, bytes) else []
         matching = [each for each in self._service.ra_parameters if fnmatchcase(interface, each.pattern)]

@@ -30,7 +30,10 @@ class _Family:
         return list(dict.fromkeys(each for key in _keys(host) for each in self._hosts.get(key, ())))
 
     def is_affected_by(self, host: Host) -> bool:
-        """Return whether a host of the other family would be known here, or could hide one that has other keys."""
+        """Return whether a reservation of the other address family would change what this family's clients get.
+
+        The reservation could make a client known, or hide a reservation that identifies the client in another way.
+        """
         may_hide = any(each != _kinds(host) or sum(each) > 1 for each in self._kinds)
         return self._tests_known or may_hide or bool(self.matching(host))
 

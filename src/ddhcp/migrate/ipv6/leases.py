@@ -38,7 +38,10 @@ def slot_for(lease: Lease6, slots: SlotPlan | None) -> Address | None:
 
 
 def stored_slot(lease: Lease6, slots: SlotPlan | None) -> Address | None:
-    """Return where to store a lease. A prefix of another length is stored too, so that none in it is delegated."""
+    """Return the slot in which to store a lease.
+
+    A prefix whose length differs from the pool's is stored too, so that no part of it is delegated again.
+    """
     if slots is None or not _is_in_pool(lease, slots):
         return slot_for(lease, slots)
     return slot_of(int(lease.leased.network_address), lease.leased.prefixlen)

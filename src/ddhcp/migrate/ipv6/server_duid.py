@@ -35,7 +35,10 @@ def checked(duid: bytes | None) -> bytes:
 
 
 def read_stored(lease_file: Path, model: ImportModel) -> None:
-    """Take the DUID from a lease file, or from Kea's file beside it. Without one, the report says that it changes."""
+    """Take the server's DUID from a lease file, or from Kea's file in the same directory.
+
+    If neither has a DUID, the report warns that the DUID changes.
+    """
     for path in filter(os.path.isfile, (lease_file, lease_file.parent / _KEA_FILE)):
         with contextlib.suppress(ImportFailed, ValueError, IndexError):
             text = Files().include(path)

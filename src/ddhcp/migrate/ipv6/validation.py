@@ -116,14 +116,22 @@ def _used_part(
     return first, last
 
 
-def _divide(subnets: list[Subnet6], model: ImportModel) -> None:
-    """Reduce a subnet that contains delegated prefixes to its parts with addresses, as ddhcp keeps the two apart."""
-    index, hosts = Networks(each.network for each in subnets), model.dhcp6.hosts
+def _delegated_inside(
+    subnets: list[Subnet6], hosts: list[Host6], index: Networks
+) -> dict[IPv6Network | None, list[IPv6Network]]:
+    """Return the prefix pools and reserved prefixes that lie within a subnet, by that subnet's network."""
     delegated = [cover(*span) for each in subnets for x in each.pools if x.length != ADDRESS_BITS for span in x.spans]
     inside: dict[IPv6Network | None, list[IPv6Network]] = {}
     for prefix in (*delegated, *(prefix for host in hosts for prefix in host.prefixes)):
         if (around := index.overlapping(prefix[0], prefix[-1])) and prefix.subnet_of(around):
             inside.setdefault(around, []).append(prefix)
+    return inside
+
+
+def _divide(subnets: list[Subnet6], model: ImportModel) -> None:
+    """Reduce a subnet that contains delegated prefixes to its parts with addresses, as ddhcp keeps the two apart."""
+    index, hosts = Networks(each.network for each in subnets), model.dhcp6.hosts
+    inside = _delegated_inside(subnets, hosts, index)
     reserved: dict[IPv6Network | None, list[tuple[IPv6Address, IPv6Address]]] = {}
     for address in (address for host in hosts for address in host.addresses):
         reserved.setdefault(index.overlapping(address, address), []).append((address, address))

@@ -250,7 +250,7 @@ class Isc4(Reader):
     # --- after the last file ---
 
     def finish(self) -> None:
-        """Resolve the dhcpd.conf scopes into subnets and hosts. Call it after that of the DHCPv6 reader."""
+        """Resolve the dhcpd.conf scopes into subnets and hosts. The DHCPv6 reader must have finished first."""
         model = self._model
         model.lease_file = model.lease_file or LEASE_FILE
         model.derive = self._derive

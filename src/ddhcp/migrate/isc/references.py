@@ -18,7 +18,7 @@ _MAX_DEPTH = 8  # of values that refer to others
 
 @dataclass(frozen=True)
 class Computed:
-    """A concatenation of bytes and of the parameters with the given keys. It has no value if one of them has none."""
+    """A concatenation of bytes and of the parameters with the given keys. One unset parameter leaves it unset."""
 
     parts: tuple[bytes | Key, ...]
 

@@ -182,7 +182,7 @@ def _configured_duid(node: Node) -> bytes:
 
 
 def _elsewhere(host: Host6, subnets: list[Subnet6]) -> list[Host6]:
-    """Return what a global reservation gives on the links without its addresses: its name, options and classes."""
+    """Return a global reservation for the links on which it has no address. Name, options and classes remain."""
     links = {each.link for each in subnets if any(address in each.network for address in host.addresses)}
     away = [each for each in subnets if each.link not in links]
     return [replace(host, addresses=[], prefixes=[], subnets6=away)] if links and away else []

@@ -92,10 +92,12 @@ class Options:
         forced = [Rule(AlwaysSend(code), True)] if node.get("always-send", bool) and is_top else []
         if node.get("never-send", bool):
             return [Rule(Suboption(SUPPRESSED, code), True) if is_top else option_rule(code, None, space)]
-        if is_top and (code == SUBNET_MASK or (code == VENDOR_IDENTIFYING and is_csv and text.isdecimal())):
+        names_only_enterprise = code == VENDOR_IDENTIFYING and is_csv and text.isdecimal()
+        if is_top and (code == SUBNET_MASK or names_only_enterprise):
             return forced  # Kea always sends the subnet's own mask; the enterprise is also in the name of its space
         definition = self.definitions.get((space, code))
-        if not text or not is_csv or (definition is None and (not is_top or kind_of(code) in RAW)):
+        has_no_format = definition is None and (not is_top or kind_of(code) in RAW)
+        if not text or not is_csv or has_no_format:
             data = octets(text) if text else b""
         else:
             values = split_values(text)

@@ -23,7 +23,10 @@ def served_networks(node: Node, own: ServerName) -> list[IPv4Network | IPv6Netwo
 def authority(
     domains: Domains, networks: list[IPv4Network | IPv6Network], own: ServerName, peers: Mapping[bytes, ServerName]
 ) -> Authority:
-    """Build a node's zones. In each domain, a server's name has its addresses there, or else all its addresses."""
+    """Build a node's zones, with a name for each server in each domain.
+
+    That name points to the server's addresses within the domain. If there are none, it points to all its addresses.
+    """
     hosts = []
     for server in (own, *peers.values()):
         homes = {each: domains.of(int(each)) for each in server.addresses}

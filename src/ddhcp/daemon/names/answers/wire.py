@@ -129,7 +129,7 @@ def point_to(query: Query, suffix: Labels) -> bytes:
 
 
 def write_soa(name_server: Labels, zone: bytes, negative_ttl_s: int) -> bytes:
-    """Encode the data of an SOA record. There are no secondaries, so of its numbers only the negative TTL matters."""
+    """Encode the data of an SOA record. Only the negative TTL matters, since there are no secondary servers."""
     return write_name(name_server) + b"\x0ahostmaster" + zone + _SOA_NUMBERS.pack(1, 3600, 600, 86400, negative_ttl_s)
 
 

@@ -25,7 +25,10 @@ def labels_of(name: str) -> Labels:
 
 @dataclass(slots=True)
 class Records:
-    """What a zone holds at one name. ``exists``: it has records, or names below it may (RFC 8020)."""
+    """The records of one DNS name.
+
+    ``exists`` is also true for a name without records if names below it may have some (RFC 8020).
+    """
 
     zone: Labels
     exists: bool

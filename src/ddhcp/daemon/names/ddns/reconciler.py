@@ -163,9 +163,9 @@ class Reconciler:
                 self._by_name.setdefault(each.fqdn, set()).add(each)
 
     def _sibling(self, registration: Registration) -> Registration | None:
-        """Return a registration of the name with another reach, whose DHCID may be the one in DNS.
+        """Find the same host's registration for another kind of address, such as IPv4 for an IPv6 address.
 
-        The name table gives a name several addresses only for one host. A removal may rely on an obsolete one.
+        Whichever was registered first has written the name's DHCID. For a removal, an obsolete registration counts too.
         """
         reach = reach_of(registration.address)
         others = [each for each in self._by_name.get(registration.fqdn, ()) if reach_of(each.address) != reach]

@@ -97,7 +97,7 @@ class DnsUpdates:
         raise Conflict(registration.fqdn)
 
     def _add_reverse(self, server: DnsClient, registration: Registration, *, is_dynamic: bool) -> None:
-        """Replace the PTR record (RFC 4703 5.4). That of a reserved address is static if it lacks a DHCID."""
+        """Replace the PTR record (RFC 4703 5.4). For a reserved address, a PTR record without a DHCID stays."""
         name = dns.name.from_text(registration.ip.reverse_pointer)
         target = dns.rdata.from_text(IN, PTR, f"{registration.fqdn}.")
         dhcids = server.lookup(name, DHCID)
