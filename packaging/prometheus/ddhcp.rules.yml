@@ -304,6 +304,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: Prefix routes failing"
           description: "A route to a delegated prefix cannot be added or removed. Check that the daemon has CAP_NET_ADMIN."
+      - alert: DdhcpDiskNearlyFull
+        expr: ddhcp_problem{name="disk-nearly-full"} == 1 unless on (job, instance) ddhcp_problem{name=~"store-failing"} == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }}: Disk nearly full"
+          description: "The disk of the lease store has less than 10% and less than 256 MiB free. Free some space."
       - alert: DdhcpStoreReplaced
         expr: ddhcp_problem{name="store-replaced"} == 1
         for: 5m
@@ -395,6 +402,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: Hook too slow"
           description: "A slow hook has missed calls in the last ten minutes. Make the hook return at once."
+      - alert: DdhcpDnsNotAnswered
+        expr: ddhcp_problem{name="dns-not-answered"} == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }}: DNS not answered"
+          description: "This machine lacks an address of names.listen, or cannot listen there. Correct names.listen, and restart."
       - alert: DdhcpNamesFailing
         expr: ddhcp_problem{name="names-failing"} == 1
         for: 5m

@@ -135,6 +135,9 @@ def reader(site: Site) -> Iterator[None]:
 @pytest.mark.usefixtures("reader")
 def test_the_daemon_recovers_from_a_full_disk(site: Site) -> None:
     filler = fill(site.disk)
+    assert b'"disk-nearly-full"' in b"".join(
+        ask(site.disk / "ctl", Request(Command.JSON, arguments={"command": "status"}))
+    )
     assert_degraded(site)
     filler.unlink()
     assert_recovered(site)

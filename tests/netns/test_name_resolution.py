@@ -186,10 +186,25 @@ def test_a_listen_address_that_appears_late_is_reported_and_then_served(
         site = Site(pair)
         client, address = site.join("pc")
         assert "no interface has 10.0.0.53" in site.mesh.nodes[0].read_log()
+        assert "dns-not-answered" in str(pair.status(0)["problems"])
         with Netlink(site.mesh.network.require_realm(0)) as netlink:
             netlink.add_address(netlink.links()[layout.CLIENT_INTERFACE].index, "10.0.0.53", layout.PREFIX_LEN)
         wait_until(lambda: site.dig(client, "10.0.0.53", "pc.lan") == [address], PATIENCE_S, "the answer", 0.3)
         assert address not in site.dig(client, pair.lan.addresses[0], "pc.lan")
+        wait_until(lambda: "dns-not-answered" not in str(pair.status(0)["problems"]), PATIENCE_S, "good health", 0.3)
+
+
+def test_answers_follow_the_address_of_an_interface(make_mesh: Callable[[int], Mesh], tmp_path: Path) -> None:
+    settings = f'names.domain = "lan"\nnames.listen = "0.0.0.0%{layout.CLIENT_INTERFACE}"'
+    with closing(DdhcpPair(make_mesh(2), tmp_path, settings)) as pair:
+        pair.start(0)
+        site = Site(pair)
+        client, address = site.join("pc")
+        with Netlink(site.mesh.network.require_realm(0)) as netlink:
+            index = netlink.links()[layout.CLIENT_INTERFACE].index
+            netlink.remove_addresses(index)
+            netlink.add_address(index, "10.0.0.53", layout.PREFIX_LEN)
+        wait_until(lambda: site.dig(client, "10.0.0.53", "pc.lan") == [address], PATIENCE_S, "the answer", 0.3)
 
 
 def test_a_reload_turns_dynamic_dns_on(make_mesh: Callable[[int], Mesh], tmp_path: Path) -> None:

@@ -17,6 +17,7 @@ from ..core import events as e
 from ..settings import Settings, locate_problems, schema
 from ..store.committer import Committer
 from ..store.database import Store
+from ..store.disk_space import free_bytes_if_low
 from ..store.writer import Writer
 from ..system.clock import boot_time
 from .api.arguments import Arguments
@@ -291,6 +292,8 @@ class Parts:
             ddns_backlog=names.ddns.backlog if names is not None else 0,
             held_back={} if self.links.auto is None else self.links.auto.held_back(),
             http_file_errors=() if access is None else access.file_errors(),
+            scarce_disk_bytes=free_bytes_if_low(self.store.path) if self.store.path is not None else None,
+            dns_faults=names.listen_faults() if names is not None else (),
             names_error=names.error if names is not None else None,
         )
 

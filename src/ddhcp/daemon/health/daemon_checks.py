@@ -44,6 +44,8 @@ class DaemonState:
     hooks_dropped: int = 0
     hook_error: str | None = None
     names_error: str | None = None
+    dns_faults: tuple[str, ...] = ()
+    scarce_disk_bytes: int | None = None  # free on the store's disk, if that is little
     ddns_error: str | None = None
     ddns_backlog: int = 0
     was_store_corrupt: bool = False
@@ -168,6 +170,12 @@ def _store(daemon: DaemonState) -> Iterable[Problem]:
             "rebuilding",
             "After an internal error this server serves nobody until it has read its lease store again. If that lasts, "
             "check the disk; the log has the cause.",
+        )
+    if daemon.scarce_disk_bytes is not None:
+        yield finding(
+            "disk-nearly-full",
+            f"The disk of the lease store has {daemon.scarce_disk_bytes >> 20} MiB left. Free some space, or this "
+            "server may soon be unable to store leases.",
         )
     if daemon.store_error is not None:
         yield finding(
@@ -299,6 +307,12 @@ def _names(daemon: DaemonState) -> Iterable[Problem]:
             "ddns-failing",
             f"DNS updates fail: {daemon.ddns_error}. Backlog: {counted(daemon.ddns_backlog, 'name')}, retried "
             "automatically.",
+        )
+    if daemon.dns_faults:
+        yield finding(
+            "dns-not-answered",
+            f"DNS queries go unanswered: {'; '.join(daemon.dns_faults)}. Correct names.listen, and restart this "
+            "server. With 0.0.0.0%INTERFACE:PORT, the answers follow the interface's address.",
         )
     if daemon.names_error is not None:
         yield finding(

@@ -367,6 +367,14 @@ STATUS_FINDINGS: Final = (
         level=FAILING,
     ),
     Finding(
+        "disk-nearly-full",
+        "Disk nearly full",
+        "The disk of the lease store has less than 10% and less than 256 MiB free.",
+        "Free some space.",
+        Impact.NONE,
+        follows=("store-failing",),
+    ),
+    Finding(
         "store-replaced",
         "Lease store replaced",
         "The lease store was corrupt at startup, less than a day ago, and no partner has restored its leases.",
@@ -474,6 +482,14 @@ STATUS_FINDINGS: Final = (
         "A slow hook has missed calls in the last ten minutes.",
         "Make the hook return at once.",
         Impact.NONE,
+    ),
+    Finding(
+        "dns-not-answered",
+        "DNS not answered",
+        "This machine lacks an address of `names.listen`, or cannot listen there.",
+        "Correct `names.listen`, and restart.",
+        Impact.NONE,
+        page="how-to/names.md",
     ),
     Finding(
         "names-failing",
