@@ -162,7 +162,7 @@ class Components(State):
         relayed = self.relayed = RelayedClaims(self, learning, sync, claims, arbitration, announcer, orphans)
         own_blocks = self.own_blocks = OwnBlocks(self, persisted_claims, arbitration, announcer, claimer, orphans)
         peer_claims = self.peer_claims = PeerClaims(
-            self, activity, sync, persisted_claims, arbitration, announcer, claimer, orphans, own_blocks, relayed
+            self, activity, persisted_claims, arbitration, announcer, claimer, orphans, own_blocks, relayed
         )
         self.consents = ClaimConsent(self, arbitration, claimer, own_blocks, relayed, peer_claims)
         ownership = self.ownership = Ownership(

@@ -7,7 +7,7 @@ import math
 from typing import Final
 
 from ...primitives.identifiers import Address, NodeIdentity
-from ..compat.capabilities import takes_late_renewals
+from ..compat.capabilities import economises
 from ..effects import RunHook, SaveLease
 from ..errors import require
 from ..identity.peer import address_text
@@ -28,7 +28,7 @@ RENEWAL_DELAY: Final = 1 / 20
 MIN_RENEWAL_DELAY_S: Final = 1.0
 MAX_RENEWAL_DELAY_S: Final = 15.0
 # A mesh node has too few clients to fill such a batch, and its replicas only stand by. Their copies must not expire.
-MESH_DELAY_FACTOR: Final = 4
+MESH_DELAY_FACTOR: Final = 8
 LATEST_RENEWAL_S: Final = MESH_DELAY_FACTOR * MAX_RENEWAL_DELAY_S
 
 
@@ -49,14 +49,14 @@ class Publisher(Component):
         """Send the lease record of an address to all live replica set members."""
         replicas = self._replica_sets.at(address)
         for peer in replicas.peers:
-            self._channels.update(peer, replicas.index, now).addresses[address] = None
+            self._channels.send_now(peer, replicas.index, address, now)
 
     def send_renewal(self, lease: Lease, now: float) -> None:
         """Queue a renewed lease's later expiry for all live replicas, to be sent with a delay."""
         replicas = self._replica_sets.at(lease.address)
         for peer in replicas.peers:
             delay_s = min(MAX_RENEWAL_DELAY_S, RENEWAL_DELAY * (lease.expires_at - now))
-            if not peer.partner_address and takes_late_renewals(peer) and replicas.index in self._table.ours:
+            if economises(peer) and replicas.index in self._table.ours:
                 delay_s *= MESH_DELAY_FACTOR
             self._channels.send_later(peer, lease.address, max(MIN_RENEWAL_DELAY_S, delay_s), now)
 

@@ -19,6 +19,7 @@ from ...swarm import (
     Hello,
 )
 from ...swarm.constants import (
+    CAN_ECONOMISE,
     CAN_HALVE,
     CAN_IDENTIFY,
     CAN_INHERIT_SHARE,
@@ -48,6 +49,7 @@ CAPABILITIES: Final = (
     | CAN_STAND_BY
     | CAN_HALVE
     | CAN_LEDGER
+    | CAN_ECONOMISE
 )
 
 
@@ -172,9 +174,9 @@ def halves_prefix_blocks(peer: Peer) -> bool:
     return bool(peer.partner_address) and bool(peer.capabilities & CAN_HALVE)
 
 
-def takes_late_renewals(peer: Peer) -> bool:
-    """Return whether a peer needs no write for a renewal that arrives a minute late. An older one allows 15 s."""
-    return bool(peer.capabilities & CAN_LEDGER)
+def economises(peer: Peer) -> bool:
+    """Return whether a peer is a mesh node that takes claims by unicast, and renewals late and unacknowledged."""
+    return peer.can(CAN_ECONOMISE) and not peer.partner_address
 
 
 def tells_terms(peer: Peer) -> bool:

@@ -112,9 +112,8 @@ class ExtensionDispatcher:
         if is_new and not peer.has_left:
             components.identity.on_peer_started(peer, now)
             components.roster.on_peer_started(now)
-        if is_new and not peer.has_left:
             components.directory.on_peer_started(peer, now)
-            components.usage.repeat()
+            components.usage.tell(peer)
         if is_new or described != _description(peer):
             components.supervisor.on_candidate(peer, now)
 

@@ -62,8 +62,12 @@ class Supervisor(Component):
         if peer.partner_address:
             self._channels.to(peer, now)
         self._ended_reservations.on_peer_changed(peer, now)
+        has_just_crashed = peer.is_unreachable and peer.failed_at == now and not peer.has_left
         for replicas in self._replica_sets.shared_with(peer.address):
-            self._replica_sets.restart_agreement(replicas)
+            if peer.partner_address or has_just_crashed:
+                self._replica_sets.restart_agreement(replicas)  # its last records may have reached only some members
+            else:
+                self._replica_sets.compare_with(replicas, peer.address)
             if peer.is_unreachable:
                 self._replica_sets.reconsider_refusals(replicas)
         self.on_candidate(peer, now)

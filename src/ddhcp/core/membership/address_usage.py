@@ -23,6 +23,7 @@ FEW_FREE: Final = 4  # addresses are scarce when fewer than one in so many is fr
 REPORT_GAP_S: Final = 1.0  # between a node's reports, for each peer: the swarm sends about one a second at most
 FULL_REPORT_GAPS: Final = 10  # unchanged counts are repeated, in case of loss, after so many gaps
 FULL_REPORT_S: Final = 3600.0  # but no sooner than this
+MOVE_REPORTED_AFTER_S: Final = 120.0  # a block that has changed its owner may only await the end of a reboot
 RECOUNT_S: Final = 2.0  # the sums over all peers are cached this long
 MAX_REPORTED: Final = 1 << 18  # counts held for all peers together
 
@@ -43,6 +44,8 @@ class AddressUsage(Component):
         self._counted_at = self._sent_at = self._full_at = -math.inf
         self._sent: dict[Address, int] = {}
         self._sent_version = 0
+        self._moves = 0  # of blocks, as last counted
+        self._moves_due_at = math.inf
 
     def count(self, scope: ScopeNumber, now: float) -> tuple[int, int, int]:
         """Return the size of a scope, and how many of its addresses are used and free."""
@@ -141,10 +144,11 @@ class AddressUsage(Component):
             report.update(message.usage)
         self._report_size += len(report)
 
-    def repeat(self) -> None:
-        """Send a full address usage report soon, because a peer is new."""
-        if self._sent:
-            self._full_at, self._sent_version = -math.inf, -1
+    def tell(self, newcomer: Peer) -> None:
+        """Send the counts that the others know to a peer that has started."""
+        if has_subnets(newcomer):
+            for message in self._messages(list(self._sent.items()), is_full=True):
+                self._context.send_extension(newcomer.address, message)
 
     def deadline(self) -> float:
         """Return when :meth:`run` must next report address usage to peers, infinity if never."""
@@ -154,12 +158,16 @@ class AddressUsage(Component):
         gap_s = REPORT_GAP_S * len(self._peers)
         if self._leases.usage_version != self._sent_version:
             return max(context.link_up_at, self._sent_at + gap_s)
-        return self._full_at if self._sent else math.inf
+        return min(self._moves_due_at, self._full_at if self._sent else math.inf)
 
     def run(self, now: float) -> None:
         """Send peers the address usage counts that changed, or all of them."""
+        if self._moves != self._leases.block_moves:
+            self._moves = self._leases.block_moves
+            self._moves_due_at = min(self._moves_due_at, now + MOVE_REPORTED_AFTER_S)
         if now < self.deadline():
             return
+        self._moves_due_at = math.inf
         leases, is_full = self._leases, now >= self._full_at
         scopes = filter(leases.own_in_scope, leases.plan.scope_numbers)
         counts = {leases.plan.address_in(scope): leases.own_in_scope(scope) for scope in scopes}
@@ -168,11 +176,16 @@ class AddressUsage(Component):
         self._sent, self._sent_at, self._sent_version = counts, now, leases.usage_version
         if is_full:
             self._full_at = now + max(FULL_REPORT_S, FULL_REPORT_GAPS * REPORT_GAP_S * len(self._peers))
-        if not any(has_subnets(peer) for peer in self._peers):
-            return
+        if any(has_subnets(peer) for peer in self._peers):
+            for message in self._messages(usage, is_full=is_full):
+                self._context.multicast_extension(message, for_ddhcp=True)
+
+    def _messages(self, usage: list[tuple[Address, int]], *, is_full: bool) -> list[Subnets]:
         count = per_message(USAGES_PER_MESSAGE, [address for address, _ in usage])
+        messages = []
         for start in range(0, len(usage), count):
-            total, page = len(usage) if is_full and not start else 0, tuple(usage[start : start + count])
-            self._context.multicast_extension(
-                Subnets(self._context.subnets_digest, total=total, usage=page), for_ddhcp=True
+            total = len(usage) if is_full and not start else 0
+            messages.append(
+                Subnets(self._context.subnets_digest, total=total, usage=tuple(usage[start : start + count]))
             )
+        return messages

@@ -1,22 +1,30 @@
 """Request all peers' block claims at startup and after a partition.
 
-The request is an empty INQUIRE, which classic nodes ignore. Replies are multicast, so a node that sees another's
-request skips one of its own. N starting nodes thus cause about N replies rather than N x N.
+The request is an empty INQUIRE, which classic nodes ignore. A mesh floods every multicast, so a single requester gets
+its replies by unicast. While many nodes ask, replies are multicast, and a node that sees another's request skips one of
+its own. N starting nodes thus cause about N replies rather than N x N.
 """
 
 from __future__ import annotations
 
 import math
+from collections import OrderedDict
 
 from ...primitives.identifiers import NodeIdentity
+from ..compat.capabilities import economises
 from ..identity.peer import Peer
 from ..safeguards import Safeguard
 from ..state.component import Component, State
+from ..state.limits import remember
 from .reply_jitter import spread_s
 
-REQUESTS_PER_ROUND = 3  # requests per round; at 10 % loss, 99 % of the replies arrive
+REQUESTS_PER_ROUND = 3  # at 10 % loss, 99 % of the replies arrive
+MAX_REQUESTS = 10  # in a round in which replies are seen to be missing; at 30 % loss, 99.9 % arrive
+MANY_REPLIES = 16  # if none of so many is missing, the link is good enough for a single request
+MANY_REQUESTERS = 5  # so many nodes that ask within TOGETHER_S are answered by multicast
+TOGETHER_S = 10.0
 FIRST_REQUEST_JITTER_S = 0.5  # random delay of the first request, so that most can be suppressed
-RETRY_S = 0.7  # doubles each time
+RETRY_S = 0.7  # before the second request; twice as long before each further one
 ROUND_PAUSE_S = 30.0  # minimum time between rounds, which limits the traffic on a flapping link
 RETURNS_WITHIN_S = 30.0  # owners that reappear within this time indicate a healed partition
 RETURNING_SHARE = 50  # provided that they are more than one in this many peers
@@ -28,9 +36,10 @@ class ClaimSync(Component):
     def __init__(self, state: State) -> None:
         super().__init__(state)
         self._request_at = math.inf
-        self._requests_left = 0
+        self._requests = 0  # in this round
+        self._began_at = -math.inf
+        self._requesters: OrderedDict[NodeIdentity, float] = OrderedDict()  # with their latest request, oldest first
         self._is_first = False
-        self._wait_s = RETRY_S
         self._requested_at = -math.inf
         self._returned: dict[NodeIdentity, float] = {}  # when owners with expired claims reappeared
 
@@ -41,51 +50,74 @@ class ClaimSync(Component):
     @property
     def is_syncing(self) -> bool:
         """Whether this node is still requesting its peers' block claims, so that some may be unknown."""
-        return self._requests_left > 0
+        return self._request_at < math.inf and self._requests < REQUESTS_PER_ROUND
 
-    def request_claims(self, now: float) -> None:
-        """Start a round of requests for the peers' block claims, unless one is running or has just ended."""
-        if self._requests_left or now - self._requested_at < ROUND_PAUSE_S or not self._context.has(Safeguard.SYNC):
-            return
-        self._requests_left = REQUESTS_PER_ROUND
-        self._wait_s = RETRY_S
-        self._request_at = now + self._context.rng.random() * (FIRST_REQUEST_JITTER_S + spread_s(self._peers))
+    def _begin_round(self, now: float) -> None:
+        if self._context.has(Safeguard.SYNC):
+            self._requests = 0
+            self._began_at = now
+            self._request_at = now + self._context.rng.random() * (FIRST_REQUEST_JITTER_S + spread_s(self._peers))
 
     def restart(self, now: float) -> None:
         """Start a new round of requests for the peers' block claims after the server link has come up."""
-        self._requests_left, self._is_first = 0, True
+        self._is_first = True
         self._requested_at = -math.inf
-        self.request_claims(now)
+        self._begin_round(now)
 
     def on_return(self, peer: Peer, now: float) -> None:
         """Record that an owner with expired block claims is back, and request all claims if several are."""
+        if peer.restarted_at > peer.claimed_until:
+            return  # it was switched off, not cut off
         since = now - max(RETURNS_WITHIN_S, peer.expected_s)
         self._returned = {address: at for address, at in self._returned.items() if at > since}
         self._returned[peer.address] = now
-        if len(self._returned) > max(1, len(self._peers) // RETURNING_SHARE):
-            self.request_claims(now)
+        has_healed = len(self._returned) > max(1, len(self._peers) // RETURNING_SHARE)
+        if has_healed and self._request_at == math.inf and now - self._requested_at >= ROUND_PAUSE_S:
+            self._begin_round(now)
 
     def run(self, now: float) -> None:
         """Send the next request for the peers' block claims if it is due. The server link must be up."""
-        if now >= self._request_at:
-            # Version 0.1 joins only the classic group, and at startup the peers' versions are unknown.
-            for_ddhcp = not self._is_first and not self._peers.older.need_classic_group(now)
-            self._context.multicast(self._context.codec.inquire(()), "sync", for_ddhcp=for_ddhcp)
-            self._is_first = False
-            self._count_request(now)
+        if now < self._request_at:
+            return
+        if self._requests >= self._requests_needed():
+            self._request_at = math.inf
+            return
+        # Version 0.1 joins only the classic group, and at startup the peers' versions are unknown.
+        for_ddhcp = not self._is_first and not self._peers.older.need_classic_group(now)
+        self._context.multicast(self._context.codec.inquire(()), "sync", for_ddhcp=for_ddhcp)
+        self._is_first = False
+        self._note_requester(self._context.address, now)
+        self._count_request(now)
+
+    def _requests_needed(self) -> int:
+        """Return how many requests this round needs. A peer that is heard but has not replied shows packet loss."""
+        heard = [peer for peer in self._peers if economises(peer) and peer.heard_at >= self._began_at]
+        if any(peer.claims_at < self._began_at and not peer.has_left for peer in heard):
+            return MAX_REQUESTS
+        return 1 if len(heard) >= MANY_REPLIES else REQUESTS_PER_ROUND
 
     def _count_request(self, now: float) -> None:
         """Count a request for all block claims, from any node, towards the current round."""
         self._requested_at = now
-        if self._requests_left:
-            self._requests_left -= 1
+        if self._request_at < math.inf:
+            self._requests += 1
+            wait_s = RETRY_S if self._requests == 1 else 2 * RETRY_S
             # Closely spaced requests suppress none, so in a large swarm hundreds would follow.
-            jitter = self._context.rng.uniform(0.75, 1.25)
-            self._request_at = now + self._wait_s * jitter if self._requests_left else math.inf
-            self._wait_s *= 2
+            self._request_at = now + spread_s(self._peers) + wait_s * self._context.rng.uniform(0.75, 1.25)
 
-    def on_peer_request(self, now: float) -> None:
-        """Record a peer's request for all block claims, which replaces one of this node's."""
+    def _note_requester(self, node: NodeIdentity, now: float) -> None:
+        remember(self._requesters, node, now, MANY_REQUESTERS)
+
+    def is_answered_to_all(self, requester: Peer, now: float) -> bool:
+        """Return whether the replies to a peer's request are multicast."""
+        are_many = sum(now - at < TOGETHER_S for at in self._requesters.values()) == MANY_REQUESTERS
+        return (
+            are_many or not economises(requester) or self._context.authenticator.is_unauthenticated(requester.address)
+        )
+
+    def on_peer_request(self, requester: Peer, now: float) -> None:
+        """Record a peer's request for all claims. If all hear the replies, it replaces a request of this node."""
         self._context.count("swarm.recv_sync")
-        if now - self._requested_at > FIRST_REQUEST_JITTER_S:
+        self._note_requester(requester.address, now)
+        if self.is_answered_to_all(requester, now) and now - self._requested_at > FIRST_REQUEST_JITTER_S:
             self._count_request(now)

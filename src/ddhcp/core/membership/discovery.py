@@ -84,7 +84,11 @@ class PeerDiscovery(Component):
 
     def send_keepalive(self, now: float) -> None:
         """Multicast the keepalive message (HELLO) of a node without address blocks."""
-        self._multicast(replace(self._hello(wants_answer=False), owns_nothing=True), now)
+        self._multicast(self.keepalive(), now)
+
+    def keepalive(self) -> Hello:
+        """Build the HELLO message by which a node says that it has no address blocks."""
+        return replace(self._hello(wants_answer=False), owns_nothing=True)
 
     def announce_shutdown(self, now: float, *, hands_over: bool) -> None:
         """Multicast a HELLO message that announces this node's shutdown."""

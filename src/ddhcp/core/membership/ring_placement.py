@@ -20,7 +20,7 @@ _SPREAD: Final = 0x9E3779B1  # multiplier for Fibonacci hashing
 
 
 class Placement(Component):
-    """Keeps the hash ring in step with the peer table. ``version`` changes whenever its members do."""
+    """Keeps the hash ring in step with the peer table."""
 
     def __init__(self, state: State) -> None:
         super().__init__(state)
@@ -28,7 +28,6 @@ class Placement(Component):
         self._ring = HashRing()
         self._ddhcp_nodes = HashRing()  # the ring without classic nodes
         self._shared_by: NodeIdentity | None = None  # this node's address when the ring was built
-        self.version = 0
 
     def refresh(self, now: float) -> None:
         """Add new peers to the hash ring and remove expired ones."""
@@ -38,11 +37,9 @@ class Placement(Component):
             ddhcp_nodes = (peer.address for peer in sharing if Peers.may_be_ddhcp(peer, now))
             self._ring = HashRing([self._shared_by, *(peer.address for peer in sharing)])
             self._ddhcp_nodes = HashRing([self._shared_by, *ddhcp_nodes])
-            self.version += 1
         for peer in (*self._peers.take_ring_joiners(), *self._peers.take_identified()):
             if peer.has_share and peer.address not in self._ring:
                 self._ring.add(peer.address)
-                self.version += 1
             if peer.has_share and Peers.may_be_ddhcp(peer, now):
                 self._ddhcp_nodes.add(peer.address)
 

@@ -10,7 +10,7 @@ import math
 from collections.abc import Iterable, Sequence
 from typing import Final
 
-from ...primitives.identifiers import BlockIndex
+from ...primitives.identifiers import BlockIndex, NodeIdentity
 from ...swarm import HEARD_CLAIM_SIZE, MAX_EXTENSION_TARGET, HeardClaim, Hearsay
 from ...swarm.wide import per_message
 from ..compat.capabilities import reads_relayed_claims
@@ -34,12 +34,13 @@ from ..state.claim_lifetime import (  # fmt: skip
     signals_leases,
 )
 from ..state.component import Component, State
-from ..state.context import Context
+from ..state.context import ENVELOPED_CLAIMS_PER_PACKET, Context
 from ..state.limits import RateLimiter
 from .claims import Claims
 
 SOON_S: Final = 1.0  # delay before announcing that a block has its first lease
 REPEAT_S = 2.0  # between repeats of an important announcement; also the minimum between requested ones
+REPLY_PAUSE_S = 0.5  # between unicast replies to requests for all claims
 RETRY_S = 1.0  # after a failed multicast; doubles with each failure
 MAX_RETRY_S = 30.0
 FAILURE_REPORTED_S: Final = 1.0  # the driver reports a send failure within this time
@@ -85,6 +86,9 @@ class Announcer(Component):
         self._answers = RateLimiter(ANSWERS_PER_S, ANSWER_BURST)
         self.refresh_at = math.inf
         self._refreshed_at = -math.inf
+        self._requesters: dict[NodeIdentity, None] = {}  # the peers that await this node's claims by unicast
+        self._reply_at = math.inf
+        self._replied_at = -math.inf
         self._failed_at = -math.inf  # time of the last send failure
         self._retry_s = 0.0  # current retry interval
         self._extensions: dict[BlockIndex, list[_Extension]] = {}  # possibly unsent extensions by block, oldest first
@@ -93,8 +97,8 @@ class Announcer(Component):
         self._waits_until = -math.inf  # until then, announcements queue behind one that waits for a commit
 
     def deadline(self) -> float:
-        """Return when the next full announcement is due, which ``Ownership.refresh`` sends."""
-        return self.refresh_at
+        """Return when a reply is due, or the next full announcement, which ``Ownership.refresh`` sends."""
+        return min(self.refresh_at, self._reply_at)
 
     # --- claim lifetimes --------------------------------------------------------------------------
 
@@ -242,6 +246,42 @@ class Announcer(Component):
         return period_s * jitter
 
     # --- replies ----------------------------------------------------------------------------------
+
+    def reply_soon(self, requester: Peer, now: float) -> None:
+        """Tell one peer all claims of this node, after a random delay."""
+        self._requesters[requester.address] = None
+        if self._reply_at == math.inf:
+            reply_at = now + spread_s(self._peers) * self._context.rng.random()
+            self._reply_at = max(reply_at, self._replied_at + REPLY_PAUSE_S)
+
+    def run(self, now: float) -> None:
+        """Send the replies of :meth:`reply_soon` that are due."""
+        if now < self._reply_at:
+            return
+        for requester in self._requesters:
+            self._reply(requester, now)
+        self._requesters.clear()
+        self._reply_at = math.inf
+        self._replied_at = now
+
+    def _reply(self, requester: NodeIdentity, now: float) -> None:
+        """Send one peer what is left of each claim. The other nodes would not learn of a longer one."""
+        context = self._context
+        left = {index: self._left_s(block, now) for index, block in self._table.ours.items()}
+        indices = [index for index, left_s in left.items() if left_s > 0]
+
+        def encode(some: list[BlockIndex]) -> bytes:
+            return context.codec.update_claim([(index, left[index]) for index in some])
+
+        if not indices:
+            context.send_extension(requester, self._discovery.keepalive())
+        for data, _ in self._narrow.packets(indices, ENVELOPED_CLAIMS_PER_PACKET, encode, now):
+            context.multicast_to(requester, data, "updateclaim", durable=now < self._waits_until)
+
+    def _left_s(self, block: Block, now: float) -> int:
+        """Return the rest of a block's claim, rounded down to an odd number if the block is empty, else an even one."""
+        left_s = min(MAX_TIMEOUT_S, int(block.expires_at - now))
+        return left_s - (left_s + self._is_empty(block)) % 2
 
     def unicast_claims(self, blocks: Iterable[Block], peer: Peer, now: float) -> None:
         """Unicast this node's claims of ``blocks`` to a peer, since wireless links often lose multicasts."""

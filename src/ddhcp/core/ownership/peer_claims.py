@@ -14,7 +14,6 @@ from ...primitives.identifiers import LOW_HALF, BlockIndex, NodeIdentity
 from ...swarm import Claim, HeardClaim, Hearsay
 from ..compat.capabilities import has_subnets
 from ..identity.peer import Peer
-from ..membership.claim_sync import ClaimSync
 from ..membership.peer_activity import PeerActivity
 from ..membership.persisted_claims import PersistedClaims
 from ..records import StoredClaim
@@ -47,7 +46,6 @@ class PeerClaims(Component):
         self,
         state: State,
         activity: PeerActivity,
-        sync: ClaimSync,
         persisted_claims: PersistedClaims,
         arbitration: ClaimArbitration,
         announcer: Announcer,
@@ -58,7 +56,6 @@ class PeerClaims(Component):
     ) -> None:
         super().__init__(state)
         self._activity = activity
-        self._sync = sync
         self._persisted_claims = persisted_claims
         self._arbitration = arbitration
         self._announcer = announcer
@@ -247,7 +244,6 @@ class PeerClaims(Component):
         is_rival = before is BlockState.CLAIMED and block.owner_address != peer.address
         is_disputed = is_rival and not self._replica_sets.is_shared(block.index)
         if is_disputed and not self._orphans.is_missing(block, now):  # otherwise this is a regular takeover
-            self._sync.request_claims(now)
             self._relayed.on_rival(block, peer, now)
         self._table.enter_claim(block, peer.node_id, peer.address, claim.timeout_s, now, is_relayed=is_relayed)
         block.claim_count = 0

@@ -51,8 +51,10 @@ class RelayedClaims(Component):
             self._announcer.unicast_claims(self._table.ours.values(), peer, now)
         elif self._context.has(Safeguard.SYNC):
             has_claims = self._table.ours or not self._learning.is_running  # otherwise this node has just started too
-            self._sync.on_peer_request(now)
-            if has_claims:
+            self._sync.on_peer_request(peer, now)
+            if not self._sync.is_answered_to_all(peer, now):
+                self._announcer.reply_soon(peer, now)
+            elif has_claims:
                 self._announcer.refresh_soon(now)
             self._relay_silent_owners(peer, now)
 

@@ -143,6 +143,8 @@ class Channel:
         if self.received < message.number <= self.received + WINDOW:
             self._early[message.number] = message
         segments: list[Sync] = []
+        if not message.number and message.base == self.received + 1:  # renewals, which no later segment has overtaken
+            segments.append(message)
         while self.received + 1 in self._early:
             self.received += 1
             segments.append(self._early.pop(self.received))

@@ -13,6 +13,7 @@ from ..authority.losses import Losses
 from ..authority.standing import Standing
 from ..effects import SaveNode
 from ..records import StoredNode, StoredReplicaSet
+from ..state.blocks import TRANSIT_S
 from ..state.component import Component, State
 from ..state.lease import MAX_UINT32, SELF
 from ..state.ledger import Row
@@ -113,8 +114,13 @@ class DataLoss(Component):
         if (ends_at := self.lost_leases_end_at(replicas.index)) > now:
             return ends_at
         self._replica_sets.clear(replicas, SELF)
-        self._replica_sets.to_send[replicas.index] = None
+        if self.is_worth_clearing(replicas.index, own.lost_at, now):
+            self._replica_sets.to_send[replicas.index] = None
         return math.inf
+
+    def is_worth_clearing(self, index: BlockIndex, lost_at: float, now: float) -> bool:
+        """Return False for a loss in a mesh whose wait is about to end anyway. Partners also note losses elsewhere."""
+        return self._context.has_partner or now + TRANSIT_S < self._times.leases_end_at(None, index, lost_at)
 
     def recover(self, now: float, *, is_rolled_back: bool) -> None:
         """Rejoin all replica sets as a member that has lost its lease records."""

@@ -13,7 +13,7 @@ from typing import Final
 from ...primitives.identifiers import Address, BlockIndex, NodeIdentity
 from ...swarm.sync import IS_GONE, BlockSection, Sync
 from ..authority.partners import Partners
-from ..compat.capabilities import tells_terms
+from ..compat.capabilities import economises, tells_terms
 from ..identity.peer import Peer
 from ..membership.failure_detection import FailureDetector
 from ..state.blocks import TRANSIT_S
@@ -31,7 +31,11 @@ RETRY_DELAYS_S: Final[tuple[float, ...]] = (0.25, 0.25, 0.5, 0.5, 1.0, 1.0, 1.0,
 ATTEMPTS_AT_STOP: Final = 4  # leaves a stopping node the time to choose another replica
 MAX_FIRST_RETRY_S: Final = 2.5  # with slow disks; a failed partner is still detected within 15 s
 RETRANSMITTED: Final = 8  # segments per attempt
-MESH_PROBE_S: Final = 30.0  # between probes of an unreachable peer that is no partner
+FULL_ATTEMPTS: Final = 2  # after these the peer is probably gone, and only one segment is retransmitted
+GATHER_S: Final = 0.05  # in a mesh, what no client waits for is delayed this long, and shares a packet
+# Between probes of an unreachable peer that is no partner. Each costs three multicast neighbour solicitations.
+MIN_MESH_PROBE_S: Final = 30.0
+MAX_MESH_PROBE_S: Final = 300.0
 MAX_MESH_SILENCE_S: Final = 600.0  # such a peer is probed after a missed announcement, or after this long
 MIN_PROBE_GAP_S: Final = 1.0  # minimum interval between probes of an unreachable peer that still sends
 MAX_CHANNELS: Final = 2048
@@ -117,11 +121,21 @@ class Channels(Component):
         return bool(peer.partner_address) or bool(self._replica_sets.shared_with(peer.address))
 
     def update(self, peer: Peer, index: BlockIndex, now: float) -> Update:
-        """Queue a block's replication update for the next wake-up, so that a batch of requests shares packets."""
+        """Queue a block's replication update."""
         channel = self.to(peer, now)
         if not channel.updates and not peer.is_unreachable:
-            self._schedule(channel, now)
+            self._schedule(channel, self._soon(peer, now))
         return channel.update(index)
+
+    def _soon(self, peer: Peer, now: float) -> float:
+        return now + GATHER_S if economises(peer) else now
+
+    def send_now(self, peer: Peer, index: BlockIndex, address: Address, now: float) -> None:
+        """Queue a lease record for the next wake-up, so that a batch of requests shares packets."""
+        channel = self.to(peer, now)
+        channel.update(index).addresses[address] = None
+        if not peer.is_unreachable:
+            self._schedule(channel, now)
 
     def send_later(self, peer: Peer, address: Address, within_s: float, now: float) -> None:
         """Schedule the replication of a renewed lease."""
@@ -136,9 +150,13 @@ class Channels(Component):
         sets = self._replica_sets
         for index in sets.to_send | sets.to_compare:
             replicas = sets.get(index)
-            for peer in replicas.peers if replicas is not None else []:
-                update = self.update(peer, index, now)
-                update.asks = update.asks or index in sets.to_compare
+            if replicas is None:
+                continue
+            for peer in replicas.peers:
+                if index in sets.to_compare and peer.address in replicas.uncompared:
+                    self.update(peer, index, now).asks = True
+                elif index in sets.to_send:
+                    self.update(peer, index, now)
         sets.to_send.clear()
         sets.to_compare.clear()
 
@@ -259,7 +277,8 @@ class Channels(Component):
             self._resend(channel, now)
         elif channel.received and message.base > channel.received + WINDOW:  # the peer has noticed that itself
             self._context.internal_events.append(PeerChanged(peer))
-        self._schedule(channel, now)
+        may_delay_client = any(section.records and not section.answers for section in message.sections)
+        self._schedule(channel, now if may_delay_client else self._soon(peer, now))
         if channel.is_store_new(message.sequence) and self._partners.has_not_run_since_handover(
             peer, channel.restarted_at
         ):
@@ -322,7 +341,7 @@ class Channels(Component):
         while (address := self._due.pop(now)) is not None:
             channel = self._channels[address]
             if now >= channel.renewals_at:
-                self._queue_renewals(channel)
+                self._send_renewals(channel, now)
             if not channel.peer.is_unreachable:
                 self._send_updates(channel, now)
             if now >= self._timeout_at(channel):
@@ -330,6 +349,15 @@ class Channels(Component):
             if channel.owes_ack:
                 self._send(channel, 0, [], now)
             self._schedule(channel, min(self._timeout_at(channel), channel.renewals_at))
+
+    def _send_renewals(self, channel: Channel, now: float) -> None:
+        """Send the renewals that have waited. Safety does not depend on them, so a mesh spares the acknowledgement."""
+        is_idle = not channel.updates and not channel.in_flight and not channel.peer.is_unreachable
+        if is_idle and economises(channel.peer):
+            for sections in self._encoder.renewals(channel, now):
+                self._send(channel, 0, sections, now)
+            channel.renewed.clear()
+        self._queue_renewals(channel)
 
     def _queue_renewals(self, channel: Channel) -> None:
         for address in channel.renewed:
@@ -369,7 +397,8 @@ class Channels(Component):
         if not self.is_watched(peer):
             return math.inf
         if peer.is_unreachable:
-            return channel.sent_at + MESH_PROBE_S
+            doubled_s = 2 * (channel.sent_at - peer.failed_at)
+            return channel.sent_at + min(MAX_MESH_PROBE_S, max(MIN_MESH_PROBE_S, doubled_s))
         return max(peer.heard_at, channel.sent_at) + min(MAX_MESH_SILENCE_S, context.claim_lifetime_s / 3 + TRANSIT_S)
 
     def _on_timeout(self, channel: Channel, now: float) -> None:
@@ -380,7 +409,8 @@ class Channels(Component):
             channel.attempts += 1
             if channel.attempts >= (ATTEMPTS_AT_STOP if self._context.stopping else len(RETRY_DELAYS_S)):
                 self._set_unreachable(channel, now)
-        for offset in range(min(RETRANSMITTED, len(channel.in_flight))):
+        count = RETRANSMITTED if channel.attempts <= FULL_ATTEMPTS else 1
+        for offset in range(min(count, len(channel.in_flight))):
             self._send(channel, channel.base + offset, channel.in_flight[offset], now)
 
     def _send(self, channel: Channel, number: int, sections: list[BlockSection], now: float) -> None:

@@ -20,7 +20,9 @@ from ..state.replica_sets import DOWN, ReplicaSet
 from .lease_sync import Channels
 
 INVITE_AGAIN_S: Final = 300.0  # for a set that lacks members; a node may have refused only while it restarted
-REPLACE_AFTER_S: Final = 30.0  # a member that stopped is not replaced sooner, as it may only be restarting
+# A missing member may only be restarting, and each change of members makes all of them compare their records.
+RESTART_S: Final = 30.0
+MESH_REBOOT_S: Final = 300.0
 SMALLEST_SUBNET: Final = 4
 
 
@@ -97,8 +99,8 @@ class ReplicaSelector(Component):
             for peer in replicas.peers:
                 if peer.address not in chosen and self._leases.is_own(index) and not self._context.stopping:
                     self._channels.update(peer, index, now).may_leave = True
-        restarting = [peer.heard_at + REPLACE_AFTER_S for peer in wanted if self._may_be_restarting(peer, now)]
-        return min([retry_at, *restarting])
+        awaited = [self._awaited_until(replicas, peer) for peer in wanted if peer.is_unreachable]
+        return min([retry_at, *[at for at in awaited if at > now]])
 
     def _wanted(self, replicas: ReplicaSet, now: float) -> list[Peer]:
         """Return a block's ideal replica set: failover partners, present members, then the next on the hash ring."""
@@ -106,15 +108,15 @@ class ReplicaSelector(Component):
         count = context.config.replicas if context.is_replicated else 0
         if context.stopping and context.has(Safeguard.HANDOVER):
             count = max(count, 1)
-        present = [x for x in replicas.peers if not x.is_unreachable or self._may_be_restarting(x, now)]
+        present = [x for x in replicas.peers if not x.is_unreachable or now < self._awaited_until(replicas, x)]
         partners = [x for x in self._peers.partners.values() if self._is_partner_for(replicas, x, now)]
         partners.sort(key=lambda peer: not replicas.has_live(peer.address))
         partners.sort(key=lambda peer: _stands_by(peer, index) and not self._serves(peer, index))
         # An unreachable partner is a member too: it relies on the lead time when it declares this node down.
-        missing = [x for x in partners if x.is_unreachable and not self._may_be_restarting(x, now)]
+        missing = [x for x in partners if x.is_unreachable and now >= self._awaited_until(replicas, x)]
         chosen = {x.address: x for x in partners if x not in missing}
         for must_serve in (True, False):
-            chosen |= {x.address: x for x in present if not must_serve or self._serves(x, index)}
+            chosen |= {x.address: x for x in present if not must_serve or self._may_serve(x, index)}
             if len(chosen) < count:
                 chosen |= self._from_ring(replicas, count, now, must_serve=must_serve)
         return list(chosen.values())[:count] + missing[:count]
@@ -157,8 +159,16 @@ class ReplicaSelector(Component):
             peer.serves(Address(x)) for x in range(first, first + self._context.pool.block_size, SMALLEST_SUBNET)
         )
 
-    def _may_be_restarting(self, peer: Peer, now: float) -> bool:
-        return peer.has_left and now < peer.heard_at + REPLACE_AFTER_S and not self._context.stopping
+    def _may_serve(self, member: Peer, index: BlockIndex) -> bool:
+        """A node that has just started does not know its peers' subnets yet, and must replace no member for that."""
+        return member.served is None or self._serves(member, index)
+
+    def _awaited_until(self, replicas: ReplicaSet, missing: Peer) -> float:
+        """Return until when an unreachable member is not replaced. A mesh waits longer while a second copy runs."""
+        has_second_copy = not all(peer.is_unreachable for peer in replicas.peers)
+        if has_second_copy and not missing.partner_address:
+            return missing.failed_at + MESH_REBOOT_S
+        return missing.heard_at + RESTART_S if missing.has_left and not self._context.stopping else -math.inf
 
     def _add(self, replicas: ReplicaSet, peer: Peer) -> None:
         if not replicas.has_live(peer.address) and len(replicas.peers) + 1 < MAX_MEMBERS and self._channels.has_room():

@@ -70,6 +70,34 @@ class Encoder(Component):
             del channel.updates[index]
         return sections
 
+    def renewals(self, channel: Channel, now: float) -> list[list[BlockSection]]:
+        """Cut a channel's renewed leases into datagrams. The peer has all earlier changes, so no members are listed."""
+        segments: list[list[BlockSection]] = []
+        room = 0
+        for address in sorted(channel.renewed):
+            replicas = self._replica_sets.get(self._context.pool.index_of(address))
+            lease = self._leases.at(address)
+            if (
+                replicas is None
+                or not replicas.has_live(channel.peer.address)
+                or lease is None
+                or lease.state is not LEASED
+            ):
+                continue
+            record = self._record(address, channel.peer.address, now)
+            head = self._head(replicas, now)
+            head.members = []
+            if head.head_size() + record.size() > room:
+                segments.append([])
+                room = MAX_EXTENSION_TARGET - ENVELOPE_OVERHEAD
+            sections = segments[-1]
+            if not sections or sections[-1].first != head.first:
+                sections.append(head)
+                room -= head.head_size()
+            sections[-1].records.append(record)
+            room -= record.size()
+        return segments
+
     def _head(self, replicas: ReplicaSet, now: float) -> BlockSection:
         own, index = self._context.address, replicas.index
         members = [

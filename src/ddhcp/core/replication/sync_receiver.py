@@ -61,6 +61,8 @@ class SyncReceiver(Component):
             if any(rank > MAX_RANK for _, rank, _, _ in section.members):
                 self._context.count("swarm.drop.replica-refused")
                 continue
+            if not section.members and not self._has_set(index, section.epoch):
+                continue  # mere renewals cannot start a merge
             replicas = self._merge_set(index, section, peer, now)
             if replicas is None:
                 self._decline(index, section, peer, now)
@@ -68,6 +70,10 @@ class SyncReceiver(Component):
                 self._apply(replicas, section, peer, now)
             elif section.asks or section.records:
                 self._channels.update(peer, index, now)  # it learns that it is down, and rejoins
+
+    def _has_set(self, index: BlockIndex, epoch: int) -> bool:
+        replicas = self._replica_sets.get(index)
+        return replicas is not None and replicas.epoch == epoch
 
     def _decline(self, index: BlockIndex, section: BlockSection, peer: Peer, now: float) -> None:
         """Tell a peer that this node is not in its replica set. The block's owner sends the superseding set instead."""
@@ -212,19 +218,24 @@ class SyncReceiver(Component):
             update.answers = section.asks
             if section.digest != self._encoder.digest(index):
                 update.addresses.update(dict.fromkeys(self._leases.recorded(index)))
-            elif not replicas.has_active(peer.address):
+            elif peer.address in replicas.newcomers and not replicas.has_active(peer.address):
                 update.addresses.update(dict.fromkeys(self._renewed_without(replicas, peer)))
         if section.answers:
             if section.answers == replicas.round:
                 self._on_compared(replicas, peer, section.flags, now)
             self._replica_sets.note_intact(replicas, peer.address, bool(section.flags & wire.IS_INTACT))
             self._replica_sets.note_compared(replicas, peer.address, section.answers)
-        member = replicas.members[peer.address]
-        is_awaited = member.lost_at is not None and not member.is_cleared and peer.address not in replicas.uncompared
-        if is_awaited and section.flags & wire.HAS_OWN_GRANTS:  # the wait ends with the answer
-            self._replica_sets.compare(replicas)
+        if section.flags & wire.HAS_OWN_GRANTS and self._awaits_grants_of(replicas, peer, now):
+            self._replica_sets.compare(replicas)  # the wait ends with the answer
         if section.flags & wire.MAY_LEAVE and self._may_leave(replicas):
             self._leave(replicas, now)
+
+    def _awaits_grants_of(self, replicas: ReplicaSet, peer: Peer, now: float) -> bool:
+        """Return whether a further comparison with a member would end the wait that followed its loss."""
+        member = replicas.members[peer.address]
+        if member.lost_at is None or member.is_cleared or peer.address in replicas.uncompared:
+            return False
+        return self._data_loss.is_worth_clearing(replicas.index, member.lost_at, now)
 
     def _renewed_without(self, replicas: ReplicaSet, peer: Peer) -> list[Address]:
         """Return the addresses that were renewed while a rejoining member was down. The digest does not show them."""

@@ -45,9 +45,8 @@ class ClientDirectory(Component):
         self._first_requesters: OrderedDict[tuple[ScopeNumber, bytes], NodeIdentity] = OrderedDict()
         # By MAC: the registrar that already knows from a query that this node serves the client.
         self._informed: OrderedDict[bytes, NodeIdentity] = OrderedDict()
-        # By leased address: the version of the hash ring and of the record when it was registered, and how often.
-        self._sent: OrderedDict[Address, tuple[int, int]] = OrderedDict()
-        self._restarts = 0  # peer restarts seen
+        # By leased address and a registrar's incarnation: the generation that was registered there, and how often.
+        self._sent: OrderedDict[tuple[Address, bytes], tuple[int, int]] = OrderedDict()
         self._started: set[NodeIdentity] = set()  # nodes with an empty directory, for the next pass over the own blocks
         self._refilled: set[NodeIdentity] = set()  # those of the current pass
         self._blocks_left: list[BlockIndex] = []
@@ -118,7 +117,6 @@ class ClientDirectory(Component):
 
     def on_peer_started(self, peer: Peer, now: float) -> None:
         """Schedule the registration of running leases with a peer whose part of the client directory is empty."""
-        self._restarts += 1
         if self._leases.leased_count and self.is_needed() and self._context.has(Safeguard.REGISTRARS):
             self._started |= {peer.address, self._context.address}
             self._refill_at = min(self._refill_at, now + REFILL_GAP_S)
@@ -143,17 +141,18 @@ class ClientDirectory(Component):
         self._refill_at = now + REFILL_GAP_S if self._blocks_left or self._started else math.inf
 
     def _register_lease(self, lease: Lease, now: float) -> None:
-        version = self._placement.version + self._restarts + self._leases.generation(lease.address)
-        sent_version, count = self._sent.get(lease.address, (version, 0))
-        if sent_version != version or lease.since == now:
-            count = 0
-        if count >= REGISTRATIONS:
-            return
-        remember(self._sent, lease.address, (version, count + 1), MAX_REGISTERED)
+        generation = self._leases.generation(lease.address)
         informed = self._informed.pop(lease.chaddr, b"")
         for registrar in self.of(lease.chaddr, now):
-            if registrar != informed:
-                self._send(lease, registrar)
+            peer = self._peers.get(registrar)
+            key = (lease.address, b"" if peer is None else peer.incarnation)
+            sent_generation, count = self._sent.get(key, (generation, 0))
+            if sent_generation != generation or lease.since == now:
+                count = 0
+            if count < REGISTRATIONS:
+                remember(self._sent, key, (generation, count + 1), REGISTRARS * MAX_REGISTERED)
+                if registrar != informed:
+                    self._send(lease, registrar)
 
     def _send(self, lease: Lease, registrar: NodeIdentity) -> None:
         if registrar == self._context.address:

@@ -15,6 +15,7 @@ from ...swarm import (
     ServedLink,
     SwarmCodec,
 )
+from ...swarm.identity import FOR_ALL, put_in_envelope
 from ..address_set import AddressSet
 from ..compat.classic import CLASSIC_COUNTERS
 from ..config import NEVER, NodeConfig
@@ -278,6 +279,13 @@ class Context:
             sealed = self.authenticator.wrap_multicast(data)[0]
             for locator in locators:
                 self._send(self.transport.wrap(sealed, locator, is_multicast=True), locator, durable, None)
+
+    def multicast_to(self, destination: NodeIdentity, data: bytes, kind: str, durable: bool = False) -> None:
+        """Send a message to one peer in an envelope, which makes that peer handle it as a multicast."""
+        if self.has_carrier and not self.is_muted:
+            self.count(f"direct.send_{kind}")
+            datagram = put_in_envelope(self.authenticator.wrap_multicast(data)[0], self.address, FOR_ALL)
+            self._send(datagram, self.transport.locator(destination), durable, None)
 
     def unicast(
         self, data: bytes, destination: NodeIdentity, kind: str, durable: bool = False, binding: Address | None = None

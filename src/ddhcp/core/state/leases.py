@@ -51,7 +51,8 @@ class LeaseTable(FreeAddresses):
     def __init__(self, plan: AddressPlan) -> None:
         super().__init__(plan)
         self._size = 0
-        self.usage_version = 0  # changes whenever own_in_scope() may have
+        self.usage_version = 0  # changes whenever a binding changes own_in_scope()
+        self.block_moves = 0  # counts the blocks that this node has begun or ceased to announce
         self.strays_version = 0  # changes whenever a binding does whose slot is in no pool
         # MACs of established clients whose address was reassigned.
         self._former: OrderedDict[bytes, None] = OrderedDict()
@@ -135,9 +136,12 @@ class LeaseTable(FreeAddresses):
         block = self._blocks[index]
         (self.own_indices if block.is_own else self.replica_indices).remove(index)
         (self.own_indices if is_own else self.replica_indices).add(index)
+        usage_version = self.usage_version
         self._tally_block(block, -1)
         block.is_own = is_own
         self._tally_block(block, 1)
+        self.usage_version = usage_version
+        self.block_moves += 1
 
     def set_founder(self, index: BlockIndex, founder: NodeIdentity) -> None:
         """Let the node ``founder`` assign those addresses of a block that have no lease record."""

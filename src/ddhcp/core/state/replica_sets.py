@@ -454,6 +454,12 @@ class ReplicaSets:
         replicas.uncompared = [peer.address for peer in replicas.peers]
         self.to_compare[replicas.index] = self.to_review[replicas.index] = None
 
+    def compare_with(self, replicas: ReplicaSet, node: NodeIdentity) -> None:
+        """Begin a comparison with a member that is back. What the others have answered stays valid."""
+        unanswered = [other for other in replicas.uncompared if other != node]
+        self.restart_agreement(replicas)
+        replicas.uncompared = [*unanswered, node]
+
     def resynchronise(self, replicas: ReplicaSet, now: float) -> None:
         """Stop allocating until the records have been compared with those of all reachable replica set members."""
         if replicas.peers:
