@@ -303,7 +303,7 @@ class Components(State):
             Step(ownership.refresh),
         )  # fmt: skip
         while_running = self._while_running = Schedule(
-            lambda: not context.stopping, self.identity, self.absences, roster, ack_gate, detector,
+            lambda: not context.stopping, self.other_sizes, self.identity, self.absences, roster, ack_gate, detector,
             balancer, discovery, self.subnet_exchange, self.usage,
             self.foreign_servers, self.rivals, self.first_contact,
             directory, lookup.pending, borrowing.pending, release_forwarding.pending, self.persisted_peers,

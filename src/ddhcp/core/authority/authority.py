@@ -78,6 +78,8 @@ class Authority(Component):
         # A member of version 0.4 takes the block for another pool's, and would lease its addresses again.
         if self._narrow.is_left_to_them(index, now):
             return states.RIVAL_CLAIM
+        if self._other_sizes.is_left_to_them(index):
+            return states.RIVAL_CLAIM
         # Nodes outside the set stay out of the block only while a member's claim runs.
         block = self._table.get(index)
         if block is not None and (block.state is BlockState.OURS or block.state is BlockState.CLAIMED):

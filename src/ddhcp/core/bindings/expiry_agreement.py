@@ -87,6 +87,7 @@ class ExpiryAgreement(Component):
         if replicas.peers:
             self._context.count_for(lease.address, "leases_reclaimed")
         self._publisher.publish(lease.address, REASSIGN, now)
+        self._silences.review_address(lease.address, replicas, now)
         self._context.internal_events.append(AddressesFree())
         if not replicas.has_live(self._leases.allocator(lease.address)) or not self._leases.is_own(replicas.index):
             self._replica_sets.to_review[replicas.index] = None

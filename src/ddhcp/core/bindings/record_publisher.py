@@ -16,12 +16,11 @@ from ..replication.data_loss import DataLoss
 from ..replication.lease_sync import Channels
 from ..state.client_log import lease_fields
 from ..state.component import Component, State
-from ..state.lease import LEASED, SELF, Lease
+from ..state.lease import LEASED, SELF, TAKE_OVER, Lease
 
-# Steps by which a generation grows. Of concurrent changes the larger step wins.
+# Steps by which a generation grows, beside ``TAKE_OVER``. Of concurrent changes the larger step wins.
 REAFFIRM: Final = 1  # the same client; voids agreements to end the binding
 REASSIGN: Final = 2  # another client, no client, or another allocator
-TAKE_OVER: Final = 1024  # outranks what a member did unseen before it was declared down
 
 # Safety does not depend on replicated renewals, so they are batched for this fraction of the lease, within bounds.
 RENEWAL_DELAY: Final = 1 / 20
@@ -96,6 +95,7 @@ class Publisher(Component):
         require(self._leases.binding(address) is None, "only a free address is taken over")
         self._leases.mark_for_probe(address)
         self.publish(address, TAKE_OVER, now, SELF)
+        self._silences.review_address(address, self._replica_sets.at(address), now)
 
     def report_end(self, lease: Lease, how: str = "") -> None:
         """Run the release hook for a running lease that this node granted or announces, and log ``how`` it ended."""

@@ -1,8 +1,9 @@
-"""Translate the messages of nodes that have another home prefix (``-N``) but the same address block size.
+"""Translate the messages of nodes that have another home prefix (``-N``) or another block size.
 
 Block indices are relative to the prefix in the message header. A node since version 0.3 is a full peer once its
 indices are rebased. Of classic and older nodes only claims and inquiries are accepted, which keeps both sides out of
-each other's blocks while ``network`` is changed node by node.
+each other's blocks while ``network`` is changed node by node. A node with another block size is never a peer; see
+``state/other_sizes.py``.
 """
 
 from __future__ import annotations
@@ -11,7 +12,7 @@ from collections import OrderedDict
 from dataclasses import replace
 from typing import Final
 
-from ...primitives.identifiers import BlockIndex, NodeIdentity
+from ...primitives.identifiers import Address, BlockIndex, NodeIdentity
 from ...swarm import (
     Claim,
     DecodeError,
@@ -29,10 +30,13 @@ from ..compat.capabilities import announces_subnets, has_subnets
 from ..identity.peer import MAX_PEERS, Peer
 from ..pool import Pool, PoolError
 from ..state.component import Component
-from ..state.limits import remember
+from ..state.limits import RateLimiter, remember
 from ..wiring import Components
 from .unauthenticated_peers import UnauthenticatedPeers
 
+# Announcements for nodes with another block size, which may ask without end.
+ANSWER_BURST: Final = 4
+ANSWER_INTERVAL_S: Final = 60.0
 _NO_BLOCK: Final = BlockIndex(0xFFFFFFFF)
 
 
@@ -44,9 +48,11 @@ class PoolMigration(Component):
         self._peer_log = components.peer_log
         self._discovery = components.discovery
         self._activity = components.activity
+        self._announcer = components.announcer
         self._relayed = components.relayed
         self._peer_claims = components.peer_claims
         self._unauthenticated = unauthenticated
+        self._answers = RateLimiter(1 / ANSWER_INTERVAL_S, ANSWER_BURST)
         self._foreign_peers: OrderedDict[NodeIdentity, Peer] = OrderedDict()
 
     def receive(
@@ -68,9 +74,41 @@ class PoolMigration(Component):
                 return header.node_id, _rebase_classic(message, home, pool), home
             if is_multicast:
                 self._on_foreign_peer(_rebase_classic(message, home, pool), source, header.node_id, now)
+        elif is_multicast:
+            self._on_other_size(message, home, source, now)
         if is_multicast:
             self._peer_log.on_foreign_swarm(home, now)
         return None
+
+    def _on_other_size(self, message: Message, theirs: Pool, source: NodeIdentity, now: float) -> None:
+        """Record the claims of a node with another block size, and tell it this node's if it asks or wants one."""
+        if isinstance(message, UpdateClaim):
+            for claim in message.claims:
+                if claim.timeout_s and (indices := self._overlapping(claim.index, theirs)):
+                    self._other_sizes.note_claim(indices, claim.timeout_s, now)
+                    self._other_sizes.note_node(source, now)
+        elif self._owns_block_in(theirs):  # a node that finds no free block announces nothing
+            self._other_sizes.note_node(source, now)
+        if isinstance(message, Inquire) and self._is_asked(message, theirs) and self._answers.allows(0, now):
+            self._announcer.refresh_soon(now)
+
+    def _owns_block_in(self, theirs: Pool) -> bool:
+        return any(self._context.pool.first_address(index) in theirs for index in self._table.ours)
+
+    def _is_asked(self, inquiry: Inquire, theirs: Pool) -> bool:
+        ours = self._table.ours
+        if not inquiry.indices:
+            return self._owns_block_in(theirs)
+        return any(index in ours for wanted in inquiry.indices for index in self._overlapping(wanted, theirs))
+
+    def _overlapping(self, index: BlockIndex, theirs: Pool) -> list[BlockIndex]:
+        """Return the blocks of this node's ranges that share addresses with a block of another size."""
+        if not theirs.is_index(index):
+            return []
+        pool = self._context.pool
+        first = theirs.first_address(index)
+        indices = [pool.index_of(Address(x)) for x in range(first, first + theirs.block_size, pool.block_size)]
+        return [each for each in indices if pool.has_block(each) and self._leases.plan.dynamic_addresses(each)]
 
     def _is_full_peer(self, message: Message, source: NodeIdentity) -> bool:
         if isinstance(message, Extension) and message.command == HELLO:

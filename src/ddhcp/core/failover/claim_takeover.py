@@ -37,6 +37,7 @@ class ClaimTakeover(Component):
         self._own_blocks = own_blocks
         self._channels = channels
         self._unannounced: list[Block] = []
+        self._may_be_contested = False  # one of them was taken from a node that may still run
 
     def abandoned_at(self, replicas: ReplicaSet, now: float) -> float:
         """Return from when this node need not store a block: no replica announces it, and no lease in it runs."""
@@ -108,7 +109,10 @@ class ClaimTakeover(Component):
             return quiet_at
         if not self._claimer.claims.may_take_over(block, now):
             return now + TRANSFER_POLL_S
-        self._log(block, now, has_failed=former is not None and former.is_unreachable and not former.has_left)
+        has_failed = former is not None and former.is_unreachable and not former.has_left
+        self._may_be_contested = self._may_be_contested or has_failed
+        self._log(block, now, has_failed=has_failed)
+        self._silences.note_lost_claim(block, now)
         self._own_blocks.take_over(block.index, now)
         self._unannounced.append(block)
         return math.inf
@@ -127,4 +131,6 @@ class ClaimTakeover(Component):
         if self._unannounced:
             taken, self._unannounced = self._unannounced, []
             self._announcer.announce(taken, now)
-            self._announcer.refresh_soon(now)
+            if self._may_be_contested or self._context.has_partner:  # a mesh is spared the repetition at a reboot
+                self._announcer.refresh_soon(now)
+            self._may_be_contested = False

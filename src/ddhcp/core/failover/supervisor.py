@@ -188,6 +188,7 @@ class Supervisor(Component):
         return min(due)
 
     def _review_allocation(self, replicas: ReplicaSet, now: float) -> float:
+        self._silences.review(replicas, now)
         state = self._authority.review(replicas.index, now)
         due = [self._authority.ends_at(replicas.index, now)]
         if not state.is_allocating and state is not HELD:

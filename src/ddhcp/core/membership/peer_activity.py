@@ -28,6 +28,8 @@ class PeerActivity(Component):
 
     def on_message(self, source: NodeIdentity, node_id: bytes, home: Pool | None, received_at: float) -> Peer:
         """Record a message and return its sender. ``home``: the sender's ``-N`` prefix, if it is not this node's."""
+        if self._other_sizes.nodes:
+            self._other_sizes.forget(source)
         known = self._peers.get(source)
         if known is not None and not known.partner_address and not Peers.is_alive(known, received_at):
             self._replica_sets.review_incomplete()  # it was passed over while it was silent

@@ -27,6 +27,7 @@ class Placement(Component):
         self._shift = RING_BITS + 1 - self._context.pool.home_blocks.bit_length()
         self._ring = HashRing()
         self._ddhcp_nodes = HashRing()  # the ring without classic nodes
+        self._all_known = HashRing()  # the ring with the ddhcp nodes that have left it through silence
         self._shared_by: NodeIdentity | None = None  # this node's address when the ring was built
 
     def refresh(self, now: float) -> None:
@@ -37,11 +38,15 @@ class Placement(Component):
             ddhcp_nodes = (peer.address for peer in sharing if Peers.may_be_ddhcp(peer, now))
             self._ring = HashRing([self._shared_by, *(peer.address for peer in sharing)])
             self._ddhcp_nodes = HashRing([self._shared_by, *ddhcp_nodes])
+            self._all_known = HashRing(
+                [self._shared_by, *[x.address for x in self._peers if Peers.may_be_ddhcp(x, now)]]
+            )
         for peer in (*self._peers.take_ring_joiners(), *self._peers.take_identified()):
             if peer.has_share and peer.address not in self._ring:
                 self._ring.add(peer.address)
             if peer.has_share and Peers.may_be_ddhcp(peer, now):
                 self._ddhcp_nodes.add(peer.address)
+                self._all_known.add(peer.address)
 
     def first_before(
         self, place: int, count: int, is_eligible: Callable[[NodeIdentity], bool], now: float
@@ -106,6 +111,10 @@ class Placement(Component):
             return False  # that peer still divides the subnet without this node
         sharers = self._among_sharers(index, lambda address: True)
         return self._ring.before(self._place(index), 1, sharers) == (self._shared_by,)
+
+    def first_sharer(self, index: BlockIndex) -> NodeIdentity:
+        """Return the node in whose share a block would be if no node had fallen silent."""
+        return self._all_known.before(self._place(index), 1, self._among_sharers(index, lambda address: True))[0]
 
     def was_share_of(self, unmet: list[NodeIdentity], index: BlockIndex) -> bool:
         """Return whether a block was in the share of one of these nodes before this node joined their peers."""

@@ -313,6 +313,9 @@ class Rivals(Component):
                         address_text(source), each.cause, NO_ADDRESS, each.cause != "no-key-there", each.has_claimed
                     )
                 )
+        if "block-size" not in causes:
+            others = list(self._other_sizes.nodes)[:MAX_RIVALS]
+            found += [RivalView(address_text(node), "block-size", NO_ADDRESS, True) for node in sorted(others)]
         return found
 
     def _overlaps_ranges(self, first: int, last: int) -> bool:

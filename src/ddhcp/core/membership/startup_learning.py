@@ -93,6 +93,8 @@ class Learning(Component):
     def _check(self, now: float) -> bool:
         """Return whether the node knows enough, and otherwise ask for what it lacks."""
         self._check_at = now + QUIET_S
+        if self._other_sizes.yields:
+            return False  # classic and older nodes of another block size answer no request
         if self._peers:
             self._met_at = min(self._met_at, now - QUIET_S)
         before, self._known = self._known, (len(self._peers), len(self._table.known))

@@ -2,6 +2,7 @@
 
 In order of preference: this node's former blocks, whose clients it remembers; never used blocks of its own share;
 other never used blocks; the blocks that have been free for longest. Blocks whose arbiters are unreachable are skipped.
+Those that a silent node may be using come last (``state/silences.py``).
 """
 
 from __future__ import annotations
@@ -21,8 +22,10 @@ from ..membership.startup_learning import LISTENED_S, Learning
 from ..safeguards import Safeguard
 from ..state.blocks import Block, BlockEvent, BlockState
 from ..state.component import Component, State
-from ..state.internal_events import NoBlockToClaim
+from ..state.internal_events import AddressesFree, NoBlockToClaim
 from ..state.limits import remember
+from ..state.silences import SILENT_SHARE
+from ..state.subnet_leases import TRUSTED
 from ..state.timers import Timers
 from .claim_arbitration import ClaimArbitration
 from .claims import Claims
@@ -62,6 +65,7 @@ class BlockClaimer(Component):
         self.supply = SpareAddresses(state)
         self._supplies = {0: self.supply}
         self._retries: Timers[ScopeNumber] = Timers()  # by scope
+        self._patience: Timers[ScopeNumber] = Timers()  # by scope: when to check that a safer block is still coming
         self._former: OrderedDict[BlockIndex, None] = OrderedDict()  # the most recent last
         self._not_before = -math.inf  # the link is not expected to work earlier
         self._expedited_at = -math.inf
@@ -69,13 +73,15 @@ class BlockClaimer(Component):
 
     def deadline(self) -> float:
         """Return when to look for free blocks again, infinity if never."""
-        return self._retries.next_at()
+        return min(self._retries.next_at(), self._patience.next_at())
 
     def run(self, now: float) -> None:
         """Retry the claims for scopes that were short of blocks."""
         while (scope := self._retries.pop(now)) is not None:
             if scope < self._leases.plan.scope_count:
                 self.ensure_supply(now, scope)
+        while self._patience.pop(now) is not None:
+            self._context.internal_events.append(AddressesFree())
 
     # --- demand -------------------------------------------------------------------------------------
 
@@ -88,7 +94,7 @@ class BlockClaimer(Component):
 
     def want(self, index: BlockIndex, now: float) -> None:
         """Begin claiming address block ``index``, which a client needs, if it is free."""
-        is_free = self._table.state(index) is BlockState.FREE and not self._narrow.is_left_to_them(index, now)
+        is_free = self._table.state(index) is BlockState.FREE and not self._arbitration.is_off_limits(index, now)
         if is_free and all(self._may_claim(scope, now) for scope in self._leases.plan.scopes_in(index) or [HOME_SCOPE]):
             self._claim_free([index], now)
 
@@ -107,13 +113,18 @@ class BlockClaimer(Component):
 
     def ensure_supply(self, now: float, scope: ScopeNumber = HOME_SCOPE) -> None:
         """Claim blocks if a scope has too few free addresses for spares and expected clients."""
-        waiting = self._demand.in_scope(scope)
+        self._supply(scope, self._demand.in_scope(scope), now)
+
+    def _supply(self, scope: ScopeNumber, waiting: int, now: float) -> None:
         has_clients = scope > 0 or (self._context.config.serves_clients and (self._demand.is_at_home or waiting > 0))
         if not has_clients or not self._may_claim(scope, now):
             return
         supply = self._supply_of(scope)
         if wanted := supply.missing_blocks(waiting, now):
             chosen = self.choose(wanted, now, scope)
+            oldest = self._leases.oldest_doubt(scope)
+            if oldest is not None and self._leases.free_in_scope(scope) >= supply.needed(waiting, now):
+                chosen = [index for index in chosen if self._doubt(index, now) < oldest]
             supply.note_begun(len(chosen), wanted, waiting, now)
             self._claim_free(chosen, now)
             if scope:
@@ -133,6 +144,19 @@ class BlockClaimer(Component):
         retry_at = min(supply.retry_at, now + RESCAN_AFTER_S) if scope and waiting else supply.retry_at
         if retry_at < self._retries.at(scope) and (waiting or scope not in self._demand.full):
             self._retries.set(scope, retry_at)
+
+    def awaits_safer_block(self, scope: ScopeNumber, now: float) -> bool:
+        """Return whether new clients should wait for a claim, because this node has only doubted addresses left."""
+        oldest = self._leases.oldest_doubt(scope)
+        if oldest is None or self._leases.trusted_in_scope(scope):
+            return False
+        self._supply(scope, max(1, self._demand.in_scope(scope)), now)
+        for block in self._table.claiming.values():
+            is_useful = block.was_free and self._leases.plan.is_useful(block.index, scope)
+            if is_useful and self._doubt(block.index, now) < oldest and not self.supply.keeps_failing(now):
+                self._patience.set(scope, min(self._patience.at(scope), now + RESCAN_AFTER_S))
+                return True
+        return False
 
     def _supply_of(self, scope: ScopeNumber) -> SpareAddresses:
         if self._plan is not self._leases.plan:  # scopes may have been renumbered
@@ -169,14 +193,23 @@ class BlockClaimer(Component):
     def choose(self, wanted: int, now: float, scope: ScopeNumber = HOME_SCOPE) -> list[BlockIndex]:
         """Return up to ``wanted`` FREE blocks of a scope, the best first."""
         self._placement.refresh(now)
-        chosen: dict[BlockIndex, None] = {}
+        doubts: dict[BlockIndex, float] = {}
+        trusted = 0
         for index in self._candidates(scope, CANDIDATES * (wanted + 3), now):
-            if len(chosen) == wanted:
+            if trusted == wanted:
                 break
             is_free = self._table.state(index) is BlockState.FREE and self._leases.plan.is_useful(index, scope)
-            if is_free and index not in chosen and self._arbitration.may_choose(index, now):
-                chosen[index] = None
-        return list(chosen)
+            if is_free and index not in doubts and self._arbitration.may_choose(index, now):
+                doubts[index] = self._doubt(index, now)
+                trusted += doubts[index] == TRUSTED
+        return sorted(doubts, key=doubts.__getitem__)[:wanted]
+
+    def _doubt(self, index: BlockIndex, now: float) -> float:
+        """Return a free block's place in the order of allocation."""
+        since = self._silences.of_block(index, now)
+        if since == TRUSTED and self._silences.of_node(self._placement.first_sharer(index), now) != TRUSTED:
+            return SILENT_SHARE
+        return since
 
     def _candidates(self, scope: ScopeNumber, count: int, now: float) -> Iterator[BlockIndex]:
         """Yield candidate address blocks to claim, the best first. Some are repeated, taken or outside the scope."""

@@ -144,9 +144,13 @@ class ClaimArbitration(Component):
 
     # --- requesting consent -----------------------------------------------------------------------
 
+    def is_off_limits(self, index: BlockIndex, now: float) -> bool:
+        """Return whether a block that looks free is left to nodes that would not understand this node's claim."""
+        return self._narrow.is_left_to_them(index, now) or self._other_sizes.is_left_to_them(index)
+
     def may_choose(self, index: BlockIndex, now: float) -> bool:
         """Return whether a claim of a free address block is likely to get the required consent."""
-        if self._narrow.is_left_to_them(index, now):
+        if self.is_off_limits(index, now):
             return False
         if not self._requires_consent:
             return True
@@ -240,6 +244,8 @@ class ClaimArbitration(Component):
     def have_consented(self, block: Block, now: float) -> bool:
         """Return whether a block claim has the required consent. An orphaned block gets it after its adoption."""
         if block.was_free and self._waits_for_unmet(block.index, now):  # the last arbiter has stopped during the claim
+            return False
+        if block.was_free and self._other_sizes.is_left_to_them(block.index):
             return False
         is_adopted = not block.was_free and not block.is_forfeited
         return is_adopted or not (self.missing_consents(block, now) or self.has_granted(block.index, now))

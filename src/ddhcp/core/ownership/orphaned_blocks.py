@@ -129,6 +129,7 @@ class Orphans(Component):
                     self._table.set_expiry(block, min(active_until, now + self._context.config.block_timeout_s))
                     return
                 block.orphan_until = active_until
+        self._silences.note_lost_claim(block, now)
         if block.orphan_until <= now:
             self._table.apply(block.index, BlockEvent.TIMED_OUT)
             return

@@ -242,6 +242,8 @@ class PeerClaims(Component):
         if self._leases.is_own(block.index):
             self._own_blocks.lose(block, peer, now, was_owned=before is BlockState.OURS)
         is_rival = before is BlockState.CLAIMED and block.owner_address != peer.address
+        if is_rival:
+            self._silences.note_lost_claim(block, now)
         is_disputed = is_rival and not self._replica_sets.is_shared(block.index)
         if is_disputed and not self._orphans.is_missing(block, now):  # otherwise this is a regular takeover
             self._relayed.on_rival(block, peer, now)

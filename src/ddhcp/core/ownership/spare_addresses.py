@@ -8,7 +8,7 @@ from typing import Final
 from ...primitives.identifiers import HOME_SCOPE, ScopeNumber
 from ..state.component import Component, State
 from ..state.demand import BurstDetector, DecayingCount
-from .claim_arbitration import is_late
+from .claim_arbitration import CONSENT_WITHIN_S, is_late
 
 MAX_CLAIMING: Final = 255  # blocks inquired at a time for new clients: as many as one INQUIRE names
 FORECAST_SHARE: Final = 1 / 8  # the fraction of a scope (at least one block) that is claimed for forecast demand
@@ -45,8 +45,7 @@ class SpareAddresses(Component):
 
     def is_lan(self) -> bool:
         """Return whether this node's only peers, if any, are its reachable partners."""
-        peers = self._peers
-        return len(peers) == len(peers.partners) and not any(peer.is_unreachable for peer in peers.partners.values())
+        return self._peers.are_all_reachable_partners()
 
     def is_lan_burst(self, now: float) -> bool:
         """Return whether clients arrive in a burst at a node on a LAN."""
@@ -69,7 +68,7 @@ class SpareAddresses(Component):
 
     def missing_blocks(self, waiting: int, now: float) -> int:
         """Return how many address blocks to begin claiming now."""
-        missing = self.needed(waiting, now) - self._leases.free_in_scope(self._scope)
+        missing = self.needed(waiting, now) - self._leases.trusted_in_scope(self._scope)
         self.retry_at = math.inf
         if missing <= 0:
             return 0
@@ -116,6 +115,10 @@ class SpareAddresses(Component):
     def _next_try_at(self, waiting: int) -> float:
         at = max(self._not_before, self._round_at + (LAN_BATCH_S if waiting and self.is_lan() else BATCH_S))
         return at if waiting else max(at, self._spares_not_before)
+
+    def keeps_failing(self, now: float) -> bool:
+        """Return whether several claims have failed, the last one a moment ago, so that clients cannot count on one."""
+        return self._failures > 0 and now < self._failed_at + 2 * CONSENT_WITHIN_S
 
     def note_failed_claim(self, now: float) -> None:
         """Back off exponentially after a failed or lost block claim. Claims for waiting clients are exempt."""

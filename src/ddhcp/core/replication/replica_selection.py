@@ -92,6 +92,8 @@ class ReplicaSelector(Component):
             if retry_at <= now:
                 self._replica_sets.reconsider_refusals(replicas)
                 wanted, retry_at = self._wanted(replicas, now), math.inf
+        if len(wanted) < self._context.config.replicas and self._invitation_failed_at(replicas, now) > -math.inf:
+            retry_at = min(retry_at, now + RESTART_S)
         for peer in wanted:
             self._add(replicas, peer)
         chosen = [peer.address for peer in wanted]
@@ -123,10 +125,11 @@ class ReplicaSelector(Component):
 
     def _from_ring(self, replicas: ReplicaSet, count: int, now: float, *, must_serve: bool) -> dict[NodeIdentity, Peer]:
         found: dict[NodeIdentity, Peer] = {}
+        heard_since = self._invitation_failed_at(replicas, now)
 
         def takes(address: NodeIdentity) -> bool:
             peer = self._peers.get(address)
-            if peer is None or peer.is_unreachable or not Peers.is_alive(peer, now):
+            if peer is None or peer.is_unreachable or not Peers.is_alive(peer, now) or peer.heard_at < heard_since:
                 return False
             if self._may_join(replicas, peer) and (not must_serve or self._serves(peer, replicas.index)):
                 found[address] = peer
@@ -134,6 +137,14 @@ class ReplicaSelector(Component):
 
         self._placement.replica_candidates(replicas.index, count, takes, now)
         return found
+
+    def _invitation_failed_at(self, replicas: ReplicaSet, now: float) -> float:
+        """Return when an invited node lately failed to answer. Only nodes that were heard since are invited next.
+
+        Otherwise an island would invite the whole mainland, one node after the other.
+        """
+        failed = [x.failed_at for x in replicas.peers if x.is_unreachable and x.address in replicas.newcomers]
+        return max([at for at in failed if now < at + MESH_REBOOT_S], default=-math.inf)
 
     def _is_partner_for(self, replicas: ReplicaSet, peer: Peer, now: float) -> bool:
         if self._detector.down_at(peer, self._times.lease_s(replicas.index)) <= now:

@@ -17,13 +17,14 @@ class BlockLeases:
     ``free``: the addresses that this node may allocate, least recently used first; ``free_elsewhere``: those of other
     nodes, with their allocators. ``subnet``: None if the block spans several scopes.
 
+    ``doubts``: the addresses that a silent node may have leased, with the beginning of its silence.
     ``known_to``: a set that was found to contain all of ``free``, so that a search for others skips the block.
     ``is_own``: this node announces the block. ``is_open``: its free addresses are counted and offered; this
     follows the block's state in ``authority/``.
     """
 
     __slots__ = (
-        "allocators", "bindings", "first", "free", "free_elsewhere", "generations", "index", "is_open",
+        "allocators", "bindings", "doubts", "first", "free", "free_elsewhere", "generations", "index", "is_open",
         "is_own", "known_to", "last", "leased", "offered", "subnet", "taken",
     )  # fmt: skip
 
@@ -36,6 +37,7 @@ class BlockLeases:
         self.allocators = [founder] * size
         self.free: dict[Address, None] = {}
         self.free_elsewhere: dict[Address, NodeIdentity] = {}
+        self.doubts: dict[Address, float] = {}
         self.known_to: set[Address] | None = None
         self.subnet: SubnetLeases | None = None
         self.is_own = self.is_open = False

@@ -14,8 +14,10 @@ from .failover_times import FailoverTimes
 from .leases import LeaseTable
 from .ledger import Ledger
 from .narrow_peers import NarrowPeers
+from .other_sizes import OtherSizes
 from .peers import Peers
 from .replica_sets import ReplicaSets
+from .silences import Silences
 from .timers import Timed
 
 
@@ -29,6 +31,8 @@ class State:
         self.peers = Peers(lambda: context.silence_s)
         self.replica_sets = ReplicaSets(context, self.leases, self.peers)
         self.narrow = NarrowPeers(context, self.table, self.peers, self.replica_sets)
+        self.other_sizes = OtherSizes(context, self.leases, self.peers, self.replica_sets)
+        self.silences = Silences(context, self.leases, self.peers, self.other_sizes)
         self.ledger = Ledger(context.incarnation)
         self.times = FailoverTimes(context, self.leases, self.peers, self.ledger)
         self.decisions = Decisions()
@@ -45,6 +49,8 @@ class Component(Timed):
         self._context = state.context
         self._table = state.table
         self._narrow = state.narrow
+        self._other_sizes = state.other_sizes
+        self._silences = state.silences
         self._leases = state.leases
         self._replica_sets = state.replica_sets
         self._ledger = state.ledger

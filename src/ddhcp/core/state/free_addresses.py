@@ -5,6 +5,7 @@ from __future__ import annotations
 import zlib
 from collections import Counter
 from collections.abc import Collection, Set
+from itertools import islice
 from typing import Final
 
 from ...primitives.identifiers import HOME_SCOPE, Address, BlockIndex, NodeIdentity, ScopeNumber
@@ -12,7 +13,7 @@ from ..errors import require
 from .address_plan import AddressPlan
 from .block_leases import BlockLeases
 from .lease import SELF, is_taken
-from .subnet_leases import SubnetLeases
+from .subnet_leases import TRUSTED, SubnetLeases
 
 _crc32: Final = zlib.crc32  # compiled code would look it up at every call
 
@@ -102,7 +103,25 @@ class FreeAddresses:
             return
         block.free[address] = block.known_to = None
         if block.is_open:
-            subnet.count_free(block.index, 1)
+            self._count_free(block, subnet, address, 1)
+
+    def _count_free(self, block: BlockLeases, subnet: SubnetLeases, address: Address, change: int) -> None:
+        if block.doubts and address in block.doubts:
+            subnet.count_doubted(address, block.doubts[address], change)
+        else:
+            subnet.count_free(block.index, change)
+
+    def set_doubt(self, address: Address, since: float) -> None:
+        """Record since when a node is silent that may have leased an address, or ``TRUSTED``."""
+        block = self._block_at(address)
+        if block.doubts.get(address, TRUSTED) == since:
+            return
+        self._unindex_free(block, address)
+        if since == TRUSTED:
+            del block.doubts[address]
+        else:
+            block.doubts[address] = since
+        self._reindex_free(address)
 
     def _unindex_free(self, block: BlockLeases, address: Address) -> None:
         subnet = self._subnet_of(block, address)
@@ -110,7 +129,7 @@ class FreeAddresses:
             del block.free[address]
             block.free = block.free or {}  # an emptied dictionary keeps its memory
             if block.is_open:
-                subnet.count_free(block.index, -1)
+                self._count_free(block, subnet, address, -1)
         elif address in block.free_elsewhere:
             subnet.count_free_at(block.free_elsewhere.pop(address), -1)
             block.free_elsewhere = block.free_elsewhere or {}
@@ -122,11 +141,11 @@ class FreeAddresses:
         if is_open != block.is_open:
             block.is_open = is_open
             change = 1 if is_open else -1
-            if block.subnet is not None and block.free:
+            if block.subnet is not None and block.free and not block.doubts:
                 block.subnet.count_free(index, change * len(block.free))
                 return
             for address in block.free:
-                self._subnet_of(block, address).count_free(index, change)
+                self._count_free(block, self._subnet_of(block, address), address, change)
 
     def reserve(self, address: Address) -> None:
         """Exclude an address from allocation. A running lease of it expires by itself."""
@@ -163,7 +182,10 @@ class FreeAddresses:
             require(free == dict.fromkeys(block.free, SELF) | block.free_elsewhere, "free addresses are indexed")
         for subnet in self._subnets:
             own = counts[subnet.scope, SELF]
-            require(subnet.free_count == own == sum(subnet.with_free.values()), "own free addresses are counted")
+            require(subnet.free_count == own, "own free addresses are counted")
+            require(
+                subnet.free_as_safe_as(TRUSTED) == sum(subnet.with_free.values()), "an address is trusted or doubted"
+            )
             for node, count in subnet.free_elsewhere.items():
                 require(count == counts[subnet.scope, node], "other nodes' free addresses are counted")
 
@@ -203,37 +225,69 @@ class FreeAddresses:
         """Return how many free addresses of a scope another node holds in the stored blocks."""
         return self._subnets[scope].free_elsewhere.get(node, 0)
 
+    def trusted_in_scope(self, scope: ScopeNumber) -> int:
+        """Return how many of this node's free addresses in a scope no silent node can have leased."""
+        return self._subnets[scope].free_as_safe_as(TRUSTED)
+
+    def oldest_doubt(self, scope: ScopeNumber) -> float | None:
+        """Return when the longest silence began that puts a free address of a scope in doubt, None without one."""
+        doubted = self._subnets[scope].doubted
+        return min(doubted) if doubted else None
+
+    def doubts_in(self, index: BlockIndex) -> Collection[Address]:
+        """Return the addresses of a stored block that a silent node may have leased."""
+        return self._blocks[index].doubts
+
+    def is_next_in_order(self, address: Address) -> bool:
+        """Return whether this node has no safer free address than this one."""
+        block = self._block_at(address)
+        if not block.doubts or address not in block.doubts:
+            return True
+        subnet = self._subnet_of(block, address)
+        return not subnet.with_free and block.doubts[address] == self.oldest_doubt(subnet.scope)
+
     def free_without_block(self, index: BlockIndex) -> int:
-        """Return how many free addresses would remain without a block, in the scope that depends on it most."""
+        """Count the equally safe addresses that would remain without an open block, in the scope that needs it most."""
         block = self._blocks[index]
-        subnets = [self._subnet_of(block, address) for address in block.free]
-        return min(
-            (subnet.free_count - subnet.with_free.get(index, 0) for subnet in subnets), default=self._pool.address_count
-        )
+        since = max([block.doubts.get(address, TRUSTED) for address in block.free], default=TRUSTED)
+        counts = Counter([self._subnet_of(block, address).scope for address in block.free])
+        remaining = [self._subnets[scope].free_as_safe_as(since) - count for scope, count in counts.items()]
+        return min(remaining, default=self._pool.address_count)
 
     def blocks_with_free(self, scope: ScopeNumber) -> list[BlockIndex]:
-        """Return the blocks in which this node can allocate addresses of a scope, in the order of use."""
-        return list(self._subnets[scope].with_free)
+        """Return the blocks in which this node can allocate addresses of a scope, the trusted ones first."""
+        subnet = self._subnets[scope]
+        doubted = [self._pool.index_of(address) for addresses in subnet.doubted.values() for address in addresses]
+        return list(dict.fromkeys([*subnet.with_free, *doubted]))
 
     def free_in_block(self, index: BlockIndex, scope: ScopeNumber) -> Collection[Address]:
         """Return this node's free addresses of a scope in one block, in the order of use."""
         block = self._blocks[index]
         return block.free if block.subnet is not None else [x for x in block.free if self.plan.scope_at(x) == scope]
 
+    def _trusted_in(self, block: BlockLeases, scope: ScopeNumber) -> Collection[Address]:
+        free = self.free_in_block(block.index, scope)
+        return [address for address in free if address not in block.doubts] if block.doubts else free
+
+    def _longest_doubted(self, scope: ScopeNumber) -> Collection[Address]:
+        doubted = self._subnets[scope].doubted
+        return doubted[min(doubted)] if doubted else ()
+
     def pick_free(self, identity: bytes, scope: ScopeNumber = HOME_SCOPE) -> Address | None:
-        """Choose a free address from the first block that has one.
+        """Choose a free address from the first block that has a trusted one, or else the longest doubted.
 
         A hash of the client's identity selects it if it was never used, so that a server without its store is likely
         to choose the same again. Otherwise it is the least recently used.
         """
         for index in self._subnets[scope].with_free:
-            block, free = self._blocks[index], self.free_in_block(index, scope)
+            block = self._blocks[index]
+            free = self._trusted_in(block, scope)
             offset = _crc32(identity) % self._pool.block_size
             wanted = Address(block.first + offset)
             if wanted in free and block.bindings[offset] is None and wanted not in self._to_probe:
                 return wanted
             return next(iter(free))
-        return None
+        return next(iter(self._longest_doubted(scope)), None)
 
     def some_free(self, scope: ScopeNumber, count: int, known: set[Address]) -> list[Address]:
         """Return up to ``count`` free addresses that are not ``known``, in the order of use.
@@ -241,11 +295,13 @@ class FreeAddresses:
         Remove addresses from ``known`` only with :meth:`make_unknown`.
         """
         found: list[Address] = []
+        if not self._subnets[scope].with_free:
+            found = [x for x in islice(self._longest_doubted(scope), len(known) + count) if x not in known]
         for index in self._subnets[scope].with_free:
             block = self._blocks[index]
             if block.known_to is known:  # as are most blocks in a burst
                 continue
-            unknown = [address for address in self.free_in_block(index, scope) if address not in known]
+            unknown = [address for address in self._trusted_in(block, scope) if address not in known]
             if not unknown:
                 block.known_to = known
             found += unknown

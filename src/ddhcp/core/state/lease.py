@@ -13,6 +13,7 @@ from .ending import NOT_ENDING
 
 SELF: Final = NO_PEER  # this node, wherever a node's address is expected
 MAX_UINT32: Final = 0xFFFFFFFF
+TAKE_OVER: Final = 1024  # a step of generations that outranks what a member did unseen before it was declared down
 UNIDENTIFIED: Final = b"\xff" * 6  # stands for the sender of an echo reply; no client can have it
 FREE_ROW: Final = "free"  # the stored state of an address without a client
 

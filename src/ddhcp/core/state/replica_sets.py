@@ -315,9 +315,11 @@ class ReplicaSets:
         replicas.claim_asked_at = now
 
     def review_incomplete(self) -> None:
-        """Have the replica sets reviewed that lack members, because there may be another candidate."""
+        """Have the replica sets reviewed that lack members or have doubted addresses, because a node is back."""
         count = self._context.config.replicas
-        self.to_review.update((x.index, None) for x in self._sets.values() if len(x.peers) < count)
+        self.to_review.update(
+            (x.index, None) for x in self._sets.values() if len(x.peers) < count or self._leases.doubts_in(x.index)
+        )
 
     def note_refusal(self, replicas: ReplicaSet, node: NodeIdentity, now: float) -> None:
         """Remove a node that has left a replica set or refuses to join it, and do not invite it again."""

@@ -9,14 +9,17 @@ from typing import Final
 from ...primitives.identifiers import Address, BlockIndex, NodeIdentity, ScopeNumber
 from .client_index import ClientIndex
 
+TRUSTED: Final = -math.inf  # in place of the instant at which a silent node may have been left with an address
 MAX_TRIED: Final = 16  # candidates examined per attempt to reclaim an address
 
 
 class SubnetLeases:
     """The lease indices of one scope.
 
-    ``free_count``: addresses that this node can allocate; ``with_free``: their number by block; ``free_elsewhere``:
-    those of other nodes, by allocator. ``used``: bound addresses; ``own``: those of them in blocks that this node
+    ``free_count``: addresses that this node can allocate. ``doubted``: those that a silent node may have leased, by
+    the beginning of its silence. ``with_free``: the number of the others, by block.
+    ``free_elsewhere``: those of other nodes, by allocator.
+    ``used``: bound addresses; ``own``: those of them in blocks that this node
     announces. ``offers``: the oldest first. ``allocated``: free addresses that this node has ever offered or bound.
     """
 
@@ -24,6 +27,7 @@ class SubnetLeases:
         "_quarantined",
         "allocated",
         "clients",
+        "doubted",
         "free_count",
         "free_elsewhere",
         "offers",
@@ -38,6 +42,7 @@ class SubnetLeases:
         self.clients = ClientIndex()
         self.free_count = self.used = self.own = self.allocated = 0
         self.with_free: dict[BlockIndex, int] = {}
+        self.doubted: dict[float, dict[Address, None]] = {}
         self.free_elsewhere: dict[NodeIdentity, int] = {}
         self.offers: dict[Address, None] = {}
         # Quarantined (DECLINED) addresses, oldest first, with the earliest time to probe each again.
@@ -49,6 +54,25 @@ class SubnetLeases:
         count = self.with_free[index] = self.with_free.get(index, 0) + change
         if not count:
             del self.with_free[index]
+
+    def count_doubted(self, address: Address, since: float, change: int) -> None:
+        """Add or remove an address that this node can allocate, but that a silent node may have leased."""
+        self.free_count += change
+        addresses = self.doubted.setdefault(since, {})
+        if change > 0:
+            addresses[address] = None
+        else:
+            del addresses[address]
+        if not addresses:
+            del self.doubted[since]
+
+    def free_as_safe_as(self, since: float) -> int:
+        """Count the free addresses that are trusted, or whose node has been silent at least since that instant."""
+        count = self.free_count
+        for at, addresses in self.doubted.items():
+            if at > since:
+                count -= len(addresses)
+        return count
 
     def count_free_at(self, node: NodeIdentity, change: int) -> None:
         """Adjust the number of free addresses at another node."""

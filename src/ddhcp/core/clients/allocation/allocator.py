@@ -62,6 +62,8 @@ class Allocator(Component):
         wanted = exchange.requested
         if wanted is not None and self._leases.binding(wanted) is None and self.is_grantable(exchange, wanted, now):
             return wanted
+        if self._claimer.awaits_safer_block(exchange.policy.scope, now):
+            return None
         address = self._search.find(exchange, now, then)
         if address is None or address == PROBE_PENDING or self.is_grantable(exchange, address, now):
             return address

@@ -103,7 +103,8 @@ class ProbedAddresses(Component):
             del ready[address]
             self._leases.make_unknown(address, stock.known)
             former = self._leases.at(address)  # a lease since the probe voids its result
-            if self._leases.is_free(address) and (former is None or former.expires_at <= probed_at):
+            is_usable = self._leases.is_free(address) and self._leases.is_next_in_order(address)
+            if is_usable and (former is None or former.expires_at <= probed_at):
                 is_stale = now - probed_at > FRESH_S
                 if is_stale and not self._arp_probes.can_recheck(scope):
                     return address  # the client waits for another probe

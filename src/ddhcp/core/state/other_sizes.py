@@ -1,0 +1,92 @@
+"""The claims of nodes that lease from this node's pool with another block size.
+
+Such nodes cannot be peers, so one side is misconfigured. The smaller side *yields*: it keeps off the other's claims.
+The larger side only uses those blocks last, so that one wrong node cannot stop a mesh.
+"""
+
+from __future__ import annotations
+
+import math
+from collections import OrderedDict
+from typing import Final
+
+from ...primitives.identifiers import BlockIndex, NodeIdentity
+from ..identity.peer import MAX_PEERS
+from .context import Context
+from .leases import LeaseTable
+from .limits import remember
+from .peers import Peers
+from .replica_sets import ReplicaSets
+from .timers import Timed, Timers
+
+MAX_BLOCKS: Final = 1 << 16  # of this node's size; further claims are ignored
+RECOUNT_S: Final = 5.0  # between two comparisons of the sides
+
+
+class OtherSizes(Timed):
+    """``nodes``: the other side, with the instant until which each counts. ``yields``: this side is the smaller one."""
+
+    def __init__(self, context: Context, leases: LeaseTable, peers: Peers, replica_sets: ReplicaSets) -> None:
+        self._context = context
+        self._leases = leases
+        self._peers = peers
+        self._replica_sets = replica_sets
+        self._claims: Timers[BlockIndex] = Timers()
+        self._recount_at = math.inf
+        self._is_newcomer = False
+        self.nodes: OrderedDict[NodeIdentity, float] = OrderedDict()
+        self.yields = False
+
+    def is_claimed(self, index: BlockIndex) -> bool:
+        """Return whether the other side may have leases in a block."""
+        return index in self._claims
+
+    def is_left_to_them(self, index: BlockIndex) -> bool:
+        """Return whether this node must neither claim nor serve a block."""
+        return self.yields and index in self._claims
+
+    def note_claim(self, indices: list[BlockIndex], timeout_s: int, now: float) -> None:
+        """Record a claim that overlaps these blocks. The leases of a classic node outlast its claim."""
+        until = now + timeout_s + self._context.longest_lease_s
+        for index in indices:
+            if index in self._claims or len(self._claims) < MAX_BLOCKS:
+                self._claims.set(index, max(until, self._claims.at(index, until)))
+                self._review(index)
+
+    def note_node(self, node: NodeIdentity, now: float) -> None:
+        """Count a node for the other side until it has missed several announcements."""
+        if not self.nodes:
+            self._is_newcomer = not self._leases.leased_count and not self._leases.replica_count
+        is_new = node not in self.nodes
+        remember(self.nodes, node, now + self._context.claim_lifetime_s, MAX_PEERS)
+        if is_new:
+            self._recount_at = now
+
+    def forget(self, node: NodeIdentity) -> None:
+        """Stop counting a node that has been corrected. Its former leases still run."""
+        self.nodes.pop(node, None)
+
+    def deadline(self) -> float:
+        """Return when a claim expires, or the sides are compared again."""
+        return min(self._claims.next_at(), self._recount_at)
+
+    def run(self, now: float) -> None:
+        """Forget expired claims, and decide which side yields. Of two equal sides, that is one that had no clients."""
+        while (index := self._claims.pop(now)) is not None:
+            self._review(index)
+        if now < self._recount_at:
+            return
+        for node in [node for node, until in self.nodes.items() if until <= now]:
+            del self.nodes[node]
+        self._recount_at = now + RECOUNT_S if self.nodes else math.inf
+        theirs = sum(not self._context.authenticator.is_unauthenticated(node) for node in self.nodes)
+        ours = 1 + sum(self._peers.is_active(peer, now) for peer in self._peers if peer.address not in self.nodes)
+        yields = theirs > ours or (theirs == ours and self._is_newcomer)
+        if yields != self.yields:
+            self.yields = yields
+            for replicas in self._replica_sets.all():
+                self._review(replicas.index)
+
+    def _review(self, index: BlockIndex) -> None:
+        if self._replica_sets.get(index) is not None:
+            self._replica_sets.to_review[index] = None

@@ -1,0 +1,105 @@
+"""Which free addresses and blocks a silent node may still be leasing, and since when that node has been silent.
+
+The timers assume that a silent node is dead, but in a mesh it is often an island that still serves. What was gained
+only through its silence is *doubted*, and goes to new clients last. The order of allocation is:
+
+1. this node's trusted addresses,
+2. trusted blocks,
+3. unused blocks in a silent node's share,
+4. doubted addresses and blocks, the longest silent first,
+5. blocks that a node with another block size claims.
+
+One number expresses that order: the instant at which the silence began, or one of three constants around all instants.
+"""
+
+from __future__ import annotations
+
+import math
+from collections import OrderedDict
+from typing import Final
+
+from ...primitives.identifiers import Address, BlockIndex, NodeIdentity
+from .blocks import MAX_FREED, UNKNOWN_ADDRESS, Block, BlockState
+from .context import Context
+from .lease import SELF, TAKE_OVER, LeaseState
+from .leases import LeaseTable
+from .limits import remember
+from .other_sizes import OtherSizes
+from .peers import Peers
+from .replica_sets import ReplicaSet
+from .subnet_leases import TRUSTED
+
+SILENT_SHARE: Final = -1e300
+CLAIMED_NOW: Final = math.inf
+
+
+class Silences:
+    """Derives each doubt from the records and the peer table, so that it ends when the silent node is back."""
+
+    def __init__(self, context: Context, leases: LeaseTable, peers: Peers, other_sizes: OtherSizes) -> None:
+        self._context = context
+        self._leases = leases
+        self._peers = peers
+        self._other_sizes = other_sizes
+        self._lost_claims: OrderedDict[BlockIndex, tuple[NodeIdentity, float]] = OrderedDict()  # whose, and when
+
+    def of_node(self, node: NodeIdentity, now: float) -> float:
+        """Return since when a node is silent, or ``TRUSTED`` if it answers or was retired."""
+        if node in (SELF, UNKNOWN_ADDRESS, self._context.address) or node in self._peers.retired:
+            return TRUSTED
+        peer = self._peers.get(node)
+        if peer is None:
+            return self._context.started_at
+        if Peers.is_alive(peer, now) and not peer.is_unreachable:
+            return TRUSTED
+        return peer.failed_at if peer.failed_at > -math.inf and peer.is_unreachable else self._heard_at(node)
+
+    def _heard_at(self, node: NodeIdentity) -> float:
+        peer = self._peers.get(node)
+        return self._context.started_at if peer is None else max(peer.heard_at, self._context.started_at)
+
+    def note_lost_claim(self, block: Block, now: float) -> None:
+        """Remember the owner of a block whose claim is about to expire or to be taken over."""
+        if block.state is BlockState.CLAIMED and self._unheard_owner(block.index) == SELF:
+            remember(self._lost_claims, block.index, (block.owner_address, now), MAX_FREED)
+
+    def _unheard_owner(self, index: BlockIndex) -> NodeIdentity:
+        """Return the former owner of a block that has said nothing since it lost its claim, or else ``SELF``."""
+        owner, lost_at = self._lost_claims.get(index, (SELF, 0.0))
+        return owner if owner != UNKNOWN_ADDRESS and self._heard_at(owner) <= lost_at else SELF
+
+    def of_block(self, index: BlockIndex, now: float) -> float:
+        """Return since when a node is silent that may be leasing any address of a block."""
+        if self._other_sizes.is_claimed(index):
+            return CLAIMED_NOW
+        return self.of_node(self._unheard_owner(index), now)
+
+    def of_address(self, address: Address, replicas: ReplicaSet, now: float) -> float:
+        """Return since when a node is silent that may be leasing a free address. Of several, the latest counts."""
+        if self._other_sizes.is_claimed(replicas.index):
+            return CLAIMED_NOW
+        suspects = []
+        owner = self._unheard_owner(replicas.index)
+        if owner not in replicas.members and owner not in self._peers.partners:  # else the records tell more
+            suspects.append(owner)
+        if self._leases.generation(address) >= TAKE_OVER:
+            former = [replicas.founder, *replicas.members, *self._peers.partners]
+            suspects += [node for node in former if not replicas.has_live(node)]
+        ended = self._leases.at(address)
+        if ended is not None and ended.state is LeaseState.EXPIRED:
+            suspects.append(ended.place)  # its client may still be renewing there
+        return max([self.of_node(node, now) for node in suspects], default=TRUSTED)
+
+    def review(self, replicas: ReplicaSet, now: float) -> None:
+        """Let the index of free addresses follow the doubts about a block."""
+        index = replicas.index
+        addresses = list(self._leases.doubts_in(index))
+        is_calm = self._peers.are_all_reachable_partners() and replicas.has_live(replicas.founder)
+        if not is_calm or self._other_sizes.is_claimed(index):
+            addresses += self._leases.unbound_at(index, SELF)
+        for address in addresses:
+            self.review_address(address, replicas, now)
+
+    def review_address(self, address: Address, replicas: ReplicaSet, now: float) -> None:
+        """Like :meth:`review`, for one address."""
+        self._leases.set_doubt(address, self.of_address(address, replicas, now))

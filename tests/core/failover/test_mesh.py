@@ -1,0 +1,196 @@
+"""A mesh whose nodes reboot, die, split off, or are misconfigured."""
+
+from __future__ import annotations
+
+import random
+from dataclasses import replace
+
+import pytest
+
+from ddhcp.core import Node, Pool
+from ddhcp.core import events as e
+from ddhcp.sim.disk import Disk
+from ddhcp.swarm import LookupMessage
+from ddhcp.swarm.sync import Sync
+from support.virtual_mesh import MESH, VirtualMesh
+
+QUICK = replace(MESH, lease_time_s=30, peer_down_after_s=40, tentative_timeout_s=3, needless_timeout_s=200)
+TAKEN_OVER_S = 150  # the silence after which replicas have the addresses
+RELEASED_S = 750  # and after which they have given up the blocks, and the silent nodes have left the ring
+QUIET = replace(MESH, lease_time_s=3600, block_timeout_s=300)  # no periodic announcement disturbs a count
+
+
+def settled(nodes: int, devices: list[int], config=MESH, seed: int = 0) -> VirtualMesh:
+    mesh = VirtualMesh(nodes, config, seed=seed)
+    mesh.arrive(*devices)
+    mesh.live(45)
+    assert len(mesh.held()) == len(devices)
+    mesh.take_packets()
+    return mesh
+
+
+# --- the safest address first -----------------------------------------------------------------------
+
+
+@pytest.mark.parametrize("split_s", [TAKEN_OVER_S, RELEASED_S])
+def test_newcomers_get_no_address_of_an_island(split_s: int) -> None:
+    mesh = settled(4, [0] * 12 + [1, 2, 3], replace(QUICK, pool=Pool(0x0A000000, 24, 4)))
+    mesh.split(0)
+    mesh.live(split_s)
+    mesh.arrive(*[0, 1, 2, 3] * 7, gap_s=0)
+    mesh.live(10)
+    held = mesh.held()
+    assert len(set(held.values())) == len(mesh.devices)
+    mesh.split()
+    mesh.live(90)
+    assert mesh.held() == held
+
+
+@pytest.mark.parametrize("has_disk", [True, False])
+def test_a_reboot_does_not_forget_which_addresses_an_island_has(has_disk: bool) -> None:
+    mesh = settled(3, [0] * 12, replace(QUICK, needless_timeout_s=3600))
+    mesh.split(0)
+    mesh.live(TAKEN_OVER_S)
+    for node in (1, 2):
+        mesh.reboot(node, 2, is_clean=False, has_disk=has_disk)
+        mesh.live(45)
+    mesh.arrive(*[1, 2] * 10)
+    mesh.live(10)
+    assert len(set(mesh.held().values())) == 32
+
+
+def test_the_address_of_a_device_that_has_roamed_to_an_island_is_not_reused() -> None:
+    mesh = settled(3, [1], QUICK)
+    mesh.devices[0].node = 0
+    mesh.live(20)
+    mesh.split(0)
+    mesh.live(TAKEN_OVER_S)
+    mesh.arrive(*[1] * 8)
+    mesh.live(10)
+    assert len(set(mesh.held().values())) == 9
+
+
+@pytest.mark.parametrize("silent_s", [TAKEN_OVER_S, RELEASED_S])
+def test_a_tight_pool_is_used_up_and_the_longest_silent_node_goes_first(silent_s: int) -> None:
+    mesh = settled(3, [1, 0] * 4, replace(QUICK, pool=Pool(0x0A000000, 27, 4)))
+    of_node = [{x.address for x in mesh.devices.values() if x.node == node} for node in (0, 1)]
+    for node in (0, 1):
+        mesh.stopped.add(node)
+        mesh.live(silent_s)
+    mesh.live(60)
+    newcomers = mesh.arrive(*[2] * 29, gap_s=4)
+    order = [device.address for device in newcomers]
+    assert len(set(mesh.held().values())) == 29
+    assert min(map(order.index, of_node[1])) > min(map(order.index, of_node[0])) >= 3
+
+
+# --- traffic ------------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize(("nodes", "has_disk"), [(6, True), (6, False), (20, True)])
+def test_a_reboot_concerns_only_the_replicas(nodes: int, has_disk: bool) -> None:
+    mesh = settled(nodes, [0, 0, 0, 0, 1, 2, 3, 4, 5], QUIET)
+    mesh.run_for(150)
+    mesh.take_packets()
+    copies = {address: mesh.storing(address) for address in mesh.held().values()}
+    mesh.reboot(0, 60, has_disk=has_disk)
+    mesh.run_for(150)
+    multicasts = [packet for packet in mesh.take_packets() if packet.receiver is None]
+    assert len(multicasts) <= 15
+    assert {packet.sender for packet in multicasts} <= {x for each in copies.values() if 0 in each for x in each}
+    assert {address: mesh.storing(address) for address in copies} == copies
+
+
+def test_a_reboot_registers_only_its_own_part_of_the_directory_again() -> None:
+    mesh = settled(6, [1, 2, 3, 4, 5] * 2, QUICK)
+    mesh.reboot(0, 0, is_clean=False)
+    mesh.live(40)
+    assert {x.receiver for x in mesh.take_packets() if isinstance(x.message, LookupMessage)} == {0}
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_a_starting_node_learns_all_claims_despite_loss(seed: int) -> None:
+    mesh = settled(12, [], QUIET, seed)
+    mesh.loss = 0.3
+    mesh.reboot(0, 0, is_clean=False, has_disk=False)
+    mesh.run_for(20)
+    known = {view.index for view in mesh.nodes[0].block_views(mesh.now)}
+    assert known >= {index for node in mesh.nodes for index in node.own_blocks(mesh.now)}
+
+
+def test_probes_of_a_dead_node_back_off_and_a_replacement_follows() -> None:
+    mesh = settled(4, [0])
+    (address,) = mesh.held().values()
+    dead = mesh.storing(address)[1]
+    mesh.feed(dead, e.Stop())
+    mesh.live(600)
+    assert 1 <= sum((x.sender, x.receiver) == (0, dead) for x in mesh.take_packets()) <= 5
+    assert mesh.storing(address) == [0, 1, 2, 3]
+
+
+def test_a_renewal_costs_one_packet_for_each_replica_whose_copy_never_expires() -> None:
+    mesh = settled(3, [0], QUICK)
+    (address,) = mesh.held().values()
+    answers = len(mesh.answers)
+    for _ in range(90):
+        mesh.live(1)
+        assert {node.lease_at(address).state for node in mesh.nodes} == {"leased"}
+    syncs = [x for x in mesh.take_packets() if isinstance(x.message, Sync)]
+    assert len(syncs) <= 2 * (len(mesh.answers) - answers + 1)
+
+
+@pytest.mark.slow
+def test_overlapping_reboots_repair_only_what_was_lost() -> None:
+    mesh = settled(10, [number % 10 for number in range(55)], replace(MESH, lease_time_s=60))
+    for step in range(12):
+        if step < 10:
+            mesh.feed(step, e.Stop())
+        if step >= 2:
+            mesh.restart(step - 2, Disk())
+        mesh.live(15)
+    mesh.live(120)
+    assert len(mesh.held()) == 55
+    assert sum(packet.size for packet in mesh.take_packets()) < 1_500_000
+
+
+# --- another block size -----------------------------------------------------------------------------
+
+SMALL = replace(QUICK, pool=Pool(0x0A000000, 26, 4))
+
+
+def start_with_block_size(mesh: VirtualMesh, size: int, **settings) -> int:
+    mesh.add(Node(replace(SMALL, pool=Pool(0x0A000000, 26, size), **settings), random.Random(0)))
+    mesh.restart(len(mesh.nodes) - 1)
+    return len(mesh.nodes) - 1
+
+
+def rivals(mesh: VirtualMesh) -> list[set[str]]:
+    return [{rival.cause for rival in node.service.rivals(mesh.now)} for node in mesh.nodes]
+
+
+@pytest.mark.parametrize(("nodes", "size", "learns"), [(2, 32, True), (2, 32, False), (2, 2, True), (1, 2, True)])
+def test_a_node_with_another_block_size_keeps_off_and_both_sides_report_it(nodes: int, size: int, learns: bool) -> None:
+    mesh = settled(nodes, [number % nodes for number in range(36)], SMALL)
+    held = mesh.held()
+    odd = start_with_block_size(mesh, size, learning_phase=learns)
+    newcomers = mesh.arrive(*[odd] * 6)
+    mesh.live(90)
+    assert mesh.held().items() >= held.items()
+    assert {device.number in mesh.held() for device in newcomers} == {size == 2}
+    assert rivals(mesh) == [{"block-size"}] * (nodes + 1)
+
+    mesh.nodes[odd] = Node(SMALL, random.Random(1))
+    mesh.restart(odd, Disk())
+    mesh.live(10)
+    assert not any(rivals(mesh))
+
+
+def test_a_node_that_claims_the_whole_pool_with_another_block_size_stops_nobody() -> None:
+    mesh = settled(2, [0, 1], SMALL)
+    mesh.cut = lambda sender, receiver: receiver == 2
+    start_with_block_size(mesh, 32, spare_leases=60)
+    mesh.live(20)
+    assert len(mesh.nodes[2].own_blocks(mesh.now)) == 2
+    mesh.arrive(*[0, 1] * 20)
+    mesh.live(10)
+    assert len(mesh.held()) == 42
