@@ -56,6 +56,7 @@ from .failover.address_takeover import AddressTakeover
 from .failover.claim_takeover import ClaimTakeover
 from .failover.first_contact import FirstContact
 from .failover.handover import Handover
+from .failover.lowered_terms import LoweredTerms
 from .failover.own_identity import OwnIdentity
 from .failover.prefix_halves import PrefixHalves
 from .failover.roster import RosterExchange
@@ -215,6 +216,7 @@ class Components(State):
         self.absences = Absences(
             self, standing, partners, discovery, detector, ownership, channels, data_loss, self.supervisor
         )
+        lowered_terms = LoweredTerms(self, channels, publisher)
         self.first_contact = FirstContact(self, standing, discovery, detector, ownership)
         self.handover = Handover(self, standing, losses, partners, channels, publisher, balancer)
         roster = self.roster = RosterExchange(self, partners, discovery, detector, self.persisted_peers, channels)
@@ -308,7 +310,7 @@ class Components(State):
             self.foreign_servers, self.rivals, self.first_contact,
             directory, lookup.pending, borrowing.pending, release_forwarding.pending, self.persisted_peers,
             termination, self.server, conflicts, self.wait_queue, ownership, learning, own_blocks, persisted_claims,
-            while_linked, self.peer_log, Step(self.settle), Step(self.ensure_supply),
+            while_linked, self.peer_log, Step(lowered_terms.run), Step(self.settle), Step(self.ensure_supply),
         )  # fmt: skip
         self.schedule = Schedule(
             lambda: True, forwarding.pending, self.supervisor, while_running, Step(self.settle), channels

@@ -58,24 +58,31 @@ class Losses(Component):
         if row.is_partner or row.loss is None:
             self._judge(row, off_since, now)
 
-    def unjudged_alone_until(self, node: NodeIdentity, lost_at: float) -> float:
-        """Anticipate the timer's verdict on a partner that is down only in the subnets with short leases so far."""
+    def alone_until_timer(self, node: NodeIdentity, lost_at: float) -> float:
+        """Return until when a partner may have served alone that is down in some subnets, but has no verdict yet.
+
+        Example: guests get five minutes, and the home network a day. The timer of the guests' subnet ends after
+        twelve minutes. The verdict follows after two days, and the guests' addresses must not wait for that.
+        """
         row = self._ledger.present(node)
-        if row is None or not row.is_partner or row.loss is not None or self._standing.state.is_confirmed:
+        if row is None or row.loss is not None or not row.is_partner:
             return -math.inf
-        return min(lost_at, self._standing.unconfirmed_at)
+        return self._verdict_on(row, min(lost_at, self._standing.unconfirmed_at), lost_at).alone_until
 
     def _judge(self, row: Row, off_since: float, now: float) -> None:
+        if row.is_partner:
+            row.has_our_share = self._standing.is_back_from_stop
+        self._set_loss(row, self._verdict_on(row, off_since, now))
+
+    def _verdict_on(self, row: Row, off_since: float, now: float) -> Loss:
         """Decide whether a loss is covered: whether the running servers know all full-length leases of that store."""
         is_confirmed = self._standing.state.is_confirmed
         if not row.is_partner:
-            self._set_loss(row, Loss(now, -math.inf if row.has_stopped and is_confirmed else now))
-            return
+            return Loss(now, -math.inf if row.has_stopped and is_confirmed else now)
         alone_until = -math.inf if row.loss is None else max(row.loss.alone_until, row.loss.heard_until)
         if not is_confirmed:
             alone_until = max(alone_until, off_since)
-        row.has_our_share = self._standing.is_back_from_stop
-        self._set_loss(row, self._verdict(now, alone_until, lacks_copy=not self._has_copies(row)))
+        return self._verdict(now, alone_until, lacks_copy=not self._has_copies(row))
 
     def _verdict(self, at: float, alone_until: float, *, lacks_copy: bool = False) -> Loss:
         is_sure = self._standing.state.is_confirmed and not lacks_copy
@@ -178,8 +185,11 @@ class Losses(Component):
 
     # --- a peer's ledger --------------------------------------------------------------------------
 
-    def merge(self, theirs: Ledger, sender: Peer, now: float) -> None:
-        """Store a peer's own row, and what that peer knows of other stores."""
+    def merge(self, theirs: Ledger, sender: Peer, now: float, *, is_rolled_back: bool = False) -> None:
+        """Store a peer's own row, and what that peer knows of other stores.
+
+        A server knows best which of its lowered terms still count, unless its store ``is_rolled_back``.
+        """
         ledger = self._ledger
         if theirs.own.node != sender.address or theirs.own.identifier == ledger.own.identifier:
             return  # it has changed its identity since, or is a clone
@@ -192,8 +202,13 @@ class Losses(Component):
         for row in ledger.of(sender.address):
             if row is not present and not row.is_replaced:
                 self._replace(row, now)
-        has_changed = bool(theirs.own.terms.seconds) and present.terms.change(theirs.own.terms.seconds, now)
-        has_changed = present.terms.include(theirs.own.terms, now) or has_changed
+        told_terms = theirs.own.terms
+        before = set(present.terms.former)
+        has_changed = bool(told_terms.seconds) and present.terms.change(told_terms.seconds, now)
+        has_changed = present.terms.include(told_terms, now) or has_changed
+        if told_terms.seconds and not is_rolled_back:
+            present.terms.former = told_terms.former
+            has_changed = has_changed or before != set(told_terms.former)
         if has_changed or present.has_stopped or not ledger.is_witness(present):
             present.has_stopped = False
             present.witnesses.add(ledger.own.identifier)

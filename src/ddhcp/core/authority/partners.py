@@ -16,7 +16,7 @@ from ..state.component import Component, State
 from ..state.internal_events import PeerChanged
 from ..state.lease import Lease
 from ..state.replica_sets import ACTIVE, ReplicaSet
-from ..state.terms import DEFAULT, LONGEST, Seconds, with_margin_s
+from ..state.terms import DEFAULT, LONGEST, STORED, Seconds, with_margin_s
 from .losses import Losses
 from .standing import Standing
 
@@ -160,9 +160,9 @@ class Partners(Component):
         lease = self._leases.binding(address)
         if lease is None:
             return known_s
-        # The terms leave out the lease times of reservations, which a partner knows by their leases.
+        # The longest term leaves out the lease times of reservations, which a partner knows by their leases.
         if self._leases.plan.reservation(address) is not None:
-            known_s = max(known_s, lease.term_s)
+            known_s = max(known_s, min(lease.term_s, self._times.agreed_s(STORED, address) or NEVER))
         return min(known_s, max(lease.term_s, renewal_s))
 
     def held_until(self, peer: Peer) -> float:

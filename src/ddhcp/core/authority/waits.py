@@ -149,7 +149,7 @@ class Waits(Component):
         for member in replicas.members.values():
             if member.lost_at is not None and not member.is_cleared:
                 is_back = replicas.has_live(member.node)
-                alone_until = -math.inf if is_back else self._losses.unjudged_alone_until(member.node, member.lost_at)
+                alone_until = -math.inf if is_back else self._losses.alone_until_timer(member.node, member.lost_at)
                 loss = Loss(member.lost_at, alone_until, lacks_copy=lacks_copy)
                 waits.append(self._hold(ledger.present(member.node), loss, index, lease))
                 for row in ledger.lost_stores(member.node):
@@ -279,7 +279,7 @@ class Waits(Component):
         if not self._partners.was_replaced:
             return NO_WAIT
         ends = [
-            self._times.leases_end_at(row, index, self._partners.served_in_place_until(peer))
+            self._times.unknown_leases_end_at(row, index, self._partners.served_in_place_until(peer))
             for peer in self._peers.partners.values()
             for row in [self._ledger.present(peer.address), *self._ledger.lost_stores(peer.address)]
         ]

@@ -130,6 +130,7 @@ class Granting(Component):
         if holder is not None and not has_hardware(holder, client.chaddr):
             self._publisher.report_end(holder)  # hooks know a client by its MAC address
         elif holder is not None:
+            self._times.lower_term(holder, length.term_s, now)
             is_described = client.repeats(holder)
             # Of several ACKs for one request the client takes the first, although a later one may be shorter.
             if holder.state is LEASED and now < holder.granted_at + REPEATED_S:
@@ -143,7 +144,6 @@ class Granting(Component):
         if address >= FIRST_SLOT and ipv6 is None and lease.ipv6 is None:  # a forwarded request does not carry it
             ipv6 = self._leases.plan.binding6(address, key)
         hostname, fqdn_flags = (b"", -1) if is_described else (client.name(), client.fqdn_flags())
-        self._times.lower_term(lease, length.term_s, now)
         lease.describe(hostname, client.relay_info, ipv6, fqdn_flags, length.term_s)
         return lease
 

@@ -225,6 +225,8 @@ class RecordMerger(Component):
             if has_new_stamp:
                 self._publisher.save(lease.address)
             return
+        if was_running and is_later_grant and record.term_s < lease.term_s:
+            self._follow_lowered_term(lease, record, granted_at, expires_at)
         self._leases.extend(lease, max(expires_at, now + 1))
         self._copy_details(lease, record, sender, now)
         is_covered = lease.is_covered(record.remaining_s)
@@ -232,6 +234,14 @@ class RecordMerger(Component):
             lease.cover(max(record.remaining_s, lease.granted_s), self._slack_s(record))
         if has_new_stamp or not is_covered:
             self._publisher.save(lease.address)
+
+    def _follow_lowered_term(self, lease: Lease, record: AddressRecord, granted_at: float, expires_at: float) -> None:
+        """Shorten this copy of a lease too. Its sender lowers a term only once the client has the shorter lease."""
+        if self._times.lowest_term_s(lease, record.remaining_s, granted_at) <= record.term_s:
+            self._leases.bind(lease.address, lease.identity, lease.chaddr, LEASED, expires_at)
+            lease.term_s = record.term_s
+            lease.granted_s = record.remaining_s
+            lease.mark_unsaved()
 
     def _slack_s(self, record: AddressRecord) -> int:
         """Return for how long the stored row of a replicated lease may cover renewals without another write.
@@ -244,7 +254,6 @@ class RecordMerger(Component):
 
     def _copy_details(self, lease: Lease, record: AddressRecord, sender: NodeIdentity, now: float) -> None:
         relay_info, ipv6 = read_relay_field(record.address, lease.identity, record.relay_info)
-        self._times.lower_term(lease, record.term_s, now)
         lease.describe(record.hostname, relay_info, ipv6, record.fqdn_flags, record.term_s)
         if record.flags & wire.IS_CONFIRMED:
             lease.renewed_at = max(lease.renewed_at, now - record.granted_ago_ms / 1000)

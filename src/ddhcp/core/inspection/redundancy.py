@@ -129,4 +129,4 @@ class RedundancyInspection(Component):
             return self._standing.ends_at
         if self._partners.is_heard(peer, now):
             return math.inf
-        return self._components.detector.down_at(peer, self._context.longest_term_s)
+        return self._components.detector.down_at(peer, None)

@@ -12,7 +12,7 @@ from dataclasses import replace
 from typing import Final
 
 from ...dhcp.constants import BROADCAST_MAC, SERVER_PORT
-from ...primitives.identifiers import NO_ADDRESS, Address, NodeIdentity
+from ...primitives.identifiers import NO_ADDRESS, Address, BlockIndex, NodeIdentity
 from ...swarm import ServedLink
 from ...swarm.identity import Roster, RosterBeacon
 from ..authority.partners import AFTER_DECLARATION, AFTER_RETIREMENT, HEARS_NO_CLIENT, HEARS_NO_PARTNER, Partners
@@ -156,8 +156,8 @@ class FailureDetector(Component):
 
     # --- down -------------------------------------------------------------------------------------
 
-    def down_at(self, peer: Peer, lease_s: int) -> float:
-        """Return when a peer counts as down in a subnet with that lease time, if it stays silent."""
+    def down_at(self, peer: Peer, index: BlockIndex | None) -> float:
+        """Return when a peer that stays silent counts as down in a block, or for None in all."""
         context = self._context
         if peer.is_down:
             return -math.inf
@@ -165,6 +165,7 @@ class FailureDetector(Component):
             return math.inf
         if context.has_node_list and peer.address not in context.nodes:
             return -math.inf
+        lease_s = self._times.timer_term_s(peer, index)
         return self._standing.after_wait(self._silence_began_at(peer) + context.down_after_s(lease_s))
 
     def _silence_began_at(self, peer: Peer) -> float:
@@ -283,7 +284,7 @@ class FailureDetector(Component):
             self._send_beacon(peer, now)
             # Return: this node is unplugged for weeks; plugged in again, it must still look for its partners.
             forgotten_at = self._partners.held_until(peer) + FORGOTTEN_AFTER_S
-            down_at = self.down_at(peer, context.longest_term_s)
+            down_at = self.down_at(peer, None)
             if context.absence.client_heard_at > forgotten_at:
                 self.forget(peer)
             elif now < down_at:

@@ -112,7 +112,7 @@ class ClaimArbitration(Component):
         if not peer.is_unreachable:
             return True
         alive_at = max(peer.heard_at, peer.beacon_at, self._context.link_up_at)
-        lease_s = max(self._times.longest_s(index), self._times.longest_of_s(address, index, alive_at))
+        lease_s = self._times.longest_of_s(address, index, alive_at)
         return now < alive_at + self._context.exclusion_s(lease_s)
 
     def _arbiters_of(self, index: BlockIndex, now: float) -> tuple[NodeIdentity, ...]:

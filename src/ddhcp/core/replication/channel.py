@@ -8,6 +8,7 @@ from typing import Final
 
 from ...primitives.identifiers import Address, BlockIndex
 from ...swarm.sync import BlockSection, Sync
+from ..compat.capabilities import tells_terms
 from ..identity.peer import Peer
 from ..state.blocks import TRANSIT_S
 from ..state.terms import Seconds
@@ -74,6 +75,16 @@ class Channel:
         self.received_pages = bytearray()
         self.has_named_store = False  # this process of the peer has sent its ledger
         self.has_ledger = False  # and has acknowledged any version of this node's
+
+    @property
+    def is_store_known(self) -> bool:
+        """Whether the peer has told which store it has, or is of a version that cannot tell."""
+        return self.has_named_store or not tells_terms(self.peer)
+
+    @property
+    def is_behind(self) -> bool:
+        """Whether the peer's store has lost commits, and the peer has yet to learn that."""
+        return self.reported < self.seen
 
     def update(self, index: BlockIndex) -> Update:
         """Return the pending replication update of an address block, creating it if necessary."""

@@ -13,7 +13,7 @@ from typing import Final
 from ...primitives.identifiers import Address, BlockIndex, NodeIdentity
 from ...swarm.sync import IS_GONE, BlockSection, Sync
 from ..authority.partners import Partners
-from ..compat.capabilities import economises, tells_terms
+from ..compat.capabilities import economises
 from ..identity.peer import Peer
 from ..membership.failure_detection import FailureDetector
 from ..state.blocks import TRANSIT_S
@@ -102,7 +102,7 @@ class Channels(Component):
         channel = self._channels.get(peer.address)
         if channel is None or channel.acknowledged_at < since or peer.is_unreachable:
             return False
-        if peer.partner_address and tells_terms(peer) and not channel.has_named_store:
+        if peer.partner_address and not channel.is_store_known:
             return False  # there may be no block to compare, and a new store cannot speak for its predecessor
         return not any(peer.address in x.uncompared for x in self._replica_sets.shared_with(peer.address))
 
@@ -114,7 +114,7 @@ class Channels(Component):
         channel = self._channels.get(peer.address)
         if channel is None or not peer.partner_address:
             return False
-        return channel.incarnation != incarnation or not channel.has_ledger or channel.reported < channel.seen
+        return channel.incarnation != incarnation or not channel.has_ledger or channel.is_behind
 
     def is_watched(self, peer: Peer) -> bool:
         """Return whether a peer is a failover partner or shares a replica set with this node."""
@@ -303,7 +303,7 @@ class Channels(Component):
             if segment.page:
                 self._exchange.on_page(channel, segment.page, now)
             sections += segment.sections
-        if self._ledger.reserved_at and (channel.has_named_store or not tells_terms(peer)):
+        if self._ledger.reserved_at and channel.is_store_known:
             self._partners.compare_hosts(peer, now)
         return sections
 

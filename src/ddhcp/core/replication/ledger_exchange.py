@@ -88,5 +88,5 @@ class LedgerExchange(Component):
         if theirs is None:
             self._context.count("swarm.drop.extension-malformed")
             return
-        self._losses.merge(theirs, channel.peer, now)
+        self._losses.merge(theirs, channel.peer, now, is_rolled_back=channel.is_behind)
         channel.has_named_store = True

@@ -57,12 +57,12 @@ class ReplicaSelector(Component):
         return next_at
 
     def _down_at(self, replicas: ReplicaSet, peer: Peer) -> float:
-        lease_s, lost_at = self._times.lease_s(replicas.index), replicas.members[peer.address].lost_at
-        down_at = self._detector.down_at(peer, lease_s)
+        lost_at = replicas.members[peer.address].lost_at
+        down_at = self._detector.down_at(peer, replicas.index)
         if lost_at is None or lost_at <= max(peer.heard_at, self._context.started_at):
             return down_at
         # It has rejoined through a third member. Removing it at once would make it rejoin in a loop.
-        return max(down_at, lost_at + grace_period_s(lease_s))
+        return max(down_at, lost_at + grace_period_s(self._times.timer_term_s(peer, replicas.index)))
 
     def reconcile(self, replicas: ReplicaSet, now: float) -> None:
         """Begin to merge leases with a node that claims the address block without being a live member."""
@@ -147,7 +147,7 @@ class ReplicaSelector(Component):
         return max([at for at in failed if now < at + MESH_REBOOT_S], default=-math.inf)
 
     def _is_partner_for(self, replicas: ReplicaSet, peer: Peer, now: float) -> bool:
-        if self._detector.down_at(peer, self._times.lease_s(replicas.index)) <= now:
+        if self._detector.down_at(peer, replicas.index) <= now:
             return False
         if not peer.is_ddhcp:  # known from the store alone
             return peer.address not in replicas.members or replicas.has_live(peer.address)

@@ -3,16 +3,38 @@
 from __future__ import annotations
 
 import math
+from collections import deque
 from collections.abc import Iterable
+from typing import Final
 
 from ...primitives.identifiers import HOME_SCOPE, Address, BlockIndex, NodeIdentity, ScopeNumber
+from ..identity.peer import Peer
+from ..policy import Reservation
 from ..records import StoredLease
 from .context import Context
-from .lease import Lease
+from .lease import HELD, Lease
 from .leases import LeaseTable
 from .ledger import Ledger, Loss, Row
 from .peers import Peers
-from .terms import DEFAULT, LEAD, LONGEST, Seconds, Terms, key_of, seconds_at, with_margin_s
+from .terms import (
+    DEFAULT,
+    LEAD,
+    LONGEST,
+    STORED,
+    LastEnds,
+    Seconds,
+    Terms,
+    key_of,
+    seconds_at,
+    with_kind,
+    with_margin_s,
+)
+
+MAX_EDITS: Final = 16  # changes of the terms that are remembered for the timers of silent mesh nodes
+
+
+def _own_time_s(host: Reservation) -> int:
+    return max(host.profile.lease_time_s or 0, host.profile.max_lease_s or 0)
 
 
 def margin_s(lease: Lease) -> float:
@@ -30,8 +52,10 @@ class FailoverTimes:
         self._peers = peers
         self._ledger = ledger
         self._configured = Terms({})
-        # For the nodes of a mesh and of older versions, which tell no terms: the highest seen since the start.
+        # For the nodes of a mesh and of older versions, which tell no terms: the highest that they may have.
         self.assumed = Terms({})
+        self.assumes_former = False  # these include terms that this node has lowered since
+        self._edits: deque[tuple[float, Seconds]] = deque(maxlen=MAX_EDITS)  # until when this node had which terms
 
     # --- the hold ---------------------------------------------------------------------------------
 
@@ -43,12 +67,30 @@ class FailoverTimes:
         if lease is None:
             covered_at = min(self._ends_at(row, LEAD, None, loss.at), self._ends_at(row, LONGEST, index, loss.at))
         else:
-            covered_at = max(loss.at + with_margin_s(lease.term_s), self._ends_at(row, DEFAULT, index, loss.at))
-        return max(covered_at, self._ends_at(row, LONGEST, index, loss.uncovered_until))
+            covered_at = max(
+                self._renewal_ends_at(row, index, lease, loss.at), self._ends_at(row, DEFAULT, index, loss.at)
+            )
+        if loss.lacks_copy or row is None or not row.is_partner:
+            return max(covered_at, self.leases_end_at(row, index, loss.uncovered_until))
+        return max(covered_at, self.unknown_leases_end_at(row, index, loss.uncovered_until))
+
+    def _renewal_ends_at(self, row: Row | None, index: BlockIndex | None, lease: Lease, lost_at: float) -> float:
+        """A binding may be older than its server's terms, which then limit its renewal. Version 0.7 does not tell."""
+        ends_at = lost_at + with_margin_s(lease.term_s)
+        if row is None or STORED not in row.terms.seconds:
+            return ends_at
+        return min(ends_at, max([self._ends_at(row, kind, index, lost_at) for kind in (STORED, LONGEST)]))
+
+    def unknown_leases_end_at(self, row: Row | None, index: BlockIndex | None, alone_until: float) -> float:
+        """Return when the full-length leases end that a server can have granted without its partners."""
+        return self._ends_at(row, LONGEST, index, alone_until)
 
     def leases_end_at(self, row: Row | None, index: BlockIndex | None, lost_at: float) -> float:
         """Return when even the full-length leases of a server end, known or not."""
-        return self._ends_at(row, LONGEST, index, lost_at)
+        ends = [self._ends_at(row, LONGEST, index, lost_at)]
+        if row is not None and row.terms.former:
+            ends += [row.terms.former_ends_at(key, lost_at) for key in self._keys_in(STORED, index)]
+        return max(ends)
 
     def rows_with_leases(self, index: BlockIndex | None, now: float) -> list[Row]:
         """Return the rows under which a lease can still run in a block."""
@@ -57,7 +99,7 @@ class FailoverTimes:
     def _ends_at(self, row: Row | None, kind: int, index: BlockIndex | None, granted_until: float) -> float:
         if math.isinf(granted_until):
             return granted_until
-        keys = [kind] if index is None else self._keys_in(kind, index)
+        keys = self._keys_in(kind, index)
         return max([terms.ends_at(key, granted_until) for terms in self._terms_of(row) for key in keys])
 
     def _terms_of(self, row: Row | None) -> list[Terms]:
@@ -74,12 +116,28 @@ class FailoverTimes:
         rows = [self._ledger.present(node), *[x for x in lost if at < self.leases_end_at(x, index, x.lost_at())]]
         return max([terms.longest_s(key, at) for row in rows for terms in self._terms_of(row) for key in keys])
 
+    def timer_term_s(self, missing: Peer, index: BlockIndex | None) -> int:
+        """Return the lease time that a missing server had: the default in a block, or for None its longest anywhere."""
+        seconds = self._last_terms_of(missing)
+        return max([seconds_at(seconds, key) for key in self._keys_in(LONGEST if index is None else DEFAULT, index)])
+
+    def _last_terms_of(self, missing: Peer) -> Seconds:
+        """A server that tells no terms is taken to have had this node's when it was last heard."""
+        row = self._ledger.present(missing.address)
+        if row is not None and DEFAULT in row.terms.seconds:
+            return row.terms.seconds
+        then = [seconds for until, seconds in self._edits if -math.inf < missing.heard_at < until]
+        return then[0] if then else self._configured.seconds
+
     # --- this node's terms ------------------------------------------------------------------------
 
     def follow_configuration(self) -> None:
         """Note the terms after a change of the subnets, classes, reservations or options."""
         plan, default_s = self._leases.plan, self._default_s()
-        seconds = self._by_subnet(LONGEST, [plan.longest_lease_s(x, default_s) for x in plan.scope_numbers])
+        longest = [plan.longest_lease_s(x, default_s) for x in plan.scope_numbers]
+        hosts_s = max([_own_time_s(host) for host in self._context.config.policy.hosts.special], default=0)
+        seconds = self._by_subnet(LONGEST, longest)
+        seconds |= self._by_subnet(STORED, [max(hosts_s, each) for each in longest])
         seconds |= self._by_subnet(DEFAULT, [self._default_in(x) for x in plan.scope_numbers])
         seconds[LEAD] = self._context.config.lead_time_s
         self._configured = Terms(seconds)
@@ -87,10 +145,50 @@ class FailoverTimes:
 
     def note_serving(self, now: float) -> None:
         """Make the configured terms this node's. A joining server's defaults never are."""
-        self.assumed.include(self._configured, now)
+        self.assumed.include(self._assumable(), now)
         self._ledger.needs_review = True
-        if self._ledger.own.terms.change(self._configured.seconds, now):
+        terms = self._ledger.own.terms
+        before = terms.seconds
+        is_lowered = terms.is_lowered_by(self._configured.seconds)
+        if terms.change(self._configured.seconds, now, self.last_ends(now) if is_lowered else None):
             self._ledger.note_changed()
+            self.assumes_former = self.assumes_former or is_lowered
+            if before:
+                self._edits.append((now, before))
+
+    def _assumable(self) -> Terms:
+        """Return the configured terms without ``STORED``, which only a server itself can promise."""
+        return Terms({key: x for key, x in self._configured.seconds.items() if key != with_kind(key, STORED)})
+
+    def last_ends(self, now: float) -> LastEnds:
+        """Return when the stored leases end, except those within a host's own time. Takes time for each lease."""
+        plan = self._leases.plan
+        by_scope = dict.fromkeys(plan.scope_numbers, -math.inf)
+        outside = -math.inf  # a lease whose subnet has changed counts for all
+        for lease in self._leases:
+            host = plan.reservation(lease.address)
+            if lease.state not in HELD or (host is not None and lease.expires_at <= now + _own_time_s(host)):
+                continue
+            ends_at = lease.expires_at + margin_s(lease)
+            scope = plan.scope_at(lease.address)
+            if scope is None:
+                outside = max(outside, ends_at)
+            else:
+                by_scope[scope] = max(by_scope[scope], ends_at)
+        ends = {
+            self._key(LONGEST, scope): max(outside, by_scope[scope])
+            for scope in sorted(by_scope, key=by_scope.__getitem__)
+        }
+        return ends | {LONGEST: max(ends.values())}
+
+    def assume_configured(self, now: float) -> None:
+        """Forget the higher lease times, now that the peers have given them up too, unless bindings still have them."""
+        self.assumes_former = False
+        self.assumed = Terms(self._assumable().seconds | {LEAD: self.assumed.seconds[LEAD]})
+        self._context.longest_term_s = self._configured.seconds[LONGEST]
+        self.assume_from([x.stored() for x in self._leases if x.term_s > self.agreed_s(LONGEST, x.address)], now)
+        self._ledger.needs_review = True
+        self._ledger.have_holds_changed = True
 
     def agreed_s(self, kind: int, address: Address) -> int:
         """Return a term for an address as every partner has stored it."""
@@ -134,17 +232,31 @@ class FailoverTimes:
             self._ledger.needs_review = True
 
     def lower_term(self, lease: Lease, term_s: int, now: float) -> None:
-        """Give a renewed binding a shorter term once no server can renew it for the former one."""
-        if not 0 < term_s < lease.term_s or not self._peers.partners or not self._leases.plan.is_dynamic(lease.address):
-            return
+        """Before this node renews a binding, shorten its term.
+
+        The ACK of the first shorter lease may be lost. Only the client's next renewal shows that it has arrived.
+        """
+        if term_s < lease.term_s and lease.expires_at <= now + with_margin_s(term_s):
+            term_s = self.lowest_term_s(lease, term_s, now)
+            if term_s < lease.term_s:
+                lease.term_s = term_s
+                lease.mark_unsaved()
+
+    def lowest_term_s(self, lease: Lease, term_s: int, renewed_at: float) -> int:
+        """Return to what a renewal for ``term_s`` can lower a binding's term: no server may renew it for longer."""
+        is_retransmission = renewed_at < lease.renewed_at + term_s / 4
+        if (
+            not term_s
+            or is_retransmission
+            or not self._peers.partners
+            or not self._leases.plan.is_dynamic(lease.address)
+        ):
+            return lease.term_s
         if any(peer.is_unreachable and not peer.is_down for peer in self._peers.partners.values()):
-            return  # it may still have a reservation with that time
+            return lease.term_s  # it may still have a reservation with that time
         index = self._context.pool.index_of(lease.address)
-        for node in [self._ledger.own.node, *self._peers.partners]:
-            term_s = max(term_s, self.longest_of_s(node, index, now))
-        if term_s < lease.term_s:
-            lease.term_s = term_s
-            lease.mark_unsaved()
+        nodes = [self._ledger.own.node, *self._peers.partners]
+        return max([term_s, *[self.longest_of_s(node, index, renewed_at) for node in nodes]])
 
     # --- keys -------------------------------------------------------------------------------------
 
@@ -161,9 +273,9 @@ class FailoverTimes:
     def _key_at(self, kind: int, address: Address) -> int:
         return self._key(kind, self._leases.plan.scope_at(address) or HOME_SCOPE)
 
-    def _keys_in(self, kind: int, index: BlockIndex) -> list[int]:
+    def _keys_in(self, kind: int, index: BlockIndex | None) -> list[int]:
         """Return the keys of a block's subnets. A server that has yet to get its configuration does not know them."""
-        scopes = self._leases.plan.scopes_in(index) if self._ledger.own.terms.seconds else ()
+        scopes = self._leases.plan.scopes_in(index) if index is not None and self._ledger.own.terms.seconds else ()
         return [self._key(kind, scope) for scope in scopes] or [kind]
 
     def _by_subnet(self, kind: int, terms: list[int]) -> Seconds:

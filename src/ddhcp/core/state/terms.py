@@ -13,14 +13,21 @@ ACK_DELAY_S: Final = 1.5  # a client may count its lease from an ACK that waited
 LONGEST: Final = 0  # of any dynamic lease
 DEFAULT: Final = 1  # up to which a binding is renewed beyond its own term
 LEAD: Final = 2  # of a lease that no replica has stored
+STORED: Final = 3  # of any lease, also a host's own; once lowered, it stands for the leases that partners have stored
 _KINDS: Final = 4
 
 Seconds = dict[int, int]  # by key
+LastEnds = dict[int, float]  # when the last lease in each subnet ends, by the keys of the kind LONGEST
 
 
 def key_of(kind: int, subnet: int) -> int:
     """Return the key of a term in the subnet with that middle address."""
     return (subnet + 1) * _KINDS + kind
+
+
+def with_kind(key: int, kind: int) -> int:
+    """Return the key of another kind of term in the same subnet."""
+    return key - key % _KINDS + kind
 
 
 def seconds_at(seconds: Seconds, key: int) -> int:
@@ -38,6 +45,12 @@ def with_margin_s(lease_s: float) -> float:
     return lease_s * (1 + DRIFT) + ACK_DELAY_S
 
 
+def _last_end(last_ends: LastEnds | None, key: int) -> float:
+    if last_ends is None:
+        return math.inf
+    return last_ends.get(with_kind(key, LONGEST), last_ends[LONGEST])
+
+
 class Terms:
     """The terms in use, and the higher ones whose leases may still run."""
 
@@ -51,9 +64,12 @@ class Terms:
         """Return when the last lease under a term ends that was granted until an instant."""
         seconds = seconds_at(self.seconds, key)
         ends_at = granted_until + with_margin_s(seconds) if seconds else -math.inf
-        for former_s, last_end in self._former_of(key):
-            ends_at = max(ends_at, min(last_end, granted_until + with_margin_s(former_s)))
-        return ends_at
+        return max(ends_at, self.former_ends_at(key, granted_until))
+
+    def former_ends_at(self, key: int, granted_until: float) -> float:
+        """Like :meth:`ends_at`, but only for the values that have been lowered."""
+        ends = [min(last_end, granted_until + with_margin_s(former_s)) for former_s, last_end in self._former_of(key)]
+        return max(ends, default=-math.inf)
 
     def longest_s(self, key: int, at: float) -> int:
         """Return the highest value of a term under which a lease can run at an instant."""
@@ -65,16 +81,33 @@ class Terms:
         keys = [key] if key in self.seconds else [key, key % _KINDS]
         return [self.former[each] for each in keys if each in self.former]
 
-    def change(self, seconds: Seconds, now: float) -> bool:
-        """Replace the terms in use. Returns whether they differ."""
+    def is_lowered_by(self, seconds: Seconds) -> bool:
+        """Return whether any term in use is higher than among these."""
+        return any(before_s > seconds.get(key, 0) for key, before_s in self.seconds.items())
+
+    def change(self, seconds: Seconds, now: float, last_ends: LastEnds | None = None) -> bool:
+        """Replace the terms in use. Returns whether they differ. ``last_ends``: None if the leases are unknown."""
         if seconds == self.seconds:
             return False
         self.former = {key: former for key, former in self.former.items() if former[1] > now}
         for key, before_s in self.seconds.items():
-            if before_s > seconds.get(key, 0):
-                self._add_former(key, before_s, now + with_margin_s(before_s))
+            ends_at = min(now + with_margin_s(before_s), _last_end(last_ends, key))
+            if before_s > seconds.get(key, 0) and ends_at > now:
+                self._add_former(key, before_s, ends_at)
         self.seconds = seconds
         return True
+
+    def is_settled(self) -> bool:
+        """Return whether no lease under a lowered term can be unknown to the partners."""
+        return all(key % _KINDS == STORED for key in self.former)
+
+    def settle(self, last_ends: LastEnds, now: float) -> None:
+        """The partners have stored every lease. From now on, the lowered terms count only as ``STORED``."""
+        former = self.former
+        self.former = {key: each for key, each in former.items() if key % _KINDS == STORED}
+        for key, (former_s, ends_at) in former.items():
+            if key % _KINDS == LONGEST and _last_end(last_ends, key) > now:
+                self._add_former(with_kind(key, STORED), former_s, min(ends_at, _last_end(last_ends, key)))
 
     def include(self, other: Terms, now: float) -> bool:
         """Allow for the leases under other terms too. Returns whether that adds anything."""

@@ -1,0 +1,61 @@
+"""Stop counting a lowered lease time or lead time once no unknown lease can run under it (``model/terms.pml``)."""
+
+from __future__ import annotations
+
+from ..bindings.record_publisher import Publisher
+from ..compat.capabilities import tells_terms
+from ..identity.peer import Peer
+from ..replication.lease_sync import Channels
+from ..state.component import Component, State
+from ..state.lease import LEASED
+from ..state.terms import LONGEST, Seconds
+
+
+class LoweredTerms(Component):
+    """Needs no timer: each step follows an acknowledgement or a HELLO, after which the node wakes up anyway."""
+
+    def __init__(self, state: State, channels: Channels, publisher: Publisher) -> None:
+        super().__init__(state)
+        self._channels = channels
+        self._publisher = publisher
+        self._sent_under: Seconds | None = None  # the terms that were in use when the longer leases were last sent
+
+    def run(self, now: float) -> None:
+        """Take the next step, if a term has been lowered."""
+        terms = self._ledger.own.terms
+        if terms.former and not terms.is_settled():
+            self._settle(now)
+        elif self._times.assumes_former and all(self._has_lowered(x.peer, now) for x in self._channels.all()):
+            self._times.assume_configured(now)
+
+    def _settle(self, now: float) -> None:
+        terms = self._ledger.own.terms
+        partners = [peer for peer in self._peers.partners.values() if peer.address not in self._peers.retired]
+        if partners:
+            if any(peer.is_unreachable for peer in partners) or not self._channels.is_idle():
+                return
+            if not all(self._channels.has_compared(peer, self._context.started_at) for peer in partners):
+                return
+            if self._sent_under is not terms.seconds:
+                self._sent_under = terms.seconds
+                self._send_longer_leases(now)
+            if not self._channels.is_idle():
+                return
+        terms.settle(self._times.last_ends(now), now)
+        self._times.assumes_former = bool(self._times.assumed.seconds)
+        self._ledger.note_changed()
+
+    def _send_longer_leases(self, now: float) -> None:
+        """A comparison leaves out expiry times, and a crash may have kept a renewal from the partners."""
+        for replicas in self._replica_sets.all():
+            covered_until = now + self._times.lease_s(replicas.index)
+            for lease in self._leases.in_block(replicas.index):
+                if lease.state is LEASED and lease.expires_at > covered_until:
+                    self._publisher.send(lease.address, now)
+
+    def _has_lowered(self, peer: Peer, now: float) -> bool:
+        """Return whether a peer had no higher lease times than this node when it was last heard."""
+        row = self._ledger.present(peer.address)
+        if row is not None and tells_terms(peer):
+            return row.terms.longest_s(LONGEST, now) <= self._ledger.own.terms.longest_s(LONGEST, now)
+        return peer.subnets_digest == self._context.subnets_digest

@@ -1,0 +1,161 @@
+"""A wait follows the leases that were granted, and the timer the terms that the missing server had."""
+
+from dataclasses import replace
+
+import pytest
+
+from ddhcp.core import events as e
+from ddhcp.core.pool import Pool
+from ddhcp.core.state.ledger_encoding import read_ledger, write_ledger
+from ddhcp.core.state.terms import LEAD, STORED, with_kind
+from support.virtual_lan import VirtualLan
+from support.virtual_mesh import MESH, VirtualMesh
+
+SHORT_S = 900
+WEEK_S = 7 * 86400
+YEAR_S = 365 * 86400
+SIZE = 30
+
+
+def pair(lease_s=SHORT_S, **settings):
+    return VirtualLan(pool=Pool(0x0A000080, 27, 8), lease_time_s=lease_s, **settings)
+
+
+def set_lease_time(lan, seconds):
+    lan.set_lease_time(seconds)
+    lan.run_for(5)
+
+
+def served_after_retiring(lan, lost):
+    lan.retire(lost, at=lan.running()[0])
+    lan.run_for(1.2 * SHORT_S)
+    return len(lan.arrive(SIZE))
+
+
+def cut_power_of_both(lan, lost):
+    lan.stopped.update((0, 1))
+    lan.forget_absence(1 - lost)
+    lan.start(1 - lost)
+
+
+@pytest.mark.parametrize("fail", [VirtualLan.kill, cut_power_of_both])
+@pytest.mark.parametrize("restarts", [False, True])
+def test_a_lease_time_that_nobody_got_causes_no_wait(restarts, fail):
+    lan = pair()
+    lan.arrive(4)
+    set_lease_time(lan, YEAR_S)
+    set_lease_time(lan, SHORT_S)
+    if restarts:
+        lan.start(0, 1)
+    lan.arrive(10)
+    fail(lan, 1)
+    lan.run_for(3.4 * SHORT_S)
+    assert len(lan.arrive(SIZE)) == SIZE
+
+
+@pytest.mark.parametrize("fail", [VirtualLan.stop, VirtualLan.kill, cut_power_of_both])
+def test_long_leases_that_the_survivor_knows_withhold_only_their_own_addresses(fail):
+    lan = pair(WEEK_S)
+    lan.arrive(3)  # these sleep
+    awake = lan.arrive(3)
+    set_lease_time(lan, SHORT_S)
+    assert lan.keep_renewing(awake, SHORT_S) == {SHORT_S}
+    lan.arrive(10)
+    fail(lan, 1)
+    assert served_after_retiring(lan, 1) == SIZE - 3
+
+
+@pytest.mark.parametrize("at", [0, 1, None])
+@pytest.mark.parametrize("loses_store", [False, True])
+def test_a_device_that_missed_the_ack_of_its_shorter_lease_keeps_the_long_one(at, loses_store):
+    lan = pair(WEEK_S)
+    devices = lan.arrive(4)
+    set_lease_time(lan, SHORT_S)
+    for _ in ("request", "retransmission"):
+        assert lan.renew(devices, at) == {SHORT_S}
+        lan.run_for(60)
+    lan.kill(1)
+    if loses_store:
+        lan.restart_with_new_disk(1)
+    else:
+        lan.retire(1, at=0)
+    lan.run_for(2 * SHORT_S)
+    newcomers = lan.arrive(SIZE)
+    assert len(newcomers) == SIZE - 4
+    assert len(set(lan.held.values())) == SIZE
+
+
+def test_a_long_renewal_that_a_crash_has_kept_from_the_partner_is_sent_before_its_term_stops_counting():
+    lan = pair(4000)
+    devices = lan.arrive(4)
+    lan.run_for(3500)
+    assert lan.renew(devices, at=1) == {4000}
+    lan.start(1)
+    set_lease_time(lan, SHORT_S)
+    assert min(lan.nodes[0].lease_at(address).expires_at for address in lan.held.values()) > lan.now + 3900
+
+
+def test_a_long_lease_whose_copies_are_all_lost_is_waited_for():
+    lan = pair(4000, servers=3, replicas=1)
+    lan.arrive(20)
+    lost = next(lan.storing(address) for address in lan.held.values())
+    set_lease_time(lan, SHORT_S)
+    lan.stopped.update(lost)
+    lan.run_for(80)
+    lan.retire(lost[0], at=lan.running()[0])
+    assert served_after_retiring(lan, lost[1]) <= SIZE - 20
+    lan.run_for(3500)
+    assert len(lan.arrive(SIZE)) == SIZE
+
+
+def test_a_store_of_version_07_forgets_an_undone_lease_time():
+    lan = pair()
+    lan.arrive(10)
+    for disk in lan.disks:
+        node = disk.node
+        ledger = read_ledger(node.ledger, node.address, node.ledger_at)
+        ledger.agreed = {key: x for key, x in ledger.agreed.items() if key != with_kind(key, STORED)}
+        for row in (ledger.own, *ledger.rows.values()):
+            row.terms.seconds = ledger.agreed
+            row.terms.former = {key: (YEAR_S, lan.now + YEAR_S) for key in ledger.agreed if key != LEAD}
+        disk.node = replace(node, ledger=write_ledger(ledger, node.address, node.ledger_at, node.ledger_at))
+    lan.start(0, 1)
+    lan.kill(1)
+    lan.run_for(3.4 * SHORT_S)
+    assert len(lan.arrive(SIZE)) == SIZE
+
+
+@pytest.mark.parametrize("edited_s", [WEEK_S, 60])
+@pytest.mark.parametrize("restarts", [False, True])
+def test_an_edit_does_not_move_the_takeover_of_a_dead_partner(edited_s, restarts):
+    lan = pair()
+    lan.arrive(4)
+    lan.kill(1)
+    set_lease_time(lan, edited_s)
+    if restarts:
+        lan.start(0)
+    (partner,) = lan.nodes[0].inspect.redundancy(lan.now).peers
+    assert partner.ends_s == pytest.approx(2 * SHORT_S, abs=120)
+    lan.run_for(partner.ends_s - 1)
+    assert lan.phases(0) == ["interrupted"]
+    lan.run_for(2)
+    assert lan.phases(0) == ["partner-down"]
+    lan.run_for(1.1 * SHORT_S)
+    assert len(lan.arrive(SIZE)) == SIZE
+
+
+def test_a_mesh_forgets_an_undone_lease_time_too():
+    config = replace(MESH, pool=Pool(0x0A000000, 27, 4), lease_time_s=60)
+    mesh = VirtualMesh(3, config)
+    mesh.arrive(*[0] * 8)
+    mesh.live(3)
+    for lease_s in (YEAR_S, 60):
+        for node in range(3):
+            mesh.feed(node, e.Reconfigure(replace(config, lease_time_s=lease_s)))
+        mesh.run_for(2)
+    mesh.live(60)
+    mesh.stopped.add(0)
+    mesh.run_for(1000)
+    mesh.arrive(*[1, 2] * 11)
+    mesh.live(20)
+    assert len(mesh.held()) == 22
