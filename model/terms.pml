@@ -12,6 +12,10 @@
 #define BOUND 0 /* 1: the heirs store a binding of client 1; 0: the address looks free to them */
 #endif
 
+#ifndef LOWERED
+#define LOWERED 0 /* 1: the second part, in which a lowered term stops counting before its leases have ended */
+#endif
+
 /* Each rule can be left out with -DWITHOUT=NAME. */
 #define ACKNOWLEDGED_TERMS 1       /* a server uses higher terms only once the witness has stored them */
 #define LOWERS_BEFORE_TELLING 2    /* and gives up the higher terms before it tells lower ones */
@@ -21,6 +25,9 @@
 #define NEWCOMER_CONFIRMS_NOBODY 6 /* contact with a newcomer ends the witness's doubt only after the verdict */
 #define VERDICT_STAYS 7            /* a new disk or a restart does not replace the stored verdict */
 #define LENGTHENING_IS_STORED 8    /* a binding's term grows only with a replica, unless the witness has handed over */
+#define LOWERED_AFTER_RECORDS 10   /* a lowered term stops counting only when the witness has stored its leases */
+#define LOWERED_AFTER_RENEWAL 11   /* a binding keeps its term until the client has renewed the shorter lease */
+#define LOWERED_NEEDS_COPY 12      /* an heir without the records waits for the last lease under the lowered term */
 /* An assumption, which can be left out in the same way. */
 #define JOIN_IS_NOT_MISSED 9       /* a server that reaches the witness after the join reaches the newcomer too */
 #if defined(WITHOUT) && !WITHOUT
@@ -31,6 +38,11 @@
 #endif
 #define RULE(name) (WITHOUT != name)
 #define NEEDS(name, condition) (WITHOUT == name || (condition))
+
+#define less(a) (a - (a > 0))
+#define larger(a, b) (a > b -> a : b)
+
+#if !LOWERED
 
 #define SHORT 2 /* ticks of a lease; a lead time is 1 or 2 */
 #define LONG 3
@@ -58,8 +70,6 @@ bit has_joined;
 /* The ground truth: the rest of the lease that no heir knows. */
 byte holder_remaining;
 
-#define less(a) (a - (a > 0))
-#define larger(a, b) (a > b -> a : b)
 #define smaller(a, b) (a < b -> a : b)
 #define usable_lease (RULE(ACKNOWLEDGED_TERMS) -> smaller(lease, agreed_lease) : lease)
 #define usable_lead (RULE(ACKNOWLEDGED_TERMS) -> smaller(lead, agreed_lead) : lead)
@@ -160,3 +170,69 @@ end:
         assert(holder_remaining == 0) }
     od
 }
+
+#else
+
+/* The lease time is lowered once. The ACK of a shorter lease may be lost, after which the client sleeps on its long
+ * lease. The server is lost, and the witness may lose its store too; its heir then has only the ledger. */
+
+#define SHORT 2
+#define LONG 6
+#define SERVER 0
+#define WITNESS 1
+
+bit runs = 1, has_copy = 1, is_asleep, is_sent = 1, is_settled;
+byte lease = LONG, lost_for;
+byte record_for[2], term[2];  /* the binding at each of the two */
+byte last_lease_for;          /* under the lowered term, by the server's records */
+bit is_told;                  /* the witness has stored the lowering */
+byte holder_remaining;
+
+#define is_record_over (!record_for[WITNESS] && (lost_for >= term[WITNESS] || !last_lease_for))
+#define are_stored_leases_over (has_copy -> is_record_over : NEEDS(LOWERED_NEEDS_COPY, !last_lease_for))
+#define is_hold_over (lost_for >= (is_told -> SHORT : LONG) && (is_settled || !last_lease_for) && are_stored_leases_over)
+
+inline grant(by, is_ack_lost) {
+    term[by] = (is_settled && NEEDS(LOWERED_AFTER_RENEWAL, record_for[by] <= lease) -> lease : larger(term[by], lease));
+    record_for[by] = lease;
+    is_sent = is_sent && by == WITNESS;
+    is_asleep = is_ack_lost;
+    holder_remaining = (is_ack_lost -> holder_remaining : lease)
+}
+
+active proctype pair() {
+end:
+    do
+    :: d_step { runs && !is_asleep -> printf("the server leases the address to client 1\n"); grant(SERVER, 0) }
+    :: d_step { runs && !is_asleep -> printf("the server's ACK is lost\n"); grant(SERVER, 1) }
+    :: d_step { lease == SHORT && has_copy && !is_asleep -> printf("the witness renews\n"); grant(WITNESS, 0) }
+    :: d_step { lease == SHORT && has_copy && !is_asleep -> printf("the witness's ACK is lost\n"); grant(WITNESS, 1) }
+    :: d_step { runs && lease == LONG ->
+        printf("the operator lowers the lease time\n");
+        lease = SHORT;
+        last_lease_for = record_for[SERVER] }
+    :: d_step { runs && lease == SHORT -> printf("the witness stores the terms\n"); is_told = 1 }
+    :: d_step { runs && !is_sent ->
+        printf("the witness stores the record\n");
+        record_for[WITNESS] = (is_settled && term[SERVER] < term[WITNESS] -> SHORT : larger(record_for[0], record_for[1]));
+        term[WITNESS] = (is_settled -> term[SERVER] : larger(term[SERVER], term[WITNESS]));
+        is_sent = 1 }
+    :: d_step { runs && is_told && NEEDS(LOWERED_AFTER_RECORDS, is_sent) ->
+        printf("the server tells that the lowered term is settled\n");
+        is_settled = 1 }
+    :: d_step { runs -> printf("the server fails\n"); runs = 0 }
+    :: d_step { !runs && has_copy -> printf("the witness loses its store\n"); has_copy = 0; lost_for = 0 }
+    :: d_step {
+        printf("tick\n");
+        lost_for = lost_for + (!runs && lost_for < LONG);
+        record_for[SERVER] = less(record_for[SERVER]);
+        record_for[WITNESS] = less(record_for[WITNESS]);
+        last_lease_for = less(last_lease_for);
+        holder_remaining = less(holder_remaining) }
+    :: d_step { !runs && is_hold_over ->
+        printf("the address is leased to client 2\n");
+        assert(holder_remaining == 0) }
+    od
+}
+
+#endif

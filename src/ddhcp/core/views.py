@@ -107,6 +107,7 @@ class ReplicaPeerView:
     ``phase``: its state in the table of failover states; ``ends_s``: until that or its wait ends by itself, or None.
     ``locator``: its present address. ``is_heard``: it does not acknowledge, but its own messages arrive.
     ``withholds_s``: until its own last wait ends, if it runs.
+    ``sooner``: the subnets in which the timer counts a partner as down before ``ends_s``, each with its seconds.
     """
 
     address: NodeIdentity
@@ -120,6 +121,7 @@ class ReplicaPeerView:
     locator: bytes = b""
     is_heard: bool = False
     withholds_s: float = 0.0
+    sooner: tuple[tuple[str, float], ...] = ()
 
     @property
     def is_running(self) -> bool:

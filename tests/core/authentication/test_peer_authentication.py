@@ -14,6 +14,7 @@ from ddhcp.core import events as e
 from ddhcp.core.state.peer_authentication import WINDOW, _Session
 from ddhcp.dhcp import constants as c
 from ddhcp.swarm import KeyRing, SwarmCodec, is_sealed
+from ddhcp.swarm.identity import is_enveloped, open_envelope
 from support.keyed_swarm import (
     KEY,
     KEYLESS_PEER,
@@ -64,7 +65,7 @@ def test_strict_mode_authenticates_every_datagram() -> None:
     lease(swarm, 0)
     swarm.run_for(60)
     assert len(seen) > 10
-    assert all(map(is_sealed, seen))
+    assert all(is_sealed(open_envelope(data)[0] if is_enveloped(data) else data) for data in seen)
 
 
 @pytest.mark.parametrize("outsider", [PLAIN, replace(STRICT, keys=KeyRing(OTHER, (OTHER,)))])

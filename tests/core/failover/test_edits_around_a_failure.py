@@ -1,5 +1,7 @@
 """Random edits, restarts and replacements around the loss of a server that has leased unheard give no duplicate.
 
+Nor does a wait outlast every lease that a lost server did grant, or could have granted after its last contact.
+
 A history leaves out one situation under "Limits" in failover.md: a server that starts alone with a stale or empty
 store. DDHCP_HISTORY_SEEDS=FIRST-LAST selects other seeds.
 """
@@ -11,6 +13,7 @@ import pytest
 
 from ddhcp.core.policy import ClientClass, Policy, Profile, Reservation
 from ddhcp.core.pool import Pool
+from ddhcp.dhcp.constants import ACK
 from support.virtual_lan import RANGE_SIZE, VirtualLan, mac
 
 pytestmark = pytest.mark.slow
@@ -19,8 +22,59 @@ TIMES_S = (300, 900, 2400, 5000)
 IN_CLASS = (1, 2, 3, 4, 5, 900, 901)
 LEAD_TIMES_S = (120, 600, 1500)
 NEW = 2
+YEAR_S = 365 * 86400
+TRANSMISSION_S = 5  # by which an instant gets later when servers tell it to each other
 EARLY_CONSENT = 12168  # the seed in which a new disk consents to a claim before it is told of its loss
 FIRST_SEED, LAST_SEED = map(int, os.environ.get("DDHCP_HISTORY_SEEDS", "0-39").split("-"))
+
+
+def with_margin(seconds):
+    return 1.02 * seconds + 1.5
+
+
+class JudgedLan(VirtualLan):
+    """Keeps the truth about the lost servers, from their ACKs and their settings alone."""
+
+    def __init__(self, **settings):
+        self.last_end = {}  # by server: of the leases that it has granted
+        self.lost = set()
+        self.could_grant_s = {"dynamic": 0, "any": 0}
+        self.judged_at = 0.0  # the latest verdict; until then a lost server may have been running
+        super().__init__(**settings)
+
+    def _note_ack(self, message):
+        super()._note_ack(message)
+        if message.message_type == ACK:
+            server = self.answers[-1].node
+            self.last_end[server] = max(self.last_end.get(server, 0), self.now + with_margin(message.lease_time_s))
+
+    def note_lost(self, server):
+        """Note the settings with which a server may serve unheard."""
+        self.lost.add(server)
+        config = self.nodes[server].config
+        dynamic = [config.lease_time_s, *(x.profile.lease_time_s for x in config.policy.classes)]
+        hosts = [x.profile.lease_time_s or 0 for x in config.policy.reservations]
+        for kind, times_s in (("dynamic", dynamic), ("any", dynamic + hosts)):
+            self.could_grant_s[kind] = max(self.could_grant_s[kind], *times_s)
+
+    def feed(self, number, event):
+        effects = super().feed(number, event)
+        if any(getattr(effect, "event", "") in ("peer-declared-down", "store-outdated") for effect in effects):
+            self.judged_at = self.now
+        return effects
+
+    def excessive_waits(self):
+        granted_until = max(self.last_end.get(server, 0) for server in self.lost)
+        views = [self.nodes[server].inspect.redundancy(self.now) for server in self.running()]
+        if any(peer.state == "unreachable" for view in views for peer in view.peers):
+            self.judged_at = self.now  # a subnet's timer gives its verdict without a log line
+        found = []
+        for wait in [wait for view in views for wait in view.waits if wait.reason != "partner-boot"]:
+            lease_s = self.could_grant_s["any" if wait.reason == "renewals" else "dynamic"]
+            excess_s = self.now + wait.ends_s - max(granted_until, self.judged_at + with_margin(lease_s))
+            if excess_s > TRANSMISSION_S:
+                found.append((wait.reason, int(wait.ends_s), int(excess_s)))
+        return found
 
 
 class History:
@@ -28,7 +82,7 @@ class History:
         self.rng = rng = random.Random(seed)
         self.survivor, self.lost = rng.sample((0, 1), 2)
         self.times_s = {kind: rng.choice(TIMES_S) for kind in ("default", "class", "host")}
-        self.lan = lan = VirtualLan(seed=seed, pool=Pool(0x0A000080, 25, 8), lease_time_s=self.times_s["default"])
+        self.lan = lan = JudgedLan(seed=seed, pool=Pool(0x0A000080, 25, 8), lease_time_s=self.times_s["default"])
         self.clients = lan.arrive(12)
         free = sorted(set(range(0x0A000081, 0x0A0000FF)).difference(lan.held.values()))
         self.hosts = dict(enumerate(rng.sample(free, 6), 900))
@@ -56,6 +110,15 @@ class History:
         self.lan.reconfigure([self.rng.choice(self.lan.running())], **{name: self.rng.choice(values)})
         self.lan.run_for(10)
 
+    def undo_a_mistake(self):
+        lan = self.lan
+        before = {server: lan.nodes[server].config.lease_time_s for server in lan.running()}
+        lan.set_lease_time(YEAR_S)
+        lan.run_for(5)
+        for server, lease_s in before.items():
+            lan.set_lease_time(lease_s, [server])
+        lan.run_for(5)
+
     def restart_cleanly(self):
         server = self.rng.choice(self.lan.running())
         self.lan.stop(server)
@@ -69,6 +132,7 @@ class History:
     def fail(self, how):
         """Let one server serve without the other, and die."""
         lan = self.lan
+        lan.note_lost(self.lost)
         {"stop": lan.stop, "crash": lan.kill}.get(how, lambda _: lan.partition())(self.survivor)
         lan.run_for(80 if how == "noticed-cut" else 0)
         if self.rng.random() < 0.3:
@@ -88,6 +152,9 @@ class History:
         self.configure()
 
     def reinstall(self):
+        if self.lost in self.lan.running():
+            self.lan.note_lost(self.lost)
+        self.lan.judged_at = self.lan.now
         self.lan.restart_with_new_disk(self.lost, self.lan.shared_config())
 
     def come_back(self):
@@ -95,6 +162,7 @@ class History:
         self.configure()
 
     def lose_survivor(self):
+        self.lan.note_lost(self.survivor)
         self.lan.kill(self.survivor)
         self.lan.declare_down(self.survivor, at=NEW)
 
@@ -127,7 +195,7 @@ class History:
 
 
 @pytest.mark.parametrize("seed", sorted({*range(FIRST_SEED, LAST_SEED + 1), EARLY_CONSENT}))
-def test_no_address_is_leased_twice(seed):
+def test_no_address_is_leased_twice_and_no_wait_is_too_long(seed):
     history = History(seed)
     lan, rng = history.lan, history.rng
     how = rng.choice(("cut", "cut", "noticed-cut", "noticed-cut", "stop", "crash"))
@@ -136,9 +204,15 @@ def test_no_address_is_leased_twice(seed):
         rng.choice((history.edit, history.edit_one_file))()
     if rng.random() < 0.5:
         history.serve_together()
+    if seed % 2:
+        history.undo_a_mistake()
     history.fail(how)
-    for _ in range(9):
+    for step in range(9):
+        if seed % 20 == 2 * step + 1:
+            history.undo_a_mistake()
         history.go_on()
+        excessive = lan.excessive_waits()
+        assert not excessive, f"{excessive} after {how} {' '.join(history.steps)}"
     for _ in range(2):
         lan.run_for(500)
         lan.arrive(RANGE_SIZE)

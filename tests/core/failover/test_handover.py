@@ -65,7 +65,7 @@ def test_many_blocks_are_handed_over_and_spread(loss: float) -> None:
     swarm.run_for(270 if loss else 0)  # peers that missed the last HELLO detect the stop by probing
     took = owners(swarm, list(held.values()))
     assert len(took) >= (1 if loss else 3)  # a peer whose HELLO was lost is given nothing
-    assert min(took.values()) > 15
+    assert max(took.values()) < 70
     if not loss:
         assert sum(took.values()) == 100
     else:

@@ -1,6 +1,7 @@
 """A hold follows the stored terms of the lost server. No restart, join, edit or new disk shortens it."""
 
 import zlib
+from dataclasses import replace
 from functools import partial
 from types import SimpleNamespace
 
@@ -14,6 +15,7 @@ from ddhcp.core.state.ledger_encoding import read_ledger, write_ledger
 from ddhcp.daemon.api.failover_commands import retire_peer
 from ddhcp.daemon.health.waits import takeover_text
 from ddhcp.store.backup import rollback_rows
+from ddhcp.swarm.sync import Sync
 from support.newcomers import NEW, after_service_alone, after_unheard_leases, perform, reserve
 from support.virtual_lan import LEASE_S, RANGE_SIZE, VirtualLan, mac
 
@@ -412,3 +414,34 @@ def test_a_server_without_the_leases_is_not_the_missing_second_copy(then):
     then(lan)
     lan.run_for(LEAD_S + 100)
     assert_no_duplicate(lan)
+
+
+@pytest.mark.interpreted
+def test_a_rolled_back_partner_consents_to_nothing_before_it_knows_of_its_loss():
+    """After the survivor's restart, the old disk can acknowledge the ledger before it is told the commit sequence."""
+    lan = pair()
+    backup = lan.disks[1].copy()
+    for _ in range(4):
+        lan.arrive(1)
+        lan.run_for(40)
+    lan.stopped.update((0, 1))
+    lan.restart(1, backup)
+    lan.restart(0)
+    survivor, rolled_back = (node._components for node in lan.nodes)
+    (channel,) = survivor.channels.all()
+    send = survivor.context.send_extension
+
+    def is_believed():
+        return not survivor.channels.may_be_unaware_of_loss(channel.peer, rolled_back.context.incarnation)
+
+    def send_all_but_the_news(destination, message, durable=False):
+        send(destination, replace(message, seen=0) if isinstance(message, Sync) else message, durable)
+
+    survivor.context.send_extension = send_all_but_the_news
+    lan.run_for(1)
+    assert channel.has_ledger
+    assert not is_believed()
+    survivor.context.send_extension = send
+    lan.run_for(70)
+    assert lan.logged("store-outdated") == {1}
+    assert is_believed()

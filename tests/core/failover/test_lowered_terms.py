@@ -5,6 +5,7 @@ from dataclasses import replace
 import pytest
 
 from ddhcp.core import events as e
+from ddhcp.core.policy import ClientClass, Policy, Profile
 from ddhcp.core.pool import Pool
 from ddhcp.core.state.ledger_encoding import read_ledger, write_ledger
 from ddhcp.core.state.terms import LEAD, STORED, with_kind
@@ -54,12 +55,14 @@ def test_a_lease_time_that_nobody_got_causes_no_wait(restarts, fail):
 
 
 @pytest.mark.parametrize("fail", [VirtualLan.stop, VirtualLan.kill, cut_power_of_both])
-def test_long_leases_that_the_survivor_knows_withhold_only_their_own_addresses(fail):
+@pytest.mark.parametrize("at", [0, 1])
+def test_long_leases_that_the_survivor_knows_withhold_only_their_own_addresses(at, fail):
     lan = pair(WEEK_S)
     lan.arrive(3)  # these sleep
     awake = lan.arrive(3)
+    lan.run_for(60)
     set_lease_time(lan, SHORT_S)
-    assert lan.keep_renewing(awake, SHORT_S) == {SHORT_S}
+    assert lan.keep_renewing(awake, SHORT_S, at) == {SHORT_S}
     lan.arrive(10)
     fail(lan, 1)
     assert served_after_retiring(lan, 1) == SIZE - 3
@@ -70,6 +73,7 @@ def test_long_leases_that_the_survivor_knows_withhold_only_their_own_addresses(f
 def test_a_device_that_missed_the_ack_of_its_shorter_lease_keeps_the_long_one(at, loses_store):
     lan = pair(WEEK_S)
     devices = lan.arrive(4)
+    lan.run_for(60)
     set_lease_time(lan, SHORT_S)
     for _ in ("request", "retransmission"):
         assert lan.renew(devices, at) == {SHORT_S}
@@ -104,7 +108,7 @@ def test_a_long_lease_whose_copies_are_all_lost_is_waited_for():
     lan.run_for(80)
     lan.retire(lost[0], at=lan.running()[0])
     assert served_after_retiring(lan, lost[1]) <= SIZE - 20
-    lan.run_for(3500)
+    lan.run_for(7500)
     assert len(lan.arrive(SIZE)) == SIZE
 
 
@@ -142,6 +146,22 @@ def test_an_edit_does_not_move_the_takeover_of_a_dead_partner(edited_s, restarts
     assert lan.phases(0) == ["partner-down"]
     lan.run_for(1.1 * SHORT_S)
     assert len(lan.arrive(SIZE)) == SIZE
+
+
+def test_the_status_names_the_timer_of_a_subnet_beside_that_of_the_longest_lease():
+    phones = ClientClass("phones", mac_prefixes=(b"\4",), profile=Profile(lease_time_s=WEEK_S))
+    lan = pair(policy=Policy(classes=(phones,)))
+    lan.arrive(10)
+    lan.kill(1)
+    inspect = lan.nodes[0].inspect
+    (partner,) = inspect.redundancy(lan.now).peers
+    ((_, ends_s),) = partner.sooner
+    assert partner.ends_s > WEEK_S
+    assert inspect.forecast.of_release(lan.held[1], lan.now).timer_s == ends_s
+    lan.run_for(ends_s - 1)
+    assert not inspect.redundancy(lan.now).waits
+    lan.run_for(2)
+    assert inspect.redundancy(lan.now).waits
 
 
 def test_a_mesh_forgets_an_undone_lease_time_too():

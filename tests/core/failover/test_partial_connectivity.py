@@ -63,7 +63,8 @@ def test_a_replica_without_a_claim_does_not_ask_for_it_at_every_review():
     swarm.run_for(5)
     components, sent = swarm.nodes[1]._components, []
     components.table.apply(index, BlockEvent.RELEASED)
-    for _ in range(20):
+    for _ in range(4):
+        swarm.now += 0.06
         components.replica_sets.to_review[index] = None
         sent += [each for each in swarm.feed(1, e.Wake()) + swarm.feed(1, e.Wake()) if isinstance(each, f.SendUnicast)]
     assert len(sent) == 1

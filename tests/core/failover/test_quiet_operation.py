@@ -30,12 +30,12 @@ def renew(swarm, node, client, address):
     swarm.client_sends(node, message(c.REQUEST, client, xid=int(swarm.now), ciaddr=address), source=address)
 
 
-def test_the_renewals_of_a_minute_share_one_message_for_each_replica(monkeypatch):
+def test_the_renewals_of_two_minutes_share_one_message_for_each_replica(monkeypatch):
     swarm, held = mesh_with_clients(3)
     before, written = swarm.nodes[0].statistics()["direct.send_sync"], writes_to(swarm.disks[1], monkeypatch)
     for client, address in held.items():
         renew(swarm, 0, client, address)
-        swarm.run_for(25)
+        swarm.run_for(45)
     assert swarm.nodes[0].statistics()["direct.send_sync"] - before == 2
     for address in held.values():
         granted, copy = (swarm.nodes[number].lease_at(address) for number in (0, 1))

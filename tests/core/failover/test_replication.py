@@ -10,6 +10,7 @@ import pytest
 from ddhcp.core import NodeConfig, Pool
 from ddhcp.core import effects as f
 from ddhcp.core import events as e
+from ddhcp.core.replication.replica_selection import MESH_REBOOT_S
 from ddhcp.core.safeguards import Safeguard
 from ddhcp.dhcp import constants as c
 from ddhcp.sim.disk import Disk
@@ -85,8 +86,8 @@ def test_renewals_share_a_message() -> None:
         swarm.client_sends(0, message(c.REQUEST, client, 50, ciaddr=address))
         swarm.run_for(1)
     renewed_at = swarm.now
-    swarm.run_for(LEASE_S / 5)
-    assert sent_kinds(swarm)["direct.send_sync"] - before == 4, "a segment and its acknowledgement for each replica"
+    swarm.run_for(0.4 * LEASE_S)
+    assert sent_kinds(swarm)["direct.send_sync"] - before == 2, "one segment for each replica"
     for node in swarm.nodes[1:]:
         assert min(row.expires_at for row in node.inspect.leases(0, 99, copies=True)[0]) > renewed_at + 0.9 * LEASE_S
 
@@ -112,13 +113,13 @@ def test_an_empty_disk_gets_a_block_that_needs_many_messages(emptied: int) -> No
 
 
 def test_an_unreachable_replica_is_replaced_and_the_surplus_leaves_when_it_returns() -> None:
-    swarm = claimed(4)
+    swarm = claimed(4, replace(CONFIG, lease_time_s=3600, lead_time_s=3600))
     address = lease(swarm, 0)
     swarm.run_for(1)
     gone = swarm.storing(address)[1]
     crash(swarm, gone)
     lease(swarm, 0, 2)
-    swarm.run_for(15)
+    swarm.run_for(MESH_REBOOT_S + 15)
     assert swarm.storing(address) == [0, 1, 2, 3]
     swarm.restart(gone)
     swarm.run_for(10)
@@ -129,27 +130,27 @@ def test_an_unreachable_replica_is_replaced_and_the_surplus_leaves_when_it_retur
 
 
 def test_a_dismissed_replica_is_taken_again_when_another_one_fails() -> None:
-    swarm = claimed(4)
+    swarm = claimed(4, replace(CONFIG, lease_time_s=3600, lead_time_s=3600))
     address = lease(swarm, 0)
     swarm.run_for(1)
     absent = swarm.storing(address)[1]
     crash(swarm, absent)
     lease(swarm, 0, 2)
-    swarm.run_for(15)
+    swarm.run_for(MESH_REBOOT_S + 15)
     swarm.restart(absent)
     swarm.run_for(10)
     crash(swarm, swarm.storing(address)[1])
     lease(swarm, 0, 3)
-    swarm.run_for(15)
+    swarm.run_for(MESH_REBOOT_S + 15)
     assert swarm.storing(address) == [0, 1, 2, 3]
 
 
 def test_the_member_that_takes_a_block_over_restores_its_redundancy() -> None:
-    swarm = claimed(4)
+    swarm = claimed(4, replace(CONFIG, lease_time_s=3600, lead_time_s=3600))
     address = lease(swarm, 0)
     swarm.run_for(1)
     swarm.feed(0, e.Stop())
-    swarm.run_for(40)
+    swarm.run_for(MESH_REBOOT_S + 10)
     assert sum(POOL.index_of(address) in node.own_blocks(swarm.now) for node in swarm.nodes[1:]) == 1
     assert swarm.storing(address) == [0, 1, 2, 3]
 

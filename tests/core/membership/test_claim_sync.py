@@ -193,8 +193,8 @@ def test_claims_are_refreshed_more_often_with_classic_peers() -> None:
     assert max(gaps) <= 60 / 2.4 + 1
 
 
-@pytest.mark.parametrize(("silent_s", "starts_sync"), [(10.0, True), (500.0, False)])
-def test_adoption_of_a_silent_owners_block_does_not_trigger_a_sync(silent_s: float, starts_sync: bool) -> None:
+@pytest.mark.parametrize("silent_s", [10.0, 500.0])
+def test_a_bystander_asks_for_no_claims_when_a_block_changes_its_owner(silent_s: float) -> None:
     """Otherwise each adoption would make every node announce three times."""
     swarm = VirtualSwarm(1, CONFIG)
     swarm.run_for(60)
@@ -206,4 +206,4 @@ def test_adoption_of_a_silent_owners_block_does_not_trigger_a_sync(silent_s: flo
         before = swarm.nodes[0].statistics().get("mcast.send_sync", 0)
         swarm.run_for(wait_s)
         heard.append(swarm.nodes[0].statistics().get("mcast.send_sync", 0) - before)
-    assert bool(heard[1]) is starts_sync
+    assert not heard[1]

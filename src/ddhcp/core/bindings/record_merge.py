@@ -237,7 +237,7 @@ class RecordMerger(Component):
 
     def _follow_lowered_term(self, lease: Lease, record: AddressRecord, granted_at: float, expires_at: float) -> None:
         """Shorten this copy of a lease too. Its sender lowers a term only once the client has the shorter lease."""
-        if self._times.lowest_term_s(lease, record.remaining_s, granted_at) <= record.term_s:
+        if self._times.lowest_term_s(lease, min(record.remaining_s, record.term_s), granted_at) <= record.term_s:
             self._leases.bind(lease.address, lease.identity, lease.chaddr, LEASED, expires_at)
             lease.term_s = record.term_s
             lease.granted_s = record.remaining_s

@@ -32,6 +32,7 @@ class Forecast:
     needs_release: bool = False  # the operator ends another client's binding
     wait_s: float = 0.0  # this time passes
     is_bound: bool = False  # another client's binding is among the causes
+    timer_s: float = 0.0  # until the timer counts the missing servers as down where the address lies
 
     def __bool__(self) -> bool:
         return bool(self.missing) or self.needs_release or self.wait_s > 0
@@ -42,6 +43,7 @@ class Forecast:
             needs_release=self.needs_release or other.needs_release,
             wait_s=max(self.wait_s, other.wait_s),
             is_bound=self.is_bound or other.is_bound,
+            timer_s=max(self.timer_s, other.timer_s),
         )
 
 
@@ -53,6 +55,7 @@ class ForecastInspection(Component):
         self._running = running
         self._authority = components.authority
         self._arbitration = components.arbitration
+        self._detector = components.detector
         self._partners = components.partners
         self._standing = components.standing
         self._waits = components.waits
@@ -121,7 +124,8 @@ class ForecastInspection(Component):
         address = lease.address
         replicas = self._replica_sets.at(address)
         voters = [x for x in replicas.peers if x.is_unreachable and not self._partners.cannot_have(x, lease, replicas)]
-        found = Forecast(frozenset(peer.address for peer in voters), is_bound=True)
+        missing = frozenset(peer.address for peer in voters)
+        found = Forecast(missing, is_bound=True, timer_s=self._timer_s(missing, replicas.index, now))
         wait = self._running.at(address, now)
         if is_released_now:
             is_ended = all(self._was_silent(peer, now) for peer in voters)
@@ -186,7 +190,13 @@ class ForecastInspection(Component):
     def _of_takeover(self, missing: list[NodeIdentity], index: BlockIndex | None, now: float) -> Forecast:
         """Return the wait that ``peer-down`` would begin. A takeover needs every missing partner declared down."""
         nodes = frozenset([*missing, *(peer.address for peer in self._missing_partners())])
-        return Forecast(nodes, wait_s=self._hold_s(nodes, index, now))
+        return Forecast(nodes, wait_s=self._hold_s(nodes, index, now), timer_s=self._timer_s(nodes, index, now))
+
+    def _timer_s(self, nodes: frozenset[NodeIdentity], index: BlockIndex | None, now: float) -> float:
+        """A stored block has its subnet's timer. An unclaimed one is free once the servers are down everywhere."""
+        stored = index if index is not None and self._leases.has_block(index) else None
+        ends = [self._detector.down_at(peer, stored) for peer in self._missing_partners() if peer.address in nodes]
+        return max([now, *ends]) - now
 
     def _hold_s(
         self, nodes: frozenset[NodeIdentity], index: BlockIndex | None, now: float, lease: Lease | None = None

@@ -100,7 +100,22 @@ class RedundancyInspection(Component):
             peer.has_beacon(context.config.heartbeat_s, now) and state != "up", phase,
             ends_s if 0 < ends_s < NEVER / 2 else None, context.transport.locator(peer.address),
             is_heard and state == "unreachable", self.waits.of_partner(peer.address, now) if state == "up" else 0.0,
+            self._sooner_timers(peer, now),
         )  # fmt: skip
+
+    def _sooner_timers(self, peer: Peer, now: float) -> tuple[tuple[str, float], ...]:
+        """Return the subnets in which a missing partner's timer ends before it is declared down in all."""
+        detector = self._components.detector
+        last_at = detector.down_at(peer, None)
+        if not peer.partner_address or math.isinf(last_at) or self._partners.is_heard(peer, now):
+            return ()
+        ends: dict[str, float] = {}
+        for replicas in self._replica_sets.shared_with(peer.address):
+            down_at = detector.down_at(peer, replicas.index)
+            for scope in self._leases.plan.scopes_in(replicas.index) if now < down_at < last_at else ():
+                subnet = self.waits.subnet_of(scope)
+                ends[subnet] = min(down_at - now, ends.get(subnet, math.inf))
+        return tuple(sorted(ends.items(), key=lambda each: (each[1], each[0])))
 
     def _phase(self, peer: Peer, now: float) -> str:
         """Name a peer's state. For a reachable one this takes time for each shared block."""

@@ -125,7 +125,7 @@ class ReplicaSelector(Component):
 
     def _from_ring(self, replicas: ReplicaSet, count: int, now: float, *, must_serve: bool) -> dict[NodeIdentity, Peer]:
         found: dict[NodeIdentity, Peer] = {}
-        heard_since = self._invitation_failed_at(replicas, now)
+        heard_since = -math.inf if self._context.stopping else self._invitation_failed_at(replicas, now)
 
         def takes(address: NodeIdentity) -> bool:
             peer = self._peers.get(address)

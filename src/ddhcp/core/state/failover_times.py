@@ -70,7 +70,7 @@ class FailoverTimes:
             covered_at = max(
                 self._renewal_ends_at(row, index, lease, loss.at), self._ends_at(row, DEFAULT, index, loss.at)
             )
-        if loss.lacks_copy or row is None or not row.is_partner:
+        if loss.lacks_copy or row is None or not row.has_witness():
             return max(covered_at, self.leases_end_at(row, index, loss.uncovered_until))
         return max(covered_at, self.unknown_leases_end_at(row, index, loss.uncovered_until))
 

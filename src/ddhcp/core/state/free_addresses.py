@@ -238,6 +238,10 @@ class FreeAddresses:
         """Return the addresses of a stored block that a silent node may have leased."""
         return self._blocks[index].doubts
 
+    def count_next_in_order(self, scope: ScopeNumber) -> int:
+        """Return among how many addresses :meth:`pick_free` and :meth:`some_free` choose."""
+        return self.trusted_in_scope(scope) or len(self._longest_doubted(scope))
+
     def is_next_in_order(self, address: Address) -> bool:
         """Return whether this node has no safer free address than this one."""
         block = self._block_at(address)

@@ -77,6 +77,10 @@ class Row:
         self.hosts_digest = 0  # of its reservations
         self.hosts_known_at = -math.inf  # it has the reservations that the holder had then
 
+    def has_witness(self) -> bool:
+        """Return whether the ledger's holder has stored this server's leases, or follows a partner that has."""
+        return self.is_partner or (self.loss is not None and self.loss.certainty > GUESSED)
+
     def lost_at(self) -> float:
         """Return when it can last have granted a lease; infinity unless it is lost."""
         return math.inf if self.loss is None else self.loss.at

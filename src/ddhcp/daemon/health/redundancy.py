@@ -104,6 +104,10 @@ def _meaning(peer: ReplicaPeerView, view: RedundancyView) -> str:
         return "It has served without this server, which renews its own leases and serves no new client."
     if peer.phase == DOWN.name and (needed := takeover_needs(view)):
         return f"It counts as off; the takeover of its free addresses needs {listed(needed)} back or declared down."
+    if peer.sooner:
+        first_s = peer.sooner[0][1]
+        subnets = [subnet for subnet, ends_s in peer.sooner if ends_s == first_s]
+        return f"{_MEANINGS[peer.phase]} In {listed(subnets)}, it counts as down in {at_most(first_s)}."
     return _MEANINGS[peer.phase]
 
 

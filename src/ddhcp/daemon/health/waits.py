@@ -103,7 +103,7 @@ def advice(inspect: Inspection, forecast: Forecast, names: Sequence[str], now: f
         steps.append("Repair the server link.")
     elif missing:
         lines = " and ".join(f"`{Remedy(commands.PEER_DOWN, name)}`" for name in missing)
-        steps.append(f"Restore contact or, if {servers} off and will stay off, run {lines}{_timer(peers)}.")
+        steps.append(f"Restore contact or, if {servers} off and will stay off, run {lines}{_timer(peers, forecast)}.")
     if forecast.needs_release:
         lines = listed([f"`ddhcpctl release {name}`" for name in names[:MAX_NAMED]], len(names))
         steps.append(f"{'After that, if' if missing else 'If'} the former client is gone, run {lines}.")
@@ -112,10 +112,14 @@ def advice(inspect: Inspection, forecast: Forecast, names: Sequence[str], now: f
     return " ".join([*steps, f"{subject} {'then ' if steps else ''}available {when}."])
 
 
-def _timer(peers: Sequence[ReplicaPeerView]) -> str:
+def _timer(peers: Sequence[ReplicaPeerView], forecast: Forecast) -> str:
     """Say when these peers are declared down without a command, if they ever are."""
     ends_s = [peer.ends_s for peer in peers if peer.ends_s is not None and peer.phase != UNCONFIRMED]
-    return f" (the timer does that {_within(max(ends_s))})" if peers and len(ends_s) == len(peers) else ""
+    return (
+        f" (the timer does that {_within(forecast.timer_s or max(ends_s))})"
+        if peers and len(ends_s) == len(peers)
+        else ""
+    )
 
 
 def _within(seconds: float) -> str:

@@ -132,12 +132,12 @@ class ProbedAddresses(Component):
             return
         if stock.credit and now <= stock.credit_until and scope not in self._next_batch:
             self._spend_credit(stock, scope, now)
-        if is_attached and len(stock) < self._min_stock and len(stock.known) < self._leases.free_in_scope(scope):
+        if is_attached and len(stock) < self._min_stock and len(stock.known) < self._leases.count_next_in_order(scope):
             self._short[scope] = None
             self._top_up_at = max(self._top_up_at, now)
 
     def _spend_credit(self, stock: _Stock, scope: ScopeNumber, now: float) -> None:
-        wanted = min(max(self._min_stock, stock.burst.expected(now)), self._leases.free_in_scope(scope))
+        wanted = min(max(self._min_stock, stock.burst.expected(now)), self._leases.count_next_in_order(scope))
         count = min(min(BATCH, stock.credit), wanted - len(stock))
         if count < max(1, min(BATCH, len(stock) // 4)):  # finding addresses costs a pass over the blocks
             return
