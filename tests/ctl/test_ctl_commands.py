@@ -264,7 +264,7 @@ def test_a_client_is_explained_by_its_name(run: Run, daemon: Daemon) -> None:
     status, _, error = run("explain", "phone")
     assert status == 2
     assert "10.0.0.2, 10.0.0.3" in error
-    assert "no client has that name" in run("explain", "nobody")[2]
+    assert "neither an IPv4 address" in run("explain", "nobody")[2]
 
 
 def test_drain_without_peers_warns(run: Run) -> None:

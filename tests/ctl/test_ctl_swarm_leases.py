@@ -8,7 +8,8 @@ from typing import Any
 
 import pytest
 
-from ddhcp.control_protocol.client_search import COLUMNS, Ranking, matcher, with_location, with_vendor
+from ddhcp.control_protocol.client_search import COLUMNS, Ranking, matcher, with_vendor
+from ddhcp.control_protocol.explanation import with_location
 from ddhcp.control_protocol.protocol import Request
 from ddhcp.control_protocol.vendors import vendor_of
 from support.ctl_answers import Daemon, Run, daemon, run  # noqa: F401 (fixtures)
@@ -81,11 +82,15 @@ def test_reserve_defaults_to_the_current_address(run: Run, daemon: Daemon) -> No
     asked: list[dict[str, Any]] = []
     leases = {"leases": ROWS[:1], "next": None, "nodes": {"asked": 2, "waiting": 0, "missing": []}}
     daemon.answer = answering(
-        asked, reservations={"hosts": [], "shared": []}, leases=leases, reserve_host={"shared": []}
+        asked,
+        reservations={"hosts": [], "shared": []},
+        leases=leases,
+        reserve_host={"shared": []},
+        refused={"refused": []},
     )
     status, out, _ = run("reserve", "b8-27-eb-0-0-1")
     assert (status, "Reserved 10.0.0.9" in out) == (0, True)
-    assert asked[-1] == {"command": "reserve-host", "mac": PI, "address": "10.0.0.9", "limit": 0}
+    assert asked[-1] == {"command": "reserve-host", "mac": PI, "address": "10.0.0.9", "limit": 0, "affected": True}
     status, _, err = run("reserve", "02:00:00:00:00:09")
     assert (status, err.count("\n"), "has no address now" in err) == (2, 1, True)
 

@@ -111,7 +111,7 @@ def test_leases_are_found_by_address_hardware_address_and_name(host: Host) -> No
 
     assert found(first) == [first]
     assert found("02:00:00:00:02:02") == [second]
-    assert found("0200.0000.0201") == []  # dots are those of addresses
+    assert found("0200.0000.0201") == found("02:00:00:00:02:01") != []
     assert found("02-00-00-00-02-01") == [first]
     assert found("laptop<") == [second]
     assert found("nobody") == []

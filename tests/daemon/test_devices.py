@@ -4,11 +4,16 @@ from __future__ import annotations
 
 import contextlib
 import json
+from dataclasses import replace
 
 import pytest
 
 from ddhcp.daemon.http import devices
+from support.lived_in.network import GUESTS
+from support.lived_in.virtual import lived_in
 from support.managed_lan6 import ManagedLan6
+
+__all__ = ["lived_in"]
 
 DUAL, ABSENT, DENIED = "02:00:00:00:00:01", "02:00:00:00:00:0A", "02:00:00:00:00:0B"
 POLICY = f"""
@@ -60,3 +65,44 @@ def test_a_list_beyond_the_limit_says_so(get, monkeypatch):
     monkeypatch.setattr(devices, "MAX_DEVICES", 2)
     answer = get("")
     assert (answer["total"], answer["nodes"]["too_many_clients"]) == (2, True)
+
+
+def test_devices_that_share_a_mac_address_have_their_own_rows_pages_and_reservations(lived_in, monkeypatch):
+    monkeypatch.setattr(devices, "CLIENTS_TTL_S", 0)
+    monkeypatch.setattr(devices, "SEARCH_TTL_S", 0)
+    server = lived_in.servers[1]
+    residents = lived_in.residents
+
+    def get(path):
+        return json.loads(server.http(f"/api/v1/devices{path}"))
+
+    def listed():
+        return sorted((row["hostname"] or "", row["addresses"]) for row in get("?subnet=192.168.0.0/16")["devices"])
+
+    before = listed()
+    assert [(name, addresses[0]) for name, addresses in before] == sorted(residents.addresses.items())
+    for name in ("speaker", "extender", "container", "compute", "laptop"):
+        (row,) = get(f"?search={name}")["devices"]
+        assert {get(f"/{each}")["device"]["id"] for each in (row["id"], name, *row["addresses"])} == {row["id"]}
+        answer = server.ask("set-entry", form="reservation", values=get(f"/{row['id']}")["proposal"])
+        assert (answer["clients_affected"], answer["clients_at_risk"]) == (0, 0)
+        assert get(f"/{row['id']}")["device"]["reserved"] == [residents.addresses[name]]
+        assert f"for {row['id']}." in server.ctl("reserve", name)
+    residents.renew(residents.awake)
+    assert listed() == before
+    residents.boot(replace(residents.devices["speaker"], link=GUESTS))
+    for row in get("?show=reserved")["devices"]:
+        assert get(f"/{row['id']}")["device"]["addresses"] == row["addresses"]
+
+
+def test_every_search_finds_the_same_device(lived_in):
+    device = replace(lived_in.residents.devices["laptop"], name="pi", number=0xAB1, client_id=b"\1\xb8\x27\xeb\0\0\1")
+    address = lived_in.residents.boot(device)
+    server = lived_in.servers[0]
+    server.ctl("label", "pi", "Front door")
+    for text in ("0200.5e10.0ab1", "0AB1", "door+front", "raspberry", address):
+        words = text.replace("+", " ")
+        here = [row for each in lived_in.servers for row in each.json("leases", "--here", words)["leases"]]
+        assert [row["address"] for row in here + server.json("leases", words)["clients"]] == [address] * 2
+        (row,) = json.loads(server.http(f"/api/v1/devices?search={text}"))["devices"]
+        assert row["addresses"] == [address]

@@ -210,3 +210,18 @@ def test_a_flood_of_devices_displaces_no_finding():
     assert message.title == "[ddhcp] attic: No free address (+1 more)"
     assert "At least 2,000 new devices" in message.body
     assert len(message.body) < 2000
+
+
+def test_devices_are_told_apart_as_their_leases_are(site):
+    devices = site.residents.devices
+    site.lan.servers[0].ctl("reserve", devices["extender"].mac.hex(":"), "--boot-file", "extender.img")
+    behind_virtual_mac = replace(devices["laptop"], number=0x77)
+    reserved_by_name = replace(devices["doorbell"], number=0x78)
+    installed_anew = replace(devices["switch"], client_id=b"\0switch-vlan2")
+    site.residents.move_in([behind_virtual_mac, reserved_by_name, installed_anew])
+    assert site.wait() == []
+    stranger = replace(devices["extender"], name="stranger", client_id=bytes.fromhex("01b827eb000001"))
+    site.residents.move_in([stranger, replace(devices["workstation"], name="database", client_id=b"db")])
+    assert site.wait() == ["2 new devices"]
+    assert '"stranger" (B8:27:EB:00:00:01), Raspberry' in site.inbox[0].body
+    assert '"database" (id:64:62)' in site.inbox[0].body

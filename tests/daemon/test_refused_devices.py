@@ -26,6 +26,10 @@ def devices(server, query):
     return json.loads(server.http(f"/api/v1/devices?{query}"))["devices"]
 
 
+def proposal(server, device):
+    return json.loads(server.http(f"/api/v1/devices/{device}"))["proposal"]
+
+
 def reasons(lan):
     return [[row["reason"] for row in server.json("refused")["refused"]] for server in lan.servers]
 
@@ -49,9 +53,11 @@ def test_an_excluded_device_is_listed_and_explained_until_it_is_reserved(lived_i
         assert (row["id"], row["state"], row["refusal"]["network"]) == (MAC, "refused", f"{GUESTS}0/24")
     assert json.loads(server.http(f"/api/v1/devices/{MAC}"))["device"]["state"] == "refused"
 
-    server.ctl("reserve", VISITOR.name, f"{GUESTS}20")
+    address = proposal(server, MAC)["address"]
+    assert address in server.ctl("reserve", VISITOR.name, status=2)
+    server.ctl("reserve", VISITOR.name, address)
     assert reasons(lived_in) == [[], []]
-    assert lived_in.residents.boot(VISITOR) == f"{GUESTS}20"
+    assert lived_in.residents.boot(VISITOR) == address
 
 
 def test_a_denial_is_the_reason_also_where_a_reservation_is_needed(lived_in):
@@ -91,8 +97,11 @@ def test_only_the_device_that_finds_the_range_full_is_listed_and_for_an_hour(liv
     lived_in.residents.move_in(map(newcomer, range(FREE_AT_HOME)))
     assert lived_in.residents.boot(newcomer(99), attempts=2) is None
     assert reasons(lived_in) == [["no-free-address"], ["no-free-address"]]
+    values = proposal(lived_in.servers[0], newcomer(99).mac.hex(":"))
     lived_in.run_for(REFUSED_WITHIN_S + 60)
     assert reasons(lived_in) == [[], []]
+    lived_in.servers[0].ask("set-entry", form="reservation", values=values)
+    assert lived_in.residents.boot(newcomer(99)) == values["address"]
 
 
 def test_a_dhcpv6_client_is_listed_only_if_it_gets_neither_address_nor_prefix(lived_in):
@@ -105,3 +114,7 @@ def test_a_dhcpv6_client_is_listed_only_if_it_gets_neither_address_nor_prefix(li
     (row,) = devices(lived_in.servers[0], "show=refused")
     assert (row["duid"], row["refusal"]["reason"]) == (client.duid.hex(":"), "no-reservation")
     assert row["refusal"]["network"] == "2001:db8:1::/64"
+    values = proposal(lived_in.servers[0], row["id"])
+    lived_in.servers[0].ask("set-entry", form="reservation", values=values)
+    lived_in.pass_time(15)
+    assert client.boot() == [values["address"]]

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 from playwright.sync_api import expect
 
-from support.browser import chromium, device_row, go, visit
-from support.lived_in.network import DEVICES
+from support.browser import PHONE, change, chromium, confirm, device_row, go, press, visit
+from support.lived_in.network import DEVICES, DOMAIN, GUESTS, newcomer
 from support.lived_in.virtual import LivedInLan, lived_in
+from support.managed_lan6 import TOKEN
 
 __all__ = ["lived_in"]
 
@@ -40,3 +43,33 @@ def test_counts_past_holders_and_changes_after_a_device_has_left(lived_in: Lived
 
         go(page, "changes")
         expect(page.locator("#changes summary").first).to_contain_text(MARKUP)
+
+
+def test_reserve_serves_the_device_of_its_row(lived_in: LivedInLan) -> None:
+    server = lived_in.servers[0]
+    residents = lived_in.residents
+    server.dns_name = {residents.acks["speaker"].yiaddr: f"speaker.{DOMAIN}"}.get
+    residents.boot(replace(residents.devices["extender"], name="pi", client_id=bytes.fromhex("01b827eb000001")))
+    server.ask("set-entry", form="subnet", key=f"subnet {GUESTS}0/24", values={"reservations-only": "true"})
+    visitor = newcomer(1, GUESTS)
+    assert residents.boot(visitor, attempts=1) is None
+    with chromium() as browser, visit(browser, f"http://127.0.0.1:{server.serve_http()}/#token={TOKEN}") as page:
+        expect(page.locator("#subnets")).to_be_visible()
+        go(page, "devices")
+        change(page, f"Reserve {residents.addresses['speaker']}")
+        expect(device_row(page, "speaker")).to_contain_text("reserved")
+        expect(device_row(page, "extender")).not_to_contain_text("reserved")
+        press(page, f"Reserve for {visitor.name}")
+        press(page, "Review")
+        confirm(page)
+
+        page.set_viewport_size(PHONE)
+        expect(page.get_by_text("Raspberry").first).to_be_visible()
+        page.get_by_role("link", name="speaker").click()
+        expect(page.locator("#device")).to_contain_text(f"speaker.{DOMAIN}")
+        expect(page.locator("#reservations")).to_contain_text(residents.addresses["speaker"])
+        go(page, "settings")
+        press(page, "Edit settings")
+        expect(page.locator('[name="names.domain"]:visible')).to_have_value(DOMAIN)
+    assert residents.boot(visitor) == f"{GUESTS}89"
+    residents.renew(residents.devices[name] for name in ("speaker", "extender", "pi"))

@@ -124,7 +124,7 @@ def reserve_without_a_key(deployment: Deployment, page: Page, address: str) -> N
     review(page, f"Reserve {address}")
     fill(page, {"person": "Ann"})
     confirm(page)
-    expect(device_row(page, address).get_by_role("img", name="reserved")).to_be_visible()
+    expect(device_row(page, address).get_by_text("reserved")).to_be_visible()
 
     def is_known(number: int) -> bool:
         return any(

@@ -45,6 +45,9 @@ class Host:
     def statistics(self) -> dict[str, int]:
         return self.swarm.nodes[self.number].statistics()
 
+    def dns_name(self, address: int) -> str | None:
+        return None
+
     def daemon_state(self) -> DaemonState:
         return DaemonState(
             "server0", True, ("client0",), (), "sqlite", self.store_error, self.uptime_s, names_error=self.names_error

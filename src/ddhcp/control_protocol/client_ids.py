@@ -61,6 +61,11 @@ def identifiers_of(row: Row) -> tuple[bytes, bytes, bytes]:
     return identifiers(client_id_of(row), hardware_of(row))
 
 
+def mac_within(client_id: bytes) -> bytes:
+    """Return the MAC address in the usual client identifier, else b"". A Wi-Fi extender leaves that one unchanged."""
+    return client_id[1:] if len(client_id) == 1 + _MAC_SIZE and client_id[0] == 1 else b""
+
+
 def id_text(client_id: bytes) -> str:
     """Format a client identifier as commands take it."""
     return PREFIX + client_id.hex(":")

@@ -517,6 +517,7 @@ class LocalExplanation(TypedDict):
     address6: NotRequired[Annotated[str, "The subject, if it is an IPv6 address or prefix"]]
     mac: NotRequired[Annotated[str, "The subject, if it is a device with a MAC address"]]
     duid: NotRequired[Annotated[str, "The subject, if it is a DHCPv6 client"]]
+    dns_name: NotRequired[Annotated[str, "The name that this server publishes for the address"]]
     in_pool: NotRequired[bool]
     reserved: NotRequired[Annotated[bool, "Whether the address is never leased"]]
     decision: NotRequired[Annotated[Decision | None, "The device's last decision"]]
@@ -564,6 +565,7 @@ class Refusal(TypedDict):
     reason: Annotated[str, "As in the log, such as no-reservation"]
     why: str
     heard_ago_s: Count
+    free_address: NotRequired[Annotated[str, "An address to reserve for it, if only this device was asked about"]]
 
 
 class Refused(TypedDict):

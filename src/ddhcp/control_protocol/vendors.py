@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import mmap
+from bisect import bisect_left
 from functools import cache, lru_cache
 from pathlib import Path
 
@@ -25,6 +26,11 @@ def vendor_of(mac: str) -> str | None:
 
 @lru_cache(maxsize=4096)
 def _look_up(digits: str) -> str | None:
+    """Bisect the sorted lines by their offsets, since a search of leases runs in the daemon's loop."""
     listing = _listing()
-    at = listing.find(f"\n{digits}".encode())
-    return listing[at + 1 + _PREFIX_CHARACTERS : listing.find(b"\n", at + 1)].decode() if at >= 0 else None
+
+    def line_at(offset: int) -> bytes:
+        return listing[listing.rfind(b"\n", 0, offset) + 1 : listing.find(b"\n", offset)]
+
+    line = line_at(bisect_left(range(len(listing) - 1), digits.encode(), key=line_at)).decode()
+    return line.removeprefix(digits) if line.startswith(digits) else None

@@ -96,7 +96,7 @@ def _reserve_host(daemon: Daemon, options: argparse.Namespace, client: ClientLoo
     if address is None and not (options.name or has_settings):
         address = _present_ipv6(client)
     if address is None and not (options.name or has_settings or client.reservations):
-        raise CtlError(f"{mac} has no address now; give one: ddhcpctl reserve {mac} 10.0.0.9")
+        raise CtlError(f"{mac} has no address now; give one: ddhcpctl reserve {mac} {_free_for(daemon, mac)}")
     reply = _ask(
         daemon,
         options,
@@ -118,6 +118,15 @@ def _reserve_host(daemon: Daemon, options: argparse.Namespace, client: ClientLoo
         if "warning" not in reply:  # which has the commands that help
             lines.append(f"If that client is gone, free it now: ddhcpctl release {address}")
     return _report(options, reply, *lines)
+
+
+def _free_for(daemon: Daemon, device: str) -> str:
+    """Return a free address of the subnet in which a device was refused, or else an example."""
+    with contextlib.suppress(CtlError):  # versions before 0.7 lack the command
+        for row in daemon.ask(commands.REFUSED, about=device).get("refused", ()):
+            if "free_address" in row:
+                return row["free_address"]
+    return "10.0.0.9"
 
 
 def _present_ipv4(client: ClientLookup, macs: tuple[str, ...]) -> tuple[str | None, str]:

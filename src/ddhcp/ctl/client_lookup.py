@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import contextlib
-import math
 from collections.abc import Mapping, Sequence
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, cast
 
 from ..console.addresses import read_ipv4, read_mac
 from ..control_protocol import client_ids, commands
+from ..control_protocol.devices import device_id, host_identifiers, lease_identifiers, running
 from ..control_protocol.ipv6_subjects import prefix_text, read_duid, read_prefix
 from .connection import CtlError
 from .daemon_client import Daemon, Object
@@ -23,23 +23,9 @@ _MAX_LISTED = 5
 Device = tuple[str, ...]  # its MAC addresses, or else one client identifier or DUID, as the daemon's commands take them
 
 
-def _grant_age(row: replies.Lease) -> tuple[float, float]:
-    """Order leases by their last ACK. Its time is unknown after a restart; then the later expiry comes first."""
-    heard_ago_s = row.get("heard_ago_s")
-    return math.inf if heard_ago_s is None else heard_ago_s, -row["expires_in_s"]
-
-
 def reserved_device(host: Mapping[str, Any]) -> Device:
     """Return the device of a reservation; nothing if that matches by name or switch port."""
-    others = (*host.get("duids", ()), *(client_ids.PREFIX + each for each in host.get("client_ids", ())))
-    return tuple(host["macs"]) or others[:1]
-
-
-def _is_neighbour(lease: replies.Lease, other: replies.Lease) -> bool:
-    """Return whether another lease of a MAC address is that of a further running client, such as a container."""
-    has_same_name = lease["hostname"] and lease["hostname"] == other["hostname"]
-    has_other_id = other.get("client_id") and client_ids.client_id_of(other) != client_ids.client_id_of(lease)
-    return other["state"] == "leased" and bool(has_other_id) and not has_same_name
+    return tuple(host["macs"] or host_identifiers(host)[:1])
 
 
 class ClientLookup:
@@ -100,10 +86,9 @@ class ClientLookup:
         rows = self._leases(name)
         return [x for x in rows if (wanted in client_ids.identifiers_of(x) if wanted else x["mac"] == name)]
 
-    def active_leases(self, device: Device) -> list[replies.Lease]:
+    def active_leases(self, device: Device) -> list[client_ids.Row]:
         """Return the active IPv4 leases of a device, the most recently granted first."""
-        rows = (row for name in device for row in self.leases_of(name) if row["state"] == "leased")
-        return sorted(rows, key=_grant_age)
+        return running(row for name in device for row in self.leases_of(name))
 
     @cached_property
     def leases6(self) -> list[Object]:
@@ -167,23 +152,20 @@ class ClientLookup:
         return self.duid or client_ids.id_text(identifier)
 
     def _holders(self, leases: list[replies.Lease]) -> dict[Device, str | None]:
-        devices: dict[Device, str | None] = {(client_ids.device_of(row),): row["address"] for row in leases}
+        by_mac: dict[str, list[replies.Lease]] = {}
+        for row in leases:
+            by_mac.setdefault(row["mac"], []).append(row)
+        devices: dict[Device, str | None] = {(device_id(x, by_mac[x["mac"]]),): x["address"] for x in leases}
         is_one_client = len(devices) == 1 and len(set(map(client_ids.client_id_of, leases))) == 1
         return {(self._holder(leases[0]),): leases[0]["address"]} if is_one_client else devices
 
     def _holder(self, lease: replies.Lease) -> str:
-        """Name a lease's client as its reservation does; else by its MAC address, if that names no other client."""
+        """Name a lease's client as its reservation does, or else as the list of devices does."""
         if any(lease["mac"] in host["macs"] for host in self.reservations):
             return lease["mac"]
-        client_id, duid, _ = client_ids.identifiers_of(lease)
-        if self._reserved_for(client_id):
-            return client_ids.id_text(client_id)
-        if duid and self._reserved_for(duid):
-            return duid.hex(":")
-        return self._own_mac(lease) or client_ids.id_text(client_id)
+        reserved = (x for x in lease_identifiers(lease) if self._reserved_for(client_ids.read_identifier(x) or b""))
+        return next(reserved, None) or device_id(lease, self.leases_of(lease["mac"]))
 
     def _own_mac(self, lease: replies.Lease) -> str | None:
         mac = lease["mac"]
-        if client_ids.device_of(lease) != mac:
-            return None
-        return None if any(_is_neighbour(lease, other) for other in self.leases_of(mac)) else mac
+        return mac if device_id(lease, self.leases_of(mac)) == mac else None

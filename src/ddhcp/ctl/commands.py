@@ -16,31 +16,18 @@ from typing import TYPE_CHECKING, NoReturn, cast
 from ..console import output
 from ..console.durations import duration
 from ..control_protocol import commands
-from ..control_protocol.client_search import (
-    about,
-    address_of,
-    duid_of,
-    ipv6_subjects,
-    is_own_lease,
-    name_filter,
-    only_address,
-    with_location,
-    with_vendor,
-)
 from ..control_protocol.protocol import Command, Request
 from .change_report import print_lines
 from .connection import CtlError, find_socket
 from .daemon_client import MAX_PAGE_SIZE, Daemon, Object, Printed, UnsupportedByClassic, map_of_blocks
+from .explanation import explained
 from .lease_commands import (
     classic_leases_error,
     export_leases,
-    ipv6_leases,
-    query_all_nodes,
     show,
     show_local_leases,
     show_swarm_leases,
     warn_limit,
-    warn_missing,
 )
 from .streaming import print_json, show_rows
 
@@ -235,41 +222,13 @@ def _follow(daemon: Daemon, found: replies.Events, emit: Callable[[replies.Event
 def explain(daemon: Daemon, options: argparse.Namespace) -> Printed:
     from . import views
 
+    found: replies.LocalExplanation
     try:
-        found = _request_explanation(daemon, options.subject)
-        nodes = None if is_own_lease(found) else query_all_nodes(daemon, 6 if "address6" in found else None)
-        if (address := only_address(found)) is not None:
-            clients = iter(daemon.ask(commands.LEASES, everywhere=True, after=address, limit=1)["leases"])
-        else:
-            device = found.get("mac") or found.get("duid")
-            clients = daemon.clients_about(device) if device else iter(())
-        rows = list(filter(about(found), map(with_vendor, clients)))
-        found = located = with_location(found, rows, ipv6_leases(daemon, *ipv6_subjects(options.subject, found, rows)))
-        if nodes is not None and not located["clients"] and not located["clients6"]:
-            warn_missing(nodes)
+        found = explained(daemon, options.subject)
     except UnsupportedByClassic:
         found = _explain_classic(daemon, options.subject)
     show(options, lambda: views.explanation(found))
     return found
-
-
-def _request_explanation(daemon: Daemon, subject: str) -> replies.LocalExplanation:
-    """Ask the daemon to explain the lease state of an address, prefix or client."""
-    try:
-        return daemon.ask(commands.EXPLAIN, subject=subject)
-    except UnsupportedByClassic:
-        raise
-    except CtlError as refusal:
-        query_all_nodes(daemon)
-        called = list(filter(name_filter(subject), map(with_vendor, daemon.clients_about(subject))))
-        try:
-            address = address_of(subject, called) or duid_of(subject, ipv6_leases(daemon, subject))
-        except ValueError as error:
-            raise CtlError(str(error)) from None
-        if address is None:
-            is_ambiguous = "are called" in str(refusal)
-            raise CtlError(str(refusal) if is_ambiguous else f"{refusal}, and no client has that name") from None
-    return daemon.ask(commands.EXPLAIN, subject=address)
 
 
 def _explain_classic(daemon: Daemon, subject: str) -> replies.LocalExplanation:

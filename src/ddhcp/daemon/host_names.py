@@ -7,14 +7,13 @@ from operator import attrgetter
 
 from ..core import Node
 from ..core.clients.classification.reservations import ReservationIndex
+from ..core.inspection.renewal_trial import request_of
 from ..core.policy import Policy, Reservation, finder
 from ..core.pool import FIRST_SLOT
 from ..core.records import StoredLease
-from ..dhcp import Message, keys, suboptions
-from ..dhcp import constants as c
+from ..dhcp import Message
 from ..primitives.identifiers import ScopeNumber
 
-_DUID_PREFIX = b"\xff\0\0\0\0"  # makes a DUID a client identifier (RFC 4361 6.1)
 _FIRST_IPV6 = 1 << 32
 _NO_SUBNET = ScopeNumber(-2)
 
@@ -53,6 +52,14 @@ class HostFinder:
         """Return the reservation of the client that has ``address``, and has named itself as in ``sent``."""
         return (self._ipv4 if address < _FIRST_IPV6 else self._ipv6).of(sent, self._scope_at(address), port)
 
+    def of_lease(self, lease: StoredLease) -> Reservation | None:
+        """Return the reservation of a lease's client."""
+        request, port = request_of(lease)
+        if lease.address < FIRST_SLOT:
+            return self.of(request, lease.address, port)
+        binding = lease.binding6
+        return self.of(request, (binding.is_prefix and binding.network) or binding.address, port)
+
 
 class HostNames:
     """Maps leases to host names, matching reservations as the server does."""
@@ -77,9 +84,7 @@ class HostNames:
         host = self._by_address.get(lease.address)
         if host is not None and host.recognises(lease.identity, lease.chaddr):
             return host.hostname
-        request = keys.message_of(lease.identity, lease.chaddr)
-        request.options[c.OPT_HOSTNAME] = lease.hostname
-        host = self._hosts.of(request, lease.address, suboptions(lease.relay_info))
+        host = self._hosts.of_lease(lease)
         return host.hostname if host is not None else b""
 
     def _configured6(self, hosts: HostFinder, lease: StoredLease) -> bytes:
@@ -88,12 +93,7 @@ class HostNames:
             is_listed = binding.duid in host.duids or binding.mac in host.hardware_addresses
             if is_listed or not binding.mac or host.ports or host.hostnames:  # else it had the address before the host
                 return host.hostname
-        options = {c.OPT_HOSTNAME: lease.hostname, c.OPT_CLIENT_ID: _DUID_PREFIX + binding.duid}
-        port = {c.RELAY_CIRCUIT_ID: binding.interface_id, c.RELAY_REMOTE_ID: binding.remote_id}
-        on_link = (binding.is_prefix and binding.network) or binding.address
-        host = hosts.of(
-            Message(chaddr=binding.mac.ljust(c.CHADDR_SIZE, b"\0"), options=options), address=on_link, port=port
-        )
+        host = hosts.of_lease(lease)
         return host.hostname if host is not None else b""
 
     def of(self, lease: StoredLease) -> bytes:

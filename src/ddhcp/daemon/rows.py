@@ -144,13 +144,14 @@ def lease_row(
         if lease.state == "kept" and keys.names_former_host(binding.duid):
             row6.update({"former_host": True, "duid": ""})
         return row6
-    row: replies.Lease = {**_ipv4_fields(lease, pool), **fields}
+    row: replies.Lease = {**ipv4_fields(lease, pool), **fields}
     if lease.state == "kept" and keys.is_former_host(lease.identity):
         row.update({"former_host": True, "client_id": None})
     return row
 
 
-def _ipv4_fields(lease: StoredLease, pool: Pool) -> replies.Binding:
+def ipv4_fields(lease: StoredLease, pool: Pool) -> replies.Binding:
+    """Convert the address and the client of an IPv4 lease to the fields of an API row."""
     hardware_type, hardware = keys.hardware(lease.identity, lease.chaddr)
     return {
         "address": dotted(lease.address),

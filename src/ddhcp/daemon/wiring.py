@@ -297,6 +297,10 @@ class Parts:
             names_error=names.error if names is not None else None,
         )
 
+    def dns_name(self, address: int) -> str | None:
+        """Return the name that this server publishes for an IP address."""
+        return None if self.optional.names is None else self.optional.names.name_at(address)
+
     def drain(self) -> None:
         """Send pending lease updates to the peers, then stop the daemon."""
         self.stop("drain", boot_time())

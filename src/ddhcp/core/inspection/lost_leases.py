@@ -7,12 +7,16 @@ configuration renews it. Its loss is certain if the new configuration refuses th
 from __future__ import annotations
 
 from dataclasses import dataclass
+from typing import Final
 
 from ...primitives.identifiers import Address, ScopeNumber
 from ..policy import Reservation
+from ..pool import FIRST_SLOT
 from ..records import StoredLease
 from .class_samples import deciding_classes, samples
 from .renewal_trial import RenewalTrial
+
+_MAC_SIZE: Final = 6
 
 
 @dataclass(slots=True)
@@ -41,11 +45,13 @@ class LostLeases:
         self._places: dict[tuple[ScopeNumber, ScopeNumber | None], _Place] = {}
         self._movers: dict[Address, list[LostLease]] = {}  # by the reserved address that awaits them
         self._kept_by_hosts: set[Address] = set()
+        is_of_hosts = after.policy.differs_only_in_plain_hosts(before.policy)
+        self._is_of_plain_hosts = is_of_hosts and after.plan.changed_reservations(before.plan) is not None
 
     def judge(self, lease: StoredLease) -> LostLease | None:
         """Return the loss of a lease whose renewal is refused from now on. A move depends on other leases."""
         scope = self._before.scope_of(lease)
-        if scope is None:
+        if scope is None or self._is_untouched(lease):
             return None
         place = self._place(scope, self._after.scope_of(lease))
         answers = [self._after.renewal(lease, options) for options in place.samples]
@@ -76,6 +82,17 @@ class LostLeases:
             if target not in self._kept_by_hosts
             for each in movers
         ]
+
+    def _is_untouched(self, lease: StoredLease) -> bool:
+        """Most edits change one reservation by MAC address. The leases of other hosts then need no trial."""
+        if not self._is_of_plain_hosts or lease.address >= FIRST_SLOT:
+            return False
+        before = self._before.policy.hosts
+        after = self._after.policy.hosts
+        mac = lease.chaddr[:_MAC_SIZE]
+        host = after.by_address.get(lease.address)
+        is_same_address = host == before.by_address.get(lease.address) and (host is None or host.is_plain)
+        return is_same_address and before.with_mac(mac) == after.with_mac(mac)
 
     def _place(self, former: ScopeNumber, scope: ScopeNumber | None) -> _Place:
         place = self._places.get((former, scope))

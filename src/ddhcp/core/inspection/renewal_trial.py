@@ -63,20 +63,20 @@ class RenewalTrial:
 
     def renewal(self, lease: StoredLease, options: Mapping[int, bytes]) -> Renewal:
         """Judge the renewal of a lease. ``options``: what its client sends beside what the lease records."""
-        request = _request_of(lease)
+        request, port = request_of(lease)
         request.options.update(options)
         scope = self.scope_of(lease)
         if scope is None or self._policies.is_denied(request):
             return Renewal(is_allowed=False)
         if lease.address >= FIRST_SLOT:
-            return self._renewal6(lease, request, scope)
+            return self._renewal6(lease, request, port, scope)
         network = self.plan.scopes[scope].network
         networks = self._beside.get(network, (network,))
-        policy = self._policies.resolve_in(networks, request, _ANY_LINK, suboptions(lease.relay_info))
+        policy = self._policies.resolve_in(networks, request, _ANY_LINK, port)
         is_allowed = not policy.denied and self._fits(lease, policy.scope, policy.reservation)
         return Renewal(is_allowed, policy.reservation, _other(policy.reserved, lease))
 
-    def _renewal6(self, lease: StoredLease, request: Message, scope: ScopeNumber) -> Renewal:
+    def _renewal6(self, lease: StoredLease, request: Message, port: dict[int, bytes], scope: ScopeNumber) -> Renewal:
         from ..clients.dhcp6.client_policy import group_of_pool  # a DHCPv4 server does not load it
 
         slots = self.plan.slots
@@ -85,7 +85,6 @@ class RenewalTrial:
         pool = scope - self.plan.ipv4_scopes
         subnet = slots.pools[pool].subnet if pool else slots.subnet_at(binding.network or binding.address)
         subnets: tuple[int, ...] = () if subnet is None else self._beside6.get(subnet, (subnet,))
-        port = {c.RELAY_CIRCUIT_ID: binding.interface_id, c.RELAY_REMOTE_ID: binding.remote_id}
         client = self._components.load_dhcp6().policies.resolve_as_dhcp4(request, _ANY_LINK6, subnets, port)
         if lease.address in client.reserved.values():
             return Renewal(not client.denied, client.host)
@@ -123,14 +122,20 @@ def _other(reserved: Address | None, lease: StoredLease) -> Address | None:
     return None if reserved == lease.address else reserved
 
 
-def _request_of(lease: StoredLease) -> Message:
-    """Rebuild a renewal from its lease. Classes and reservations see a DHCPv6 client in the terms of DHCPv4."""
+def request_of(lease: StoredLease) -> tuple[Message, dict[int, bytes]]:
+    """Rebuild a renewal and its relay's sub-options from a lease.
+
+    Classes and reservations see a DHCPv6 client in the terms of DHCPv4, so both families yield such a message.
+    """
     if lease.address < FIRST_SLOT:
         request = keys.message_of(lease.identity, lease.chaddr)
         request.ciaddr = lease.address
+        port = suboptions(lease.relay_info)
     else:
-        request = Message(chaddr=lease.binding6.mac.ljust(c.CHADDR_SIZE, b"\0"))
-        request.options[c.OPT_CLIENT_ID] = _DUID_PREFIX + lease.binding6.duid
+        binding = lease.binding6
+        request = Message(chaddr=binding.mac.ljust(c.CHADDR_SIZE, b"\0"))
+        request.options[c.OPT_CLIENT_ID] = _DUID_PREFIX + binding.duid
+        port = {c.RELAY_CIRCUIT_ID: binding.interface_id, c.RELAY_REMOTE_ID: binding.remote_id}
     if lease.hostname:
         request.options[c.OPT_HOSTNAME] = lease.hostname
-    return request
+    return request, port

@@ -294,6 +294,10 @@ class Inspection(Component):
         lease = self._leases.of(b"", chaddr)
         return lease.stored() if lease is not None else None
 
+    def running_with(self, chaddr: bytes) -> list[StoredLease]:
+        """Return the running leases of all clients that send this chaddr, also replicas."""
+        return [lease.stored() for lease in self._leases.all_leases(b"", chaddr)]
+
     def hostname_of(self, chaddr: bytes) -> bytes:
         """Return the host name in a client's latest binding or its replica, or b""."""
         lease = self._leases.of(b"", chaddr)

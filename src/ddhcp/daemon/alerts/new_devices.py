@@ -21,6 +21,8 @@ from ipaddress import IPv4Network, IPv6Network, ip_network
 from pathlib import Path
 from typing import Any, Final
 
+from ...control_protocol.client_ids import Row, id_text, mac_within
+from ...control_protocol.devices import device_id
 from ...control_protocol.vendors import vendor_of
 from ...core import Node, dotted
 from ...core.effects import SaveLease, StoreEffect
@@ -29,11 +31,14 @@ from ...core.pool import FIRST_SLOT
 from ...core.records import StoredLease
 from ...core.state.decision_log import DISCOVERED_WITHIN_S, MAX_NAME_BYTES
 from ...core.state.limits import remember
+from ...dhcp import keys
 from ...primitives.identifiers import NodeIdentity
 from ...settings import Settings, schema
+from ...settings.addresses import read_mac
 from ..cluster.evidence import Evidence
 from ..cluster.reports import NO_DEVICE_NEWS, DeviceNews, DevicePage, KnownDevice, age
-from ..rows import ETHERNET_SIZE, holder_text, mac_text
+from ..host_names import HostFinder
+from ..rows import holder_text, ipv4_fields, mac_of, mac_text
 from ..runtime.deferred import Deferred
 from . import known_devices
 from .known_devices import KNOWN_FOR_S, RESOLUTION_S, KnownDevices, NewDevice
@@ -111,8 +116,25 @@ class NewDevices:
         ended_ago_s = max(0.0, now - lease.expires_at)
         if lease.state not in ("leased", "released", "expired") or ended_ago_s > KNOWN_FOR_S:
             return ""
-        device = _device_of(lease)
-        return device if self._known.note(device, time.time() - ended_ago_s) else ""
+        at = time.time() - ended_ago_s
+        client_id = b"" if keys.is_clone(lease.identity) else keys.client_id(lease.identity)
+        own_mac = mac_text(mac_within(client_id))
+        hardware = own_mac or holder_text(lease)  # alike in both families, where DHCPv6 reveals the MAC address
+        is_new_hardware = self._known.note(hardware, at)
+        identifier = id_text(client_id) if client_id and not own_mac else hardware
+        if identifier != hardware and not self._known.note(identifier, at):
+            return ""  # a known client, on whatever hardware
+        if is_new_hardware:
+            return hardware
+        return identifier if identifier != hardware and self._device_id(lease) == identifier else ""
+
+    def _device_id(self, lease: StoredLease) -> str:
+        """Name the device of an IPv4 lease as the list of devices does."""
+
+        def row(each: StoredLease) -> Row:
+            return {**ipv4_fields(each, self._node.subnets.pool), "state": each.state, "hostname": each.hostname}
+
+        return device_id(row(lease), map(row, self._node.inspect.running_with(lease.chaddr)))
 
     def deadline(self) -> float:
         """Return when :meth:`run` is next due."""
@@ -149,11 +171,12 @@ class NewDevices:
         self._read_at = now + RESOLUTION_S
 
     def _judge(self, now: float) -> None:
+        hosts = HostFinder(self._node.config.policy)
         for device, (lease, at) in list(self._unjudged.items()):
             if now < at + LOOK_AFTER_S:
                 break
             del self._unjudged[device]
-            if self._has_asked_for_offers(lease, at) and not self._is_reserved(lease):
+            if self._has_asked_for_offers(lease, at) and not self._is_reserved(device, lease, hosts):
                 found = self._describe(device, lease)
                 if not self._subnets or (found.subnet and any(map(ip_network(found.subnet).overlaps, self._subnets))):
                     self._waiting[found] = at
@@ -163,9 +186,12 @@ class NewDevices:
         # A DISCOVER that was left to the partner has no decision, but the selection that followed has one.
         return any(each.message == "DISCOVER" or each.reason == "other-server-chosen" for each in recent)
 
-    def _is_reserved(self, lease: StoredLease) -> bool:
-        hosts = self._node.config.policy.hosts
-        return lease.address in hosts.by_address or bool(hosts.with_mac(_mac_of(lease)))
+    def _is_reserved(self, device: str, lease: StoredLease, hosts: HostFinder) -> bool:
+        """The reservation of an extender's MAC address matches all devices behind it, but makes none of them known."""
+        host = hosts.of_lease(lease)
+        table = self._node.config.policy.hosts
+        is_by_identifier = host is not None and mac_of(lease) not in host.hardware_addresses
+        return is_by_identifier or lease.address in table.by_address or bool(table.with_mac(read_mac(device) or b""))
 
     def _describe(self, device: str, lease: StoredLease) -> NewDevice:
         slots = self._node.inspect.slots
@@ -175,7 +201,7 @@ class NewDevices:
         return NewDevice(
             id=device,
             name="".join(filter(str.isprintable, name)),
-            vendor=vendor_of(mac_text(_mac_of(lease))) or "",
+            vendor=vendor_of(mac_text(read_mac(device) or mac_of(lease))) or "",
             address=dotted(lease.address) if binding is None else binding.text,
             subnet="" if subnet is None else str(subnet),
         )
@@ -244,14 +270,3 @@ class NewDevices:
         running = self._run_in_thread(self._known.next_write(path, self._saved_waiting))
         self._is_saving = True
         running.then(done)
-
-
-def _mac_of(lease: StoredLease) -> bytes:
-    return lease.chaddr[:ETHERNET_SIZE] if lease.address < FIRST_SLOT else lease.binding6.mac
-
-
-def _device_of(lease: StoredLease) -> str:
-    """Identify a device alike in both families, where DHCPv6 reveals its MAC address."""
-    if lease.address < FIRST_SLOT:
-        return holder_text(lease)
-    return mac_text(lease.binding6.mac) or lease.binding6.duid.hex(":")

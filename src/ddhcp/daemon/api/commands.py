@@ -145,7 +145,7 @@ class Api:
 
     @cached_property
     def _leases_of_node(self) -> LeaseList:
-        return LeaseList(self._node, self._pool, self.host_names, self._clock)
+        return LeaseList(self._node, self._pool, self.host_names, self._clock, self._hosts.label_of_lease)
 
     @cached_property
     def clients(self) -> ClientList:
@@ -312,9 +312,13 @@ class Api:
         return {"leases": rows, "next": cursor_text(following)}
 
     def _refused(self, arguments: Arguments) -> replies.Refused:
+        from .free_address import FreeAddresses
         from .refused import list_refused
 
-        return list_refused(self._node, arguments, self._clock())
+        free = FreeAddresses(
+            self._node, self._host.shared_config.effective.settings, self.clients, self.cluster.evidence
+        )
+        return list_refused(self._node, free, arguments, self._clock())
 
     def _peers(self, arguments: Arguments) -> replies.Peers:
         limit = arguments["limit"]
@@ -350,7 +354,7 @@ class Api:
         row = cast("LeaseRow", self._leases_of_node.row)  # it gets only IPv4 leases
         now, has_ipv6 = self._clock(), bool(self._node.config.policy.subnets6)
         if (prefix := prefix_argument(arguments, "subject")) is not None:
-            return self._explainer6.address(prefix)
+            return self._with_dns_name(self._explainer6.address(prefix), prefix.first)
         if (duid := read_duid(subject)) is not None:
             return self._explainer6.client(duid)
         chaddr = parse_mac(subject) or self._reserved_device(subject) or self._hosts.device_called(subject)
@@ -366,13 +370,19 @@ class Api:
             address = Address(int(IPv4Address(subject)))
         except AddressValueError:
             raise RequestError(
-                f"{subject!r} is neither an IP address (10.0.0.5), a hardware address (02:00:00:00:00:01) nor a DUID"
+                f"{subject!r} is neither an IP address (10.0.0.5), a hardware address (02:00:00:00:00:01), a DUID "
+                "nor a known name"
             ) from None
         explained = explain_address(self._node, self._pool, address, now, row)
         lease = self._node.inspect.record(address) if has_ipv6 and address < FIRST_SLOT else None
         if lease and lease.state == "leased":
             explained = self._explainer6.with_holder(explained, lease.chaddr)
-        return with_block(explained, self._node, address, now)
+        return self._with_dns_name(with_block(explained, self._node, address, now), address)
+
+    def _with_dns_name(self, explained: replies.LocalExplanation, address: int) -> replies.LocalExplanation:
+        if name := self._host.dns_name(address):
+            explained["dns_name"] = name
+        return explained
 
     def _reserved_device(self, name: str) -> bytes | None:
         """Return the MAC address reserved under ``name``, preferring one with a local lease."""

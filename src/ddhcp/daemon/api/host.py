@@ -24,6 +24,9 @@ class Host(Daemon, Protocol):
     def history(self, arguments: Arguments) -> Deferred[replies.History]:
         """Query the lease history by IP or MAC address."""
 
+    def dns_name(self, address: int) -> str | None:
+        """Return the name that this server publishes for an IP address."""
+
     def drain(self) -> None:
         """Send pending lease updates to the peers, then stop the daemon."""
 

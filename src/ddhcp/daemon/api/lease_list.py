@@ -2,29 +2,34 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from ...control_protocol import client_ids
-from ...core import Node, Pool, dotted
+from ...core import Node, Pool
+from ...core.pool import FIRST_SLOT
 from ...core.records import StoredLease
-from ...dhcp import keys
 from ...primitives.identifiers import NO_PEER
 from ..host_names import HostNames
-from ..rows import ETHERNET_SIZE, binding_fields, hostname_text, lease_row
+from ..rows import binding_fields, hostname_text, ipv4_fields, lease_row
 
 if TYPE_CHECKING:
     from ...control_protocol import replies
-
-LeaseFilter = Callable[[StoredLease], bool]
 
 
 class LeaseList:
     """A read-only, paginated view of the leases of ``node``. ``clock`` is the node's clock."""
 
-    def __init__(self, node: Node, pool: Pool, names: Callable[[], HostNames], clock: Callable[[], float]) -> None:
+    def __init__(
+        self,
+        node: Node,
+        pool: Pool,
+        names: Callable[[], HostNames],
+        clock: Callable[[], float],
+        label_of: Callable[[client_ids.Row], str | None],
+    ) -> None:
         self._node = node
+        self._label_of = label_of
         self._pool = pool
         self._clock = clock
         self.names = names
@@ -47,53 +52,28 @@ class LeaseList:
         self, first: int, limit: int, *, search: str, state: str, copies: bool, ipv6: bool = False
     ) -> tuple[list[replies.AnyLease], int | None]:
         """Return up to ``limit`` lease rows from address ``first``, and the next cursor (None at the end)."""
-        wanted = self._ipv6_filter(search.strip(), state) if ipv6 else _build_filter(search, state, self.names())
-        found, following = self._node.inspect.leases(first, limit, wanted, copies=copies, ipv6=ipv6)
+        has_text = self._searcher(search) if search.strip() else None
+
+        def is_wanted(lease: StoredLease) -> bool:
+            return state in ("", lease.state) and (has_text is None or has_text(lease))
+
+        found, following = self._node.inspect.leases(first, limit, is_wanted, copies=copies, ipv6=ipv6)
         return self._rows(found, is_replica=copies), following
 
-    def _ipv6_filter(self, text: str, state: str) -> LeaseFilter:
-        from ...control_protocol.client_search import matcher  # lazy, for less memory
+    def _searcher(self, text: str) -> Callable[[StoredLease], bool]:
+        """A search reads every lease in the loop, so it builds only the part of each row that describes the client."""
+        from ...control_protocol.client_search import matcher, with_vendor  # lazy, for less memory
 
-        matches, slots, names = matcher(text), self._node.inspect.slots, self.names()
+        matches = matcher(text)
+        names = self.names()
 
         def has_text(lease: StoredLease) -> bool:
-            return matches({**binding_fields(slots.binding(lease)), "hostname": hostname_text(names.of(lease))})
+            if lease.address < FIRST_SLOT:
+                row = with_vendor(ipv4_fields(lease, self._pool))
+            else:
+                row = with_vendor(binding_fields(self._node.inspect.slots.binding(lease)))
+            row["hostname"] = hostname_text(names.of(lease))
+            row["label"] = self._label_of(row)
+            return matches(row)
 
-        return lambda lease: state in ("", lease.state) and (not text or has_text(lease))
-
-
-def _build_filter(search: str, state: str, names: HostNames) -> LeaseFilter | None:
-    """Build a lease filter for a state and search text, or return None to match all.
-
-    A search scans every lease, so it tests only the fields (IP, MAC, name) that could contain the text.
-    """
-    text = search.strip().lower()
-    tests: list[LeaseFilter] = []
-    if text and not text.strip("0123456789."):
-        tests.append(lambda lease: text in dotted(lease.address))
-    digits = re.sub(r"[:\-]", "", text)
-    if len(digits) >= 2 and not digits.strip("0123456789abcdef"):
-        tests.append(lambda lease: digits in lease.chaddr[:ETHERNET_SIZE].hex())
-    if identifier := client_ids.read_identifier(search):
-        tests.append(lambda lease: identifier in keys.client_id(lease.identity) or lease.chaddr.startswith(identifier))
-    if text:
-        tests.append(_name_filter(text, names))
-
-    def wanted(lease: StoredLease) -> bool:
-        if state and lease.state != state:
-            return False
-        return not tests or any(test(lease) for test in tests)
-
-    return tests[0] if len(tests) == 1 and not state else wanted if tests or state else None
-
-
-def _name_filter(text: str, names: HostNames) -> LeaseFilter:
-    if text.isascii() and "\\" not in text and not names.has_any:
-        needle = text.encode()
-        return lambda lease: needle in lease.hostname.lower()
-
-    def has_name(lease: StoredLease) -> bool:
-        name = hostname_text(names.of(lease))
-        return name is not None and text in name.lower()
-
-    return has_name
+        return has_text

@@ -10,16 +10,20 @@ from ..rows import hostname_text, mac_text
 from .arguments import Arguments
 from .dhcp6.explain import reason_text6
 from .explain import reason_text
+from .free_address import FreeAddresses
 
 if TYPE_CHECKING:
     from ...control_protocol import replies
 
 
-def list_refused(node: Node, arguments: Arguments, now: float) -> replies.Refused:
+def list_refused(node: Node, free: FreeAddresses, arguments: Arguments, now: float) -> replies.Refused:
     """Return one row for each device and family, the most recent first."""
     rows = [_row(node, chaddr, decision, now) for chaddr, decision in node.service.refused(now)]
     if about := arguments.get("about", "").strip():
         rows = [row for row in rows if about.upper() == row["mac"] or about.lower() == row["duid"]]
+        for row in rows:
+            if row["network"] and (address := free.in_subnet(row["network"], now)):
+                row["free_address"] = address
     return {"refused": rows[: arguments["limit"]], "left_out": max(0, len(rows) - arguments["limit"])}
 
 

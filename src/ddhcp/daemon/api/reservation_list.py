@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from ...console.durations import duration
 from ...control_protocol import client_ids
-from ...control_protocol.client_search import MAX_AMBIGUOUS_LISTED
+from ...control_protocol.explanation import MAX_AMBIGUOUS_LISTED
 from ...control_protocol.ipv6_subjects import read_prefix
 from ...core import Node, dotted
 from ...core.host_table import CLIENT_ID, DUID
@@ -105,13 +105,16 @@ class ReservationList:
 
     def with_labels(self, page: replies.Leases) -> replies.Leases:
         """Add the devices' labels to a page of leases."""
-        has_identifiers = bool(self._node.config.policy.hosts.special)
         for row in page["leases"]:
-            is_by_id = has_identifiers and "client_id" in row
-            hosts = self._identified(*client_ids.identifiers_of(row)[:2]) if is_by_id else ()
-            own = next(filter(None, map(label_in, hosts)), None)
-            row["label"] = own or self.label_of(bytes.fromhex((row["mac"] or "").replace(":", "")))
+            row["label"] = self.label_of_lease(row)
         return page
+
+    def label_of_lease(self, row: client_ids.Row) -> str | None:
+        """Return the label of a lease's device. One that is given by identifier precedes that of its MAC address."""
+        is_by_id = self._node.config.policy.hosts.special and "client_id" in row
+        hosts = self._identified(*client_ids.identifiers_of(row)[:2]) if is_by_id else ()
+        own = next(filter(None, map(label_in, hosts)), None)
+        return own or self.label_of(bytes.fromhex((row["mac"] or "").replace(":", "")))
 
     def with_names(self, log: replies.ChangeLog) -> replies.ChangeLog:
         """Add the devices' names to the change log, whose keys have only their identifiers."""

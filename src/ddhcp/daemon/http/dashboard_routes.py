@@ -8,6 +8,7 @@ from ...control_protocol.json_schema import (
     array,
     boolean,
     integer,
+    mapping,
     nullable,
     record,
     string,
@@ -45,7 +46,9 @@ _SCHEMA = response(
 )
 _DEVICE = record(
     "Device",
-    id=string("MAC address, or else DUID, or else the reserved address"),
+    id=string('A MAC address that no other device uses; else "id:" and a client identifier, a DUID or an address'),
+    identifier=mapping("The field of a reservation that matches this device and no other"),
+    reserved_as=array(string(), "The identifiers or addresses by which its reservations are found"),
     **dict.fromkeys(("mac", "duid", "label", "maker", "node"), nullable(string())),
     hostname=nullable(string("Untrusted text")),
     state=string('That of its current lease, or "reserved", "denied", "refused", "ended" or "unknown"'),
@@ -90,7 +93,10 @@ ENDPOINTS = (
         devices.get_device,
         "Get one device, and explain how it is served",
         with_optional(
-            record(**response_of(replies.Explanation)["properties"]) | {"required": []}, device=nullable(_DEVICE)
+            record(**response_of(replies.Explanation)["properties"]) | {"required": []},
+            device=nullable(_DEVICE),
+            proposal=mapping("The fields of a reservation for the device, as forms take them"),
+            dns_names=array(string(), "Its names that this server publishes"),
         ),
         {"subject": string("IP address, prefix, MAC address, DUID or name", minLength=1, maxLength=MAX_SUBJECT)},
     ),

@@ -15,21 +15,15 @@ from ...control_protocol import commands
 from ...control_protocol.client_search import (
     FIRST_CURSORS,
     Ranking,
-    about,
-    address_of,
     address_order,
-    duid_of,
-    ipv6_subjects,
     is_in_order,
-    is_own_lease,
     less_complete,
     matcher,
-    name_filter,
-    only_address,
-    with_location,
     with_vendor,
 )
 from ...control_protocol.commands import Command, Reply
+from ...control_protocol.devices import ENDED_STATES
+from ...control_protocol.explanation import AmbiguousName, explain
 from ...control_protocol.lease_counts import count_leases
 from ...control_protocol.map_parts import joined_map
 from ...settings import dhcp
@@ -61,7 +55,6 @@ MAX_SCANS = 2  # concurrent scans, so that many searches slow each other rather 
 MAX_QUEUED_SCANS = 32
 SAMPLE_EVERY_S = 10
 SAMPLES = 360  # one hour
-ENDED_STATES = ("kept", "released", "expired")
 FAMILIES = {"4": (4,), "6": (6,), "all": (4, 6)}
 
 
@@ -316,40 +309,28 @@ class Queries:
 
     async def explain(self, subject: str) -> replies.Explanation:
         """Explain how an address or client is served, and by which node."""
-        return await self.scan(self._explain(subject))
-
-    async def _explain(self, subject: str) -> replies.Explanation:
         try:
-            found = await self.command(commands.EXPLAIN, subject=subject)
-        except ValueError:
-            address = await self._address_of(subject)
-            if address is None:
-                raise
-            found = await self.command(commands.EXPLAIN, subject=address)
-        if (address := only_address(found)) is not None:
-            if not is_own_lease(found):
-                await self._ask_peers(4)
-            answer = await self.command(commands.LEASES, everywhere=True, after=address, limit=1)
-            clients = list(filter(about(found), map(with_vendor, answer["leases"])))
-        else:
-            device = found.get("mac") or found.get("duid")
-            clients = await self._find_clients(device, about(found)) if device else []
-        clients6 = [row for each in ipv6_subjects(subject, found, clients) for row in await self._ipv6_leases(each)]
-        return with_location(found, clients, clients6)
-
-    async def _address_of(self, name: str) -> str | None:
-        called = await self._find_clients(name, name_filter(name))
-        called6 = [] if called else await self._ipv6_leases(name)
-        try:
-            return address_of(name, called) or duid_of(name, called6)
-        except ValueError as error:
+            return await self.scan(explain(self, subject))
+        except AmbiguousName as error:
             raise RequestError(str(error)) from None
 
-    async def _find_clients(self, subject: str, wanted: Callable[[Object], bool]) -> list[Object]:
-        return [row async for answer in self.swarm_leases(about=subject) for row in answer["leases"] if wanted(row)]
+    async def local_explanation(self, subject: str) -> replies.LocalExplanation | Exception:
+        """Return this node's explanation, or the error with which it has rejected the subject."""
+        try:
+            return await self.command(commands.EXPLAIN, subject=subject)
+        except ValueError as error:
+            return error
 
-    async def _ipv6_leases(self, subject: str) -> list[Object]:
-        return [row async for answer in self.swarm_leases(6, about=subject) for row in answer["leases"]]
+    async def leases_at(self, address: str, *, asks_peers: bool) -> list[Object]:
+        """Return the first IPv4 lease of any node from an address on."""
+        if asks_peers:
+            await self._ask_peers(4)
+        answer = await self.command(commands.LEASES, everywhere=True, after=address, limit=1)
+        return list(map(with_vendor, answer["leases"]))
+
+    async def leases_about(self, subject: str, family: int) -> list[Object]:
+        """Return the leases of all nodes that have an identifier or a name."""
+        return [row async for answer in self.swarm_leases(family, about=subject) for row in answer["leases"]]
 
     async def samples(self) -> Object:
         """Return the node's status samples of the last hour."""

@@ -118,6 +118,11 @@ class NameService:
         """Return why DNS is not answered at some of the listen addresses."""
         return () if self._answers is None else tuple(self._answers.faults())
 
+    def name_at(self, address: int) -> str | None:
+        """Return the published name of an address. Any thread may ask, since one look-up in a dict is atomic."""
+        name = self._collector.names.get(address) if self._config.has_output else None
+        return None if name is None else name.fqdn
+
     def statistics(self) -> dict[str, int]:
         """Return the gauges of dynamic DNS and the counters of DNS answers, as far as these are on."""
         gauges = ("registered", "backlog", "conflicts") if self._config.ddns is not None else ()

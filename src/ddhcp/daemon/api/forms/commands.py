@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from ....control_protocol.ipv6_subjects import read_duid
+from ....control_protocol.client_ids import read_identifier
 from ....core import Node
 from ....settings import Settings, dhcp
 from ....settings.addresses import read_ipv4, read_mac
@@ -22,6 +22,7 @@ if TYPE_CHECKING:
     from ....control_protocol import replies
 
 MAX_LISTED: Final = dhcp.MAX_CLASSES  # entries in one reply
+_IDENTIFYING: Final = (dhcp.HOST_MAC, dhcp.HOST_DUID, dhcp.HOST_CLIENT_ID)
 _NAMING: Final = (dhcp.HOST_ADDRESS, dhcp.HOST_ADDRESS6, dhcp.HOST_PREFIX, dhcp.HOST_HOSTNAME, dhcp.NAME)
 
 
@@ -29,7 +30,7 @@ def list_entries(config: ConfigCommands, arguments: Arguments) -> Deferred[repli
     """List the entries of one ``form`` as text.
 
     ``about`` selects a subnet or class, or the reservations of an address, a name, or a device: its MAC address,
-    DUID and leased addresses.
+    identifiers and reserved addresses.
     """
     form, about = arguments["form"], arguments["about"]
     current, inactive = config.manager.effective, config.manager.inactive()
@@ -103,7 +104,7 @@ def _keys(values: Values, form: str, about: str) -> list[str]:
         return [GLOBAL]
     if form != dhcp.RESERVATION.name:
         return [key for key in entries.keys_of(entries.TABLES[form], values) if about in ("", key.partition(" ")[2])]
-    devices = {read_mac(word) or read_duid(word) for word in about.split()} - {None}
+    devices = {read_mac(word) or read_identifier(word) for word in about.split()} - {None}
     addresses = {read_ipv4(word) for word in about.split()} - {None}
 
     def is_about(key: str) -> bool:
@@ -111,7 +112,7 @@ def _keys(values: Values, form: str, about: str) -> list[str]:
         if not fields.get(dhcp.HOST_MAC.name) and fields.get(dhcp.HOST_ADDRESS.name) in addresses:
             return True  # it knows its device by a client identifier, a name or a port
         if devices:
-            return not devices.isdisjoint((*fields.get(dhcp.HOST_MAC.name, ()), *fields.get(dhcp.HOST_DUID.name, ())))
+            return any(not devices.isdisjoint(fields.get(each.name, ())) for each in _IDENTIFYING)
         return not about or any(str(fields[each.name]) == about for each in _NAMING if each.name in fields)
 
     hosts = (key for key in values if key.startswith((entries.RESERVATION, IPV6 + entries.RESERVATION)))

@@ -8,7 +8,7 @@ from typing import Final
 from ....core.policy import OWN_OPTIONS, OWN_OPTIONS6
 from ....dhcp import OPTIONS
 from ....dhcp.constants import OPT_SERVER_ID
-from ....settings import Setting, dhcp, schema
+from ....settings import Setting, dhcp, names, schema
 from ....settings.addresses6 import FOLLOWED
 from ....settings.render import default_of
 from ....settings.value_types import BOOLEAN, Choice
@@ -29,7 +29,7 @@ OPTION_TABLES: Final = {dhcp.OWN_OPTIONS.name: 4, dhcp.OWN_OPTIONS6.name: 6, dhc
 
 # What a form shows at once, in this order. Other settings are folded away in groups.
 _FIRST: Final[Mapping[str, tuple[Setting[object], ...]]] = {
-    GLOBAL: (dhcp.GLOBAL_OPTIONS, dhcp.GLOBAL_LEASE_TIME, schema.HISTORY),
+    GLOBAL: (names.DOMAIN, dhcp.GLOBAL_OPTIONS, dhcp.GLOBAL_LEASE_TIME, schema.HISTORY),
     dhcp.RESERVATION.name: (dhcp.HOST_MAC, dhcp.HOST_ADDRESS, dhcp.HOST_HOSTNAME, dhcp.NAME),
     dhcp.CLASS.name: (dhcp.CLASS_NAME, dhcp.VENDOR_CLASS, dhcp.USER_CLASS, dhcp.MAC_PREFIX, dhcp.OWN_OPTIONS),
     dhcp.SUBNET.name: (

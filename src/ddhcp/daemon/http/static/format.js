@@ -1,7 +1,7 @@
 // Format values for display.
 
 const UNITS = [["d", 86400], ["h", 3600], ["m", 60], ["s", 1]];
-export const INFINITE_S = 2 ** 31; // DHCP encodes an infinite lease as 2^32 - 1 seconds (RFC 2131 3.3)
+export const INFINITE_S = 2 ** 30; // an infinite lease has 2^32 - 1 seconds (RFC 2131 3.3), which a peer reports as 2^31 - 1
 const MAX_LISTED = 8;
 
 // Makes control characters and direction marks in untrusted text visible.

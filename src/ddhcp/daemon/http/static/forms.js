@@ -7,7 +7,7 @@ import { flat, inheritance, readable } from "./inherited.js";
 import { Facts, Prose } from "./parts.js";
 import { html, shared, useEffect, useState } from "./view.js";
 
-const SUGGESTED_OPTIONS = { global: ["routers", "dns-servers", "domain-name"], subnet: ["dns-servers"] };
+const SUGGESTED_OPTIONS = { global: ["routers", "dns-servers"], subnet: ["dns-servers"] };
 const CHOICES = { true: "yes", false: "no" };
 
 const knownSchema = shared(null);
@@ -83,7 +83,7 @@ function Options({ field, value = {}, known, suggested, inherited, error }) {
     </fieldset>`;
 }
 
-function Fields({ schema, form, values, local, inherit, error }) {
+function Fields({ schema, form, values, local, needed, inherit, error }) {
   const [network, setNetwork] = useState(values.network ?? "");
   const [address, setAddress] = useState(values.address ?? "");
   const inherited = (name) => inherit(name, { network: network.trim(), address });
@@ -94,7 +94,7 @@ function Fields({ schema, form, values, local, inherit, error }) {
     <${Options} key=${field.name} field=${field} value=${values[field.name]} error=${error} inherited=${inherited}
       known=${field.options === 6 || family === 6 ? schema.options6 : schema.options}
       suggested=${(!field.group && SUGGESTED_OPTIONS[form]) || []} />` : html`
-    <${Field} key=${field.name} field=${field} value=${values[field.name]} local=${local[field.name]} error=${error}
+    <${Field} key=${field.name} field=${needed.includes(field.name) ? { ...field, required: true } : field} value=${values[field.name]} local=${local[field.name]} error=${error}
       inherited=${field.default === "inherited" && inherited(field.name)} />`);
   const inGroup = (group) => fields.filter((field) => field.group === group);
   const isOpen = (field) => field.name in values || error?.startsWith(field.name);
@@ -128,8 +128,8 @@ function changedValues(data, fields, before) {
   }));
 }
 
-// Opens the form of `entry` from /config/entries, or of a new entry. `preset` fills in fields.
-export async function editEntry({ form, title, version, entry = { values: {}, local: {} }, preset = {}, ...change }) {
+// Opens the form of `entry` from /config/entries, or of a new entry. `preset` fills in fields; `required` ones must stay filled.
+export async function editEntry({ form, title, version, entry = { values: {}, local: {} }, preset = {}, required: needed = [], ...change }) {
   const schema = await loadSchema();
   const inherit = await inheritance(form, schema);
   const { help, fields } = schema.forms[form];
@@ -142,7 +142,7 @@ export async function editEntry({ form, title, version, entry = { values: {}, lo
     title,
     version,
     help: `${help.split(/(?<=\.) /)[0]} Separate the items of a list with commas.`,
-    fields: (error) => html`<${Fields} schema=${schema} form=${form} values=${values} local=${local} inherit=${inherit} error=${error} />`,
+    fields: (error) => html`<${Fields} schema=${schema} form=${form} values=${values} local=${local} needed=${needed} inherit=${inherit} error=${error} />`,
     request: (data) => entryRequest({ form, key: isShared ? entry.key : undefined, values: changedValues(data, fields, entry.values) }),
     action: "Apply",
     done: "Saved.",

@@ -43,6 +43,7 @@ export async function inheritance(form, schema) {
       [form !== "subnet" && ofSubnet, `subnet ${subnet?.name}`],
       [network.includes(":") && forAll.get(forIpv6), "global"],
       [!isIpv4Only && usable(name, forAll.get(key), subnet?.network ?? network), "global"],
+      [name === "options.domain-name" && forAll.get("names.domain"), "global"],
       [!ofSubnet && subnet?.[REPORTED[name]]?.join(", "), "detected"],
       [defaults.get(key), "default"],
     ].find(([found]) => found) ?? [];

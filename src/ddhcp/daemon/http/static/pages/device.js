@@ -10,9 +10,8 @@ import { href, setQuery } from "../route.js";
 import { html } from "../view.js";
 
 const MAX_PAST = 200;
-const MAX_ADDRESSES = 4; // by which a device's reservations are looked up
-const HOST_NAME = /^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$/i;
-const LEVELS = { leased: "ok", offered: "warning", declined: "failing", denied: "failing", ignored: "warning", refused: "warning" };
+const MAX_SUBJECTS = 5; // by which a device's reservations are looked up
+const LEVELS = { reserved: "fixed", leased: "ok", offered: "warning", declined: "failing", denied: "failing", ignored: "warning", refused: "warning" };
 
 export const deviceName = ({ label, hostname, id }) => plain(label || hostname || id);
 
@@ -31,28 +30,35 @@ export function lastSeen({ heard_ago_s: ago, leases, node }) {
 
 const isFixed = ({ values }) => values.address || values.prefix;
 
-// Opens a reservation of the addresses that a device has now. One that so far only names it gets them.
-export async function reserve({ mac, duid, label, hostname, leases, refusal }) {
-  const { entries = [] } = mac || duid ? await get(entriesPath("reservation", mac ?? duid)) : {};
+const isIdentified = (device) => Object.keys(device?.identifier ?? {}).length > 0;
+const isByClientId = (device) => Boolean(device?.identifier["client-id"]);
+const devicePath = (subject) => `devices/${encodeURIComponent(subject)}`;
+const reservationsPath = ({ id, duid, reserved_as: others }) =>
+  entriesPath("reservation", [...new Set([id, duid, ...others])].filter(Boolean).slice(0, MAX_SUBJECTS).join(" "));
+
+// Opens the reservation that the daemon proposes. One that so far only names the device gets the addresses.
+export async function reserve(device, { isFurther = false } = {}) {
+  const { label, refusal, identifier } = device;
+  const [{ proposal = identifier }, { entries }] = await Promise.all([get(devicePath(device.id)), get(reservationsPath(device))]);
   const entry = entries.some(isFixed) ? undefined : entries[0];
-  const leased = refusal ? [] : leases.filter(({ state }) => state === "leased");
-  const first = (type) => leased.find((lease) => lease.type === type)?.address;
   const preset = {
-    ...(mac ? { mac } : { duid }),
-    address: [first(undefined), first("address")].filter(Boolean).join(", "),
-    prefix: first("prefix"),
-    hostname: HOST_NAME.test(hostname ?? "") && hostname,
+    ...(isFurther && !refusal ? { ...identifier, hostname: proposal.hostname } : proposal),
     name: status.get().data?.key?.mode === "strict" && label, // other swarms keep labels apart
   };
-  const given = Object.fromEntries(Object.entries(preset).filter(([name, value]) => value && !entry?.values[name]));
-  const title = refusal?.network ? `Reserve an address in ${refusal.network}` : "Add a reservation";
-  return editEntry({ form: "reservation", title, entry, preset: given, isReady: leased.length > 0 });
+  return editEntry({
+    form: "reservation",
+    title: refusal?.network ? `Reserve an address in ${refusal.network}` : "Add a reservation",
+    entry,
+    preset: Object.fromEntries(Object.entries(preset).filter(([name, value]) => value && !entry?.values[name])),
+    required: refusal && !refusal.duid ? ["address"] : [],
+    isReady: !refusal && Boolean(isFixed({ values: preset })),
+  });
 }
 
 export const deny = (mac) => openChange({
   title: "Deny a device",
   help: "No server will grant or renew a lease for it. It can use its current address until that lease expires.",
-  fields: () => html`<${Input} label="MAC address" name="mac" defaultValue=${mac} required placeholder="02:00:5e:10:00:01" />`,
+  fields: () => html`<${Input} label=${mac.startsWith("id:") ? "Client identifier" : "MAC address"} name="mac" defaultValue=${mac} required placeholder="02:00:5e:10:00:01" />`,
   isReady: Boolean(mac),
   request: (data) => ({ method: "PUT", path: `denied/${encodeURIComponent(data.get("mac").trim())}` }),
   action: "Deny",
@@ -68,20 +74,24 @@ const allow = (mac) => openChange({
   done: "Device allowed.",
 });
 
+// Outside a reservation, only a MAC address can have a label.
+const labelled = ({ id, mac, reserved_as: identifiers }) => (identifiers.includes(id) ? id : mac);
+
 const setLabel = (device, version) => openChange({
   title: `Label ${deviceName(device)}`,
-  help: "A label is for people, and may be any text. Neither the device nor DNS gets it.",
+  help: `A label is for people, and may be any text. Neither the device nor DNS gets it.${
+    labelled(device) === device.id ? "" : " All devices with this MAC address get it, unless you reserve this one first."}`,
   version,
   fields: () => html`<${Input} label="Label" name="label" defaultValue=${device.label ?? ""} maxlength="64" />`,
-  request: (data) => ({ method: "PUT", path: `hosts/${device.id}`, body: { label: data.get("label").trim() } }),
+  request: (data) => ({ method: "PUT", path: `hosts/${labelled(device)}`, body: { label: data.get("label").trim() } }),
   action: "Apply",
   done: "Label saved.",
 });
 
 // A second reservation could take the place of the one that the device has, so that one gets the name.
 function setName(device, { version, entries: [entry] }) {
-  const identifier = device.mac ? { mac: device.mac } : { duid: device.duid };
-  const hasOnlyName = entry && Object.keys(entry.values).every((name) => ["mac", "duid", "hostname"].includes(name));
+  const { identifier } = device;
+  const hasOnlyName = entry && Object.keys(entry.values).every((name) => ["mac", "duid", "client-id", "hostname"].includes(name));
   openChange({
     title: `Name ${deviceName(device)}`,
     help: "The device and DNS get this name, at the next renewal at the latest. The device needs no fixed address.",
@@ -129,9 +139,9 @@ function Lease(lease) {
 function Reservations({ device, version, entries }) {
   const edit = (entry) => editEntry({ form: "reservation", title: "Edit the reservation", version, entry });
   const hasAddress = entries.some(isFixed);
-  const add = html`<${Action} run=${() => reserve(hasAddress ? { ...device, leases: [] } : device)}>${hasAddress ? "Add another" : "Reserve"}<//>`;
+  const add = html`<${Action} run=${() => reserve(device, { isFurther: hasAddress })}>${hasAddress ? "Add another" : "Reserve"}<//>`;
   return html`
-    <${Panel} id="reservations" title="Reservation" tools=${device && (device.mac || device.duid) && add}>
+    <${Panel} id="reservations" title="Reservation" tools=${isIdentified(device) && add}>
       ${entries.map((entry) => html`
         <div key=${entry.key} class="entry">
           <${EntryFacts} entry=${entry} />
@@ -182,26 +192,35 @@ export function History({ subject, at = "", title = "History" }) {
     <//>`;
 }
 
+function DenyOrAllow({ device }) {
+  if (device.on_deny_list) return html`<${Action} run=${() => allow(device.mac)}>Allow<//>`;
+  if (device.state === "denied" && isByClientId(device)) return html`<${Action} run=${() => allow(device.id)}>Allow<//>`;
+  return html`<${Action} run=${() => deny(device.id)}>Deny<//>`;
+}
+
 export function Device({ subject, query }) {
-  const loaded = useData(`devices/${encodeURIComponent(subject)}`);
-  const { device, because = [], decisions = [], decisions6 = [] } = loaded.data ?? {};
-  const leased = device?.leases.filter(({ type, state }) => !type && state === "leased").map(({ address }) => address) ?? [];
-  const own = useData(loaded.data && entriesPath("reservation", [device?.id ?? subject, device?.duid, ...leased.slice(0, MAX_ADDRESSES)].filter(Boolean).join(" ")));
+  const loaded = useData(devicePath(subject));
+  const { device, because = [], decisions = [], decisions6 = [], dns_names: names = [] } = loaded.data ?? {};
+  const own = useData(loaded.data && (device ? reservationsPath(device) : entriesPath("reservation", subject)));
+  const inHistory = (subject.startsWith("id:") && device?.addresses[0]) || subject; // the history has no client identifiers
   const recent = [...decisions, ...decisions6].toReversed().toSorted((a, b) => a.ago_s - b.ago_s);
   const [seen, why] = device ? lastSeen(device) : [];
   return html`
     <${Head} title=${device ? deviceName(device) : plain(subject)}>
-      ${(device?.mac || device?.duid) && !device.is_local && own.data && html`<${Action} run=${() => setName(device, own.data)}>Set name<//>`}
+      ${isIdentified(device) && !device.is_local && own.data && html`<${Action} run=${() => setName(device, own.data)}>Set name<//>`}
       ${device?.mac && html`
         <${Action} run=${() => setLabel(device, own.data?.version)}>Label<//>
-        ${device.on_deny_list ? html`<${Action} run=${() => allow(device.mac)}>Allow<//>` : html`<${Action} run=${() => deny(device.mac)}>Deny<//>`}`}
+        <${DenyOrAllow} device=${device} />`}
     <//>
     <${Loading} ...${loaded} />
     <div class="columns">
       ${device && html`
         <${Panel} id="device" title="Device" tools=${html`<${State} device=${device} />`}>
           <${Facts} rows=${[
-            ["Host name", device.hostname && plain(device.hostname)], ["MAC address", device.mac], ["DUID", device.duid],
+            ["Host name", device.hostname && plain(device.hostname)],
+            ["DNS name", names.length ? plain(names.join(", ")) : "none published by this server"],
+            ["MAC address", device.mac && (isByClientId(device) ? `${device.mac} (shared with other devices)` : device.mac)],
+            ["Client identifier", device.identifier["client-id"]], ["DUID", device.duid],
             ["Vendor", device.maker], ["Last seen", why ?? seen],
           ]} />
           <ul class="entries">${device.leases.map(Lease)}</ul>
@@ -213,6 +232,6 @@ export function Device({ subject, query }) {
           <h3>Recent decisions of this server</h3>
           ${recent.length ? html`<ol class="entries small">${recent.map(Decision)}</ol>` : html`<${Empty}>None.<//>`}
         <//>`}
-      <${History} subject=${subject} at=${query.at} />
+      <${History} subject=${inHistory} at=${query.at} />
     </div>`;
 }

@@ -5,7 +5,7 @@ import { checkedFile, Input, openChange } from "../change.js";
 import { status, useData } from "../data.js";
 import { count, duration, INFINITE_S, nodeName, plain, plural, shortList } from "../format.js";
 import { editEntry } from "../forms.js";
-import { Action, Button, Empty, Head, Loading, Panel, showNotice } from "../parts.js";
+import { Action, Button, Empty, Head, Loading, Panel, Pill, showNotice } from "../parts.js";
 import { href, setQuery } from "../route.js";
 import { html, useEffect, useLayoutEffect, useState } from "../view.js";
 import { deny, deviceName, History, lastSeen, reserve, State } from "./device.js";
@@ -65,11 +65,12 @@ function Row({ device }) {
       <td>
         <a class="name" href=${href("devices", device.id)}>${deviceName(device)}</a>
         ${label && hostname && label !== hostname && html`<p class="quiet small clip">${plain(hostname)}</p>`}
+        ${device.maker && html`<p class="quiet small clip narrow">${device.maker}</p>`}
         ${refusal && html`<p class="quiet small">No address${refusal.network && ` in ${refusal.network}`}: ${refusal.why}.</p>`}
       </td>
       <td class="addresses mono">
         ${addresses.slice(0, MAX_ADDRESSES).map((address) => html`
-          <p class=${address.includes(":") ? "ipv6" : null}>${address}${reserved.includes(address) && html`<span class="star" role="img" aria-label="reserved" title="Reserved"> ★</span>`}</p>`)}
+          <p class=${address.includes(":") ? "ipv6" : null}>${address}${reserved.includes(address) && device.state !== "reserved" && html` <${Pill} level="fixed">reserved<//>`}</p>`)}
         ${more > 0 && html`<p class="quiet">and ${count(more)} more</p>`}
       </td>
       <td class="wide"><p class="mono clip">${device.mac ?? device.duid}</p><p class="quiet small clip">${device.maker}</p></td>

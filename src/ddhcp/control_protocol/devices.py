@@ -1,0 +1,317 @@
+"""Say which device a lease, reservation, denial or refusal belongs to, and what to reserve for it. No I/O.
+
+As in the core, a client is known by its identifier, and else by its MAC address. People know the MAC address better, so
+it names a device unless another running client uses it too, as behind a Wi-Fi extender or on a host with containers.
+"""
+
+from __future__ import annotations
+
+import math
+import re
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Any, Final
+
+from . import client_ids
+from .client_ids import Row
+from .vendors import vendor_of
+
+Object = dict[str, Any]
+
+ENDED_STATES: Final = ("kept", "released", "expired")
+_HOST_NAME: Final = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?", re.ASCII | re.IGNORECASE)
+
+
+def device_id(lease: Row, same_mac: Iterable[Row]) -> str:
+    """Name the device of an IPv4 lease as commands take it. ``same_mac``: the leases of its MAC address."""
+    if any(_is_neighbour(lease, other) for other in same_mac):
+        return client_ids.id_text(client_ids.client_id_of(lease))
+    return client_ids.device_of(lease)
+
+
+def _is_neighbour(lease: Row, other: Row) -> bool:
+    """Return whether another lease of a MAC address is that of a further running device."""
+    if other is lease or other["state"] != "leased" or not other.get("client_id"):
+        return False
+    identifiers = {client_ids.client_id_of(lease), client_ids.client_id_of(other)}
+    if len(identifiers) == 1:
+        return False
+    # A machine that is installed anew keeps its name. Devices of one model share theirs, but not their hardware.
+    has_same_name = bool(lease["hostname"]) and lease["hostname"] == other["hostname"]
+    return not has_same_name or all(map(client_ids.mac_within, identifiers))
+
+
+def running(leases: Iterable[Row]) -> list[Row]:
+    """Return the running leases, first the one to reserve: that of the last ACK."""
+    return sorted((each for each in leases if each["state"] == "leased"), key=_grant_age)
+
+
+def _grant_age(lease: Row) -> tuple[float, float]:
+    """The time of the last ACK is unknown after a restart; then the later expiry comes first."""
+    heard_ago_s = lease.get("heard_ago_s")
+    return math.inf if heard_ago_s is None else heard_ago_s, -lease["expires_in_s"]
+
+
+def lease_identifiers(lease: Row) -> list[str]:
+    """Return the client identifier and the DUID of a lease, in the order in which reservations are matched."""
+    if "duid" in lease:
+        return [lease["duid"]]
+    client_id, duid, _ = client_ids.identifiers_of(lease)
+    return [client_ids.id_text(client_id), *([duid.hex(":")] if duid else [])]
+
+
+def host_identifiers(host: Row) -> list[str]:
+    """Return the DUIDs and client identifiers that a reservation lists."""
+    return [*host.get("duids", ()), *(client_ids.PREFIX + each for each in host.get("client_ids", ()))]
+
+
+@dataclass(slots=True)
+class Device:
+    """What is known about one device.
+
+    ``hosts`` has a row for each reserved address, with the fields of a lease. ``reserved_as``: the identifiers by which
+    its reservations match it.
+    """
+
+    id: str
+    leases: list[Object] = field(default_factory=list)
+    hosts: list[Object] = field(default_factory=list)
+    reserved_as: list[str] = field(default_factory=list)
+    denial: Object | None = None
+    refusal: Object | None = None
+    unseen: Object | None = None  # the identifiers of a device that is only asked about
+
+    @property
+    def current(self) -> list[Object]:
+        return [each for each in self.leases if each["state"] not in ENDED_STATES]
+
+    @property
+    def addresses(self) -> list[Object]:
+        """The current leases and reserved addresses, or else the ended leases."""
+        current = self.current
+        leased = {each["address"] for each in current}
+        return [*current, *(x for x in self.hosts if x["address"] and x["address"] not in leased)] or self.leases
+
+    @property
+    def rows(self) -> list[Object]:
+        return [*self.current, *self.hosts, *self.leases, *filter(None, [self.denial, self._refused_row, self.unseen])]
+
+    @property
+    def _refused_row(self) -> Object | None:
+        if self.refusal is None:
+            return None
+        mac = self.refusal["mac"]
+        return {"mac": mac, "maker": mac and vendor_of(mac), "hostname": self.refusal["hostname"]}
+
+    @property
+    def places(self) -> list[str]:
+        """Its addresses, and the subnet in which it was refused."""
+        refused_in = [self.refusal["network"]] if self.refusal and self.refusal["network"] else []
+        return [*(row["address"] for row in self.addresses), *refused_in]
+
+    def add_refusal(self, refusal: Object) -> None:
+        """Note a request in vain, unless a lease is newer. DHCPv6 counts only for a device without anything else."""
+        if refusal["duid"]:
+            is_outweighed = bool(self.current or self.refusal)
+        else:
+            heard = [x["heard_ago_s"] for x in self.current if "duid" not in x and x["heard_ago_s"] is not None]
+            is_outweighed = min(heard, default=math.inf) <= refusal["heard_ago_s"]
+        if not is_outweighed:
+            self.refusal = refusal
+
+    @property
+    def is_denied(self) -> bool:
+        return self.denial is not None or any(each["deny"] for each in self.hosts)
+
+    @property
+    def mac(self) -> object:
+        """Its MAC address, which other devices may use too."""
+        has_none = any("duid" not in each and client_ids.device_of(each) != each["mac"] for each in self.leases)
+        return None if has_none else self.first("mac")
+
+    @property
+    def duid(self) -> object:
+        return self.first("duid") or (self.refusal and self.refusal["duid"])
+
+    @property
+    def state(self) -> str:
+        if self.is_denied:
+            return "denied"
+        if self.refusal:
+            return "refused"
+        if current := self.current:
+            return str(current[0]["state"])
+        if self.hosts:
+            return "reserved"
+        return "ended" if self.leases else "unknown"
+
+    def identifier(self) -> dict[str, object]:
+        """Return the field of a reservation that matches this device and no other; nothing if there is none."""
+        if self.id.startswith(client_ids.PREFIX):
+            return {"client-id": self.id.removeprefix(client_ids.PREFIX)}
+        if self.mac:
+            return {"mac": self.mac}
+        return {"duid": self.duid} if self.duid else {}
+
+    def proposal(self) -> dict[str, object]:
+        """Return the fields of a reservation that keeps the device's addresses, or gives a refused device one."""
+        latest = {each.get("type"): each["address"] for each in reversed(running(self.leases))}  # None for IPv4
+        if self.refusal:
+            latest = {None: self.refusal.get("free_address")}
+        fields = self.identifier()
+        if "client-id" in fields:  # which DHCPv6 lacks; the DUID would also match a host's containers
+            latest = {None: latest.get(None)}
+        fields["address"] = ", ".join(filter(None, (latest.get(None), latest.get("address"))))
+        fields["prefix"] = latest.get("prefix")
+        if _HOST_NAME.fullmatch(str(self.first("hostname") or "")):
+            fields["hostname"] = self.first("hostname")
+        return {name: value for name, value in fields.items() if value}
+
+    def first(self, name: str) -> object:
+        return next((row[name] for row in self.rows if row.get(name)), None)
+
+    @property
+    def heard_ago_s(self) -> int | None:
+        heard = [*self.leases, *filter(None, [self.refusal])]
+        return min((each["heard_ago_s"] for each in heard if each["heard_ago_s"] is not None), default=None)
+
+    def as_json(self) -> Object:
+        return {
+            "id": self.id,
+            **{name: self.first(name) for name in ("label", "hostname", "node", "why_not")},
+            "duid": self.duid,
+            "mac": self.mac,
+            "maker": self.first("maker") or (self.mac and vendor_of(str(self.mac))),
+            "state": self.state,
+            "identifier": self.identifier(),
+            "reserved_as": self.reserved_as,
+            "refusal": self.refusal,
+            "addresses": [each["address"] for each in self.addresses],
+            "reserved": [each["address"] for each in self.hosts if each["address"]],
+            "has_reservation": bool(self.hosts),
+            "on_deny_list": self.denial is not None,
+            "is_local": any(row.get("shared") is False for row in self.rows),
+            "heard_ago_s": self.heard_ago_s,
+            "leases": self.leases,
+        }
+
+
+class Devices:
+    """Groups the rows of the API into devices. ``by_id``: by MAC address, identifier or reserved address."""
+
+    def __init__(self, leases: Sequence[Object], reservations: Mapping[str, Any], refusals: Iterable[Object]) -> None:
+        self.by_id: dict[str, Device] = {}
+        self._sharing: dict[str, dict[str, Device]] = {}  # by a MAC address that several devices use
+        self._by_identifier: dict[str, Device] = {}
+        self._by_address: dict[str, Device] = {}
+        self._add_leases(leases)
+        for host in reservations["hosts"]:
+            self._add_host(host)
+        for host in (each for each in reservations["shared"] if each["why_not"]):
+            rows = _host_rows(host | {"hostname": host["name"]}, host["mac"], None)
+            self._owner_of(host["mac"]).hosts += rows
+        for denial in reservations["denied"]:
+            for device in self._users_of(denial["mac"]):
+                device.denial = denial | {"hostname": denial["name"]}
+        for refusal in refusals:
+            self._refused(refusal).add_refusal(refusal)
+
+    def find(self, subject: str) -> Device | None:
+        """Return the device with this identifier, MAC address or leased address, each spelled as in the rows."""
+        if subject in self._sharing and subject not in self.by_id:
+            return self._owner_of(subject)
+        return self.by_id.get(subject) or self._by_identifier.get(subject) or self._by_address.get(subject)
+
+    def _of(self, key: str) -> Device:
+        if key not in self.by_id:
+            self.by_id[key] = Device(key)
+        return self.by_id[key]
+
+    def _users_of(self, mac: str) -> list[Device]:
+        """Return all devices that use a MAC address."""
+        sharing = list(self._sharing.get(mac, {}).values())
+        return sharing if sharing and mac not in self.by_id else [self._of(mac), *sharing]
+
+    def _owner_of(self, mac: str) -> Device:
+        """Of the devices that use a MAC address, return the one that names itself by it, or else the first."""
+        users = self._users_of(mac)
+        usual = f"{client_ids.PREFIX}01:{mac.lower()}"
+        return next((each for each in users if each.id in (mac, usual)), users[0])
+
+    def _add_leases(self, leases: Sequence[Object]) -> None:
+        by_mac: dict[str, list[Object]] = {}
+        for lease in leases:
+            if lease.get("former_host"):
+                self._of(lease["address"]).leases.append(lease)
+            elif "duid" not in lease:
+                by_mac.setdefault(client_ids.device_of(lease), []).append(lease)
+        for mac, same_mac in by_mac.items():
+            for lease in same_mac:
+                device = self._of(device_id(lease, same_mac) if same_mac[1:] else mac)
+                self._add_lease(device, lease)
+                if device.id != mac:
+                    self._sharing.setdefault(mac, {})[device.id] = device
+        for lease in leases:
+            if lease.get("duid"):
+                self._add_lease(self._holder6(lease), lease)
+
+    def _add_lease(self, device: Device, lease: Object) -> None:
+        device.leases.append(lease)
+        self._by_address[lease["address"]] = device
+        for identifier in lease_identifiers(lease):
+            if lease["state"] == "leased" or identifier not in self._by_identifier:
+                self._by_identifier[identifier] = device
+
+    def _holder6(self, lease: Object) -> Device:
+        """A DUID is one for all interfaces of a machine, so it decides only where the MAC address does not."""
+        mac = lease["mac"]
+        if (not mac or mac in self._sharing) and lease["duid"] in self._by_identifier:
+            return self._by_identifier[lease["duid"]]
+        return self._owner_of(mac) if mac else self._of(lease["duid"])
+
+    def _add_host(self, host: Object) -> None:
+        address = host["address"] or host["address6"] or host["prefix"]
+        holder = self._by_address.get(address)
+        found: dict[str, str] = {}  # by device, what the reservation knows it by
+        for identifier in host_identifiers(host):
+            if holder is not None and any(identifier in lease_identifiers(each) for each in holder.leases):
+                found[holder.id] = identifier
+            elif identifier in self._by_identifier:
+                found[self._by_identifier[identifier].id] = identifier
+            elif identifier in host["duids"]:
+                found[identifier] = identifier
+        for mac in host["macs"]:
+            device = holder if holder is not None and holder.mac == mac else self._owner_of(mac)
+            found[device.id] = mac
+        if not found:  # a host that is matched by its name or switch port is known by its address
+            key = address or host["name"]
+            found[holder.id if holder is not None and _may_be(host, holder) else key] = key
+        for key, identifier in found.items():
+            mac = identifier if identifier in host["macs"] else None
+            self._of(key).hosts += _host_rows(host, mac, next(iter(host["duids"]), None))
+            self._of(key).reserved_as.append(identifier)
+
+    def _refused(self, refusal: Object) -> Device:
+        """A refusal records no client identifier. Of the devices that share its MAC address, only the name tells."""
+        mac = refusal["mac"]
+        if mac and refusal["duid"]:
+            return self._owner_of(mac)
+        sharing = self._sharing.get(mac, {}).values()
+        named = (each for each in sharing if each.first("hostname") == refusal["hostname"])
+        return next(named, None) or self._of(mac or str(refusal["duid"]))
+
+
+def _may_be(host: Row, holder: Device) -> bool:
+    """Return whether the holder of an address can be the host for whose name or switch port it is reserved."""
+    if host["client_ids"]:
+        return False
+    names = {name.lower() for name in (*host["called"], host["hostname"]) if name}
+    return not host["called"] or str(holder.first("hostname")).lower() in names
+
+
+def _host_rows(host: Object, mac: str | None, duid: str | None) -> list[Object]:
+    common = {name: host.get(name) for name in ("label", "hostname", "deny", "shared", "why_not")}
+    common |= {"mac": mac, "maker": mac and vendor_of(mac)}
+    rows = [common | {"address": host["address"]}] if host["address"] else []
+    rows += [common | {"address": host[name], "duid": duid} for name in ("address6", "prefix") if host[name]]
+    return rows or [common | {"address": None}]

@@ -1,0 +1,160 @@
+"""The steps of ``explain`` for ``ddhcpctl`` and HTTP: resolve a name, ask the daemon, and add what its peers know."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Sequence
+from typing import TYPE_CHECKING, Protocol, cast
+
+from ..console.durations import duration
+from .client_ids import device_of, identifiers_of, read_client_id, read_identifier
+from .client_search import Row, address_order
+
+if TYPE_CHECKING:
+    from . import replies
+
+MAX_AMBIGUOUS_LISTED = 5  # addresses listed for an ambiguous name
+
+_KEPT = "over, but no other client gets the address until the servers agree"
+
+
+class AmbiguousName(ValueError):
+    """Several clients have the name that was asked about."""
+
+
+class Source(Protocol):
+    """A way to the daemon. Leases are those of all nodes, with their vendors; an older daemon may return more."""
+
+    async def local_explanation(self, subject: str) -> replies.LocalExplanation | Exception:
+        """Return the daemon's own explanation, or the error with which it has rejected the subject."""
+
+    async def leases_at(self, address: str, *, asks_peers: bool) -> list[Row]:
+        """Return the first IPv4 lease from an address on, if there is one."""
+
+    async def leases_about(self, subject: str, family: int) -> list[Row]:
+        """Return the leases that have an identifier or a name; for DHCPv6 also an address."""
+
+
+async def explain(source: Source, subject: str) -> replies.Explanation:
+    """Explain how an address or client is served. Raises :class:`AmbiguousName`, or an error of the source."""
+    found = await source.local_explanation(subject)
+    if isinstance(found, Exception) and (known_as := await _resolved(source, subject)):
+        found = await source.local_explanation(known_as)
+    if isinstance(found, Exception):
+        raise found
+    leases = []
+    if (address := _only_address(found)) is not None:
+        leases = await source.leases_at(address, asks_peers=not _is_own_lease(found))
+    elif device := found.get("mac") or found.get("duid"):
+        leases = await source.leases_about(device, 4)
+    clients = list(filter(_about(found), leases))
+    clients6 = [row for each in _ipv6_subjects(subject, found, clients) for row in await source.leases_about(each, 6)]
+    return with_location(found, clients, clients6)
+
+
+async def _resolved(source: Source, name: str) -> str | None:
+    """The daemon knows no client by the name in its lease. Return an address or identifier by which it does."""
+    called = list(filter(_name_filter(name), await source.leases_about(name, 4)))
+    return _address_of(name, called) or _duid_of(name, await source.leases_about(name, 6))
+
+
+def _about(explained: replies.LocalExplanation) -> Callable[[Row], bool]:
+    """Build a filter for the clients that a ``ddhcpctl explain`` result concerns."""
+    if "duid" in explained:
+        return _name_filter(explained["duid"])
+    address, mac = explained.get("address"), explained.get("mac")
+    return lambda row: row["mac"] == mac if mac is not None else row["address"] == address
+
+
+def _only_address(explained: replies.LocalExplanation) -> str | None:
+    """Return the single address that a ``ddhcpctl explain`` result concerns, or None if there may be others."""
+    if explained.get("mac") is None:
+        return explained.get("address")
+    lease = explained.get("lease")
+    return lease["address"] if lease and lease["state"] == "leased" else None
+
+
+def _name_filter(name: str) -> Callable[[Row], bool]:
+    """Build a filter for clients with this host name or identifier."""
+    if identifier := read_identifier(name):
+        return lambda row: identifier in identifiers_of(row)
+    wanted = name.strip().lower()
+    return lambda row: (row["hostname"] or "").lower() == wanted
+
+
+def _address_of(name: str, called: Sequence[Row]) -> str | None:
+    """Return the address of the client named ``name``, or None.
+
+    For a client whose lease has ended, that is its MAC address.
+    """
+    active = [row for row in called if row["state"] == "leased"]
+    if called and not active and set(map(device_of, called)) == {called[0]["mac"]}:
+        return str(called[0]["mac"])
+    called = active or called
+    if len(called) > 1 and read_client_id(name) is None:  # one client can have a lease in each subnet
+        raise _ambiguous(name, called)
+    return called[0]["address"] if called else None
+
+
+def _duid_of(name: str, called: Sequence[Row]) -> str | None:
+    """Return the DUID of the DHCPv6 client named ``name``, or None."""
+    by_duid = {row["duid"]: row for row in [row for row in called if row["state"] == "leased"] or called}
+    if len(by_duid) > 1:
+        raise _ambiguous(name, list(by_duid.values()))
+    return next(iter(by_duid), None)
+
+
+def _ambiguous(name: str, called: Sequence[Row]) -> AmbiguousName:
+    addresses = ", ".join(row["address"] for row in called[:MAX_AMBIGUOUS_LISTED])
+    more = f" and {len(called) - MAX_AMBIGUOUS_LISTED} more" if len(called) > MAX_AMBIGUOUS_LISTED else ""
+    return AmbiguousName(f"several clients are called {name!r}: {addresses}{more}; give the address of one")
+
+
+def _ipv6_subjects(subject: str, explained: replies.LocalExplanation, clients: Sequence[Row]) -> list[str]:
+    """Return what to look for among the DHCPv6 leases, given the result and IPv4 leases of ``ddhcpctl explain``."""
+    exact = explained.get("address6") or explained.get("duid") or explained.get("mac")
+    if exact is not None:
+        return [exact]
+    is_name = subject != explained.get("address")
+    return [subject, *(row["mac"] for row in clients)] if is_name else []
+
+
+def _is_own_lease(explained: replies.LocalExplanation) -> bool:
+    """Return whether an explanation is about a running lease in the node's own block, to which peers add nothing."""
+    lease, block = explained.get("lease"), explained.get("block")
+    return bool(lease and block and lease["state"] == "leased" and block["state_name"] == "ours")
+
+
+def with_location(
+    explained: replies.LocalExplanation, clients: Iterable[Row], clients6: Iterable[Row] = ()
+) -> replies.Explanation:
+    """Add the node that currently serves the client to a ``ddhcpctl explain`` result."""
+    found = [row for row in clients if row["node"] is not None or row.get("lessor")]
+    found6 = sorted({row["address"]: row for row in clients6}.values(), key=address_order)
+    locations = []
+    for row in (x for x in (*found, *found6) if not x.get("former_host")):
+        who = row.get("label") or row["hostname"] or (row["mac"] or row["duid"] if "duid" in row else device_of(row))
+        who += f" ({row['maker']})" if row["maker"] else ""
+        if row["state"] != "leased":
+            state = _KEPT if row["state"] == "kept" else row["state"]
+            locations.append(f"{row['address']} was last leased to {who}; that lease is {state}.")
+            continue
+        if row["node"] is None:
+            lessor = row.get("lessor_name") or row["lessor"]
+            locations.append(f"{who} has {row['address']} from {lessor}, which does not report the client's location.")
+            continue
+        since = "" if row["there_s"] is None else f" for {duration(row['there_s'])}"
+        heard = "" if row["heard_ago_s"] is None else f", and was last heard {duration(row['heard_ago_s'])} ago"
+        locations.append(f"{who} has {row['address']}. It has been at {row['node']}{since}{heard}.")
+    superseded = [
+        reason
+        for reasons, rows in ((explained.get("if_nowhere", ()), found), (explained.get("if_nowhere6", ()), found6))
+        if any(row["state"] == "leased" for row in rows)
+        for reason in reasons
+    ]
+    because = [*locations, *(reason for reason in explained["because"] if reason not in superseded)]
+    return {
+        **explained,
+        "because": because,
+        "clients": cast("list[replies.Lease]", found),
+        "clients6": cast("list[replies.Lease6]", found6),
+    }

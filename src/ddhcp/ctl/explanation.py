@@ -1,0 +1,59 @@
+"""Take the steps of ``explain`` over the control socket."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from ..control_protocol import commands
+from ..control_protocol.client_search import less_complete, with_vendor
+from ..control_protocol.explanation import AmbiguousName, explain
+from .connection import CtlError
+from .daemon_client import Daemon, Object, UnsupportedByClassic
+from .lease_commands import query_all_nodes, warn_missing
+
+if TYPE_CHECKING:
+    from ..control_protocol import replies
+
+
+class _Source:
+    """Blocks for each answer. ``nodes``: which peers have replied."""
+
+    def __init__(self, daemon: Daemon) -> None:
+        self._daemon = daemon
+        self.nodes: Object = {}
+
+    async def local_explanation(self, subject: str) -> replies.LocalExplanation | Exception:
+        try:
+            return self._daemon.ask(commands.EXPLAIN, subject=subject)
+        except UnsupportedByClassic:
+            raise
+        except CtlError as error:
+            return error
+
+    async def leases_at(self, address: str, *, asks_peers: bool) -> list[Object]:
+        if asks_peers:
+            self.nodes = query_all_nodes(self._daemon)
+        answer = self._daemon.ask(commands.LEASES, everywhere=True, after=address, limit=1)
+        return list(map(with_vendor, answer["leases"]))
+
+    async def leases_about(self, subject: str, family: int) -> list[Object]:
+        asked = None if family == 4 else family  # older daemons know no family
+        nodes = query_all_nodes(self._daemon, asked)
+        if asked and not nodes:
+            return []
+        self.nodes = less_complete(self.nodes, nodes)
+        return list(map(with_vendor, self._daemon.clients_about(subject, asked)))
+
+
+def explained(daemon: Daemon, subject: str) -> replies.Explanation:
+    """Explain an address or client. If no lease is found, warn about the servers that have not replied."""
+    source = _Source(daemon)
+    try:
+        explain(source, subject).send(None)  # nothing suspends, so this needs no asyncio, which small systems lack
+    except AmbiguousName as error:
+        raise CtlError(str(error)) from None
+    except StopIteration as end:
+        found: replies.Explanation = end.value
+    if not found["clients"] and not found["clients6"]:
+        warn_missing(source.nodes)
+    return found
