@@ -20,6 +20,7 @@ def main(arguments: Sequence[str] | None = None) -> None:
     add("--loss", type=float, default=0.0, help="the share of packets that are lost (default 0)")
     add("--kinds", nargs="+", choices=KINDS, default=["ours", "classic"], help="default: ours classic")
     add("--seed", nargs="+", type=int, default=[1], help="one or more seeds (default 1)")
+    add("--key", action="store_true", help="ddhcp nodes authenticate their messages")
     add("--trace", action="store_true", help="print every event; ### marks the faults and what devices notice")
     add("--json", action="store_true", help="print one JSON object for each scenario")
     options = parser.parse_args(arguments)
@@ -28,7 +29,9 @@ def main(arguments: Sequence[str] | None = None) -> None:
     trace = sys.stdout if options.trace else None
     for name in options.scenarios:
         columns = {
-            f"{kind} {seed}": SCENARIOS[name](Run(kind, options.nodes, options.loss, seed, trace=trace))
+            f"{kind} {seed}": SCENARIOS[name](
+                Run(kind, options.nodes, options.loss, seed, has_key=options.key, trace=trace)
+            )
             for kind in options.kinds
             for seed in options.seed
         }

@@ -15,6 +15,7 @@ from .measurement import COMPARED, TITLES, Measurement, select, values
 MARK = "<!-- measured: mesh -->"
 END = "<!-- end -->"
 LISTED_SHARE = 0.02  # of a column's bytes, from which a message type gets its own row
+LEASE_AIM_BYTES = 1200
 _WIDTH = 120
 _Results = Sequence[Measurement]
 
@@ -144,7 +145,7 @@ def fill_readme(text: str, results: _Results) -> str:
     parts = [
         textwrap.fill(introduction, _WIDTH),
         _lived_in_table(results, _HEADLINES, COMPARED, losses),
-        textwrap.fill(_where_classic_wins(results), _WIDTH),
+        textwrap.fill(f"{_where_classic_wins(results)} {_lease_cost(results)}".strip(), _WIDTH),
     ]
     return "\n\n".join([before + MARK, *filter(None, parts), END + rest.partition(END)[2]])
 
@@ -158,6 +159,22 @@ def _where_classic_wins(results: _Results) -> str:
     if not won:
         return ""
     return f"Classic does better, at one loss rate or more, in: {', '.join(won)}."
+
+
+def _lease_cost(results: _Results) -> str:
+    """Say what a lease costs beside classic nodes and beside the aim, and where the bytes go."""
+    ours = _bytes_by_type(results, "lease")
+    classic = values(select(results, "lease", kind="classic"), "bytes")
+    if not ours or not classic:
+        return ""
+    total = sum(ours.values())
+    verdict = "misses" if total > LEASE_AIM_BYTES else "meets"
+    directory = ours["LOOKUP"] + ours["LOCATE"] + ours["FOUND"]
+    return (
+        f"A new lease costs {total:,.0f} bytes (classic: {fmean(classic):,.0f}), which {verdict} the aim of "
+        f"{LEASE_AIM_BYTES:,}: {ours['SYNC']:,.0f} copy it to two nodes, {directory:,.0f} register the device for "
+        f"roaming, and {total - ours['SYNC'] - directory:,.0f} announce blocks and their use."
+    )
 
 
 def _is_classic_better(results: _Results, figure: str, loss: float) -> bool:

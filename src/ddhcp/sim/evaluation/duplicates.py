@@ -5,30 +5,46 @@ A timer excuses nothing: a node that has been silent for hours may be an island 
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
+from ...primitives.identifiers import Address
 from ..checks.addresses import Duplicate
 from ..setup import Setup
 
 UNUSED_BLOCK = "across a split, in a block that was unused before"  # neither side can know the other's choice
-OWNED_BLOCK = "across a split, in a block that had an owner before"
+FORGOTTEN_BLOCK = "across a split, in a block that a reboot made look unused"
+OWNED_BLOCK = "across a split, in a block that was known to have an owner"
 NO_SPLIT = "without a split"
-CAUSES = (UNUSED_BLOCK, OWNED_BLOCK, NO_SPLIT)
+CAUSES = (UNUSED_BLOCK, FORGOTTEN_BLOCK, OWNED_BLOCK, NO_SPLIT)
 
 
-@dataclass(frozen=True)
+@dataclass(eq=False)
 class Split:
-    """A period in which some nodes are cut off. ``owned``: the blocks that had an owner at its beginning."""
+    """A period in which some nodes are cut off. ``owned``: the blocks that had an owner at its beginning.
+
+    ``booted``: the nodes that have started since, with an empty store. ``forgotten``: when one first inquired a block.
+    """
 
     island: frozenset[int]
     began_at: float
     ends_at: float
     owned: frozenset[int]
+    booted: set[int] = field(default_factory=set)
+    forgotten: dict[int, float] = field(default_factory=dict)
 
     def separates(self, one: int, other: int) -> bool:
         """Return whether two nodes are on different sides."""
         return (one in self.island) != (other in self.island)
+
+    def cause(self, block: int, at: float) -> str:
+        """Return why both sides were leasing from one block at an instant."""
+        if block not in self.owned:
+            return UNUSED_BLOCK
+        if self.forgotten.get(block, math.inf) < at:
+            return FORGOTTEN_BLOCK
+        return OWNED_BLOCK
 
 
 def cause_of(duplicate: Duplicate, splits: Iterable[Split], setup: Setup) -> str:
@@ -36,5 +52,5 @@ def cause_of(duplicate: Duplicate, splits: Iterable[Split], setup: Setup) -> str
     for split in splits:
         is_current = split.began_at <= duplicate.began_at <= split.ends_at + setup.refresh_s
         if is_current and split.separates(duplicate.first_then.granter, duplicate.second_then.granter):
-            return OWNED_BLOCK if setup.block_of(duplicate.address) in split.owned else UNUSED_BLOCK
+            return split.cause(setup.pool.index_of(Address(duplicate.address)), duplicate.began_at)
     return NO_SPLIT

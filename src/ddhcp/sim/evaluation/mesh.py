@@ -5,9 +5,10 @@ from __future__ import annotations
 import math
 from collections import defaultdict
 from collections.abc import Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from ...core.config import DEFAULT_BLOCK_TIMEOUT_S, DEFAULT_SPARE_LEASES
+from ...swarm import Key, KeyRing
 from ..addresses import as_text
 from ..client import Client
 from ..machine import Host
@@ -37,6 +38,7 @@ class Run:
     loss: float = 0.0
     seed: int = 1
     clients: int = CLIENTS_PER_NODE
+    has_key: bool = False
     trace: Sink | None = None
 
     def setup(self) -> Setup:
@@ -66,6 +68,10 @@ class Mesh(Simulation):
     def __init__(self, run: Run, **changes: object) -> None:
         super().__init__(run.setup().replaced(**changes), run.seed, trace=run.trace)
         self.network.unicast_faults.loss = run.loss
+        if run.has_key:
+            key = Key.derive(b"a simulated mesh's key")
+            for host in self.ddhcp_hosts():
+                host.reconfigure(replace(host.config, keys=KeyRing(key, (key,))))
         self.splits: list[Split] = []
         self.renumbered = 0
         self.unicasts_to_dead = 0
@@ -74,6 +80,7 @@ class Mesh(Simulation):
         self._last_address: dict[bytes, int] = {}  # by hardware address
         self._sent: defaultdict[int, Traffic] = defaultdict(Traffic)
         self.observer.on_sent.append(self._count)
+        self.observer.on_inquire.append(self._on_inquire)
 
     # --- what a scenario does ---------------------------------------------------------------------
 
@@ -114,7 +121,15 @@ class Mesh(Simulation):
     def boot_diskless(self, node: int) -> None:
         """Start a node with an empty store."""
         self.crash(node, wipe=True)
+        for split in self.splits:
+            split.booted.add(node)
         self.restart(node)
+
+    def _on_inquire(self, node: int, blocks: list[int]) -> None:
+        for split in self.splits:
+            if node in split.booted:
+                for block in blocks:
+                    split.forgotten.setdefault(block, self.now)
 
     def kill(self, node: int) -> None:
         """Let a node fail for good."""

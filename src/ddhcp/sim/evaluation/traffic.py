@@ -11,9 +11,10 @@ from ...swarm.identity import is_enveloped, open_envelope
 FRAME_OVERHEAD = 62  # the Ethernet, IPv6 and UDP headers
 MULTICAST = " multicast"  # follows the name of a message type
 _COMMAND_AT = 14
+_SEALED_COMMAND_AT = 54
 _COMMANDS = (
     "UPDATECLAIM INQUIRE RENEWLEASE LEASEACK LEASENAK RELEASE HELLO LOOKUP FOUND LOCATE REDIRECT SURRENDER "
-    "SURRENDER_ACK HEARSAY MEMO SYNC SUBNETS ROSTER CLONE_CHECK"
+    "SURRENDER_ACK HEARSAY MEMO SYNC SUBNETS ROSTER CLONE_CHECK CHALLENGE"
 )
 _NAMES = {getattr(constants, name): name.replace("_", "-") for name in _COMMANDS.split()}
 
@@ -60,8 +61,10 @@ class Traffic:
 def _type_of(data: bytes) -> str:
     if is_enveloped(data):
         data = open_envelope(data)[0]
-    command = data[_COMMAND_AT] % constants.WIDE
-    return _NAMES.get(command, f"command {command}")
+    command = data[_COMMAND_AT]
+    if command == constants.SEALED:
+        command = data[_SEALED_COMMAND_AT]
+    return _NAMES.get(command % constants.WIDE, f"command {command}")
 
 
 def _of_multicasts(counts: Counter[str]) -> int:
