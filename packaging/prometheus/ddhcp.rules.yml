@@ -73,11 +73,11 @@ groups:
           summary: "No server serves {{ $labels.subnet }}, as far as {{ $labels.instance }} knows"
           description: "Its clients get no address. ddhcpctl subnets gives the cause: no server has an interface or a relay there, or a firewall drops UDP port 67 or 547."
       - alert: DdhcpSubnetNotRedundant
-        expr: ddhcp_subnet_possible_servers == 1 and on (job, instance) ddhcp_problem{name="subnet-not-redundant"} == 1
+        expr: ddhcp_subnet_possible_servers <= 1 and on (job, instance) ddhcp_problem{name="subnet-not-redundant"} == 1
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Only one server serves {{ $labels.subnet }}, as far as {{ $labels.instance }} knows"
+          summary: "At most one server could serve {{ $labels.subnet }} alone, as far as {{ $labels.instance }} knows"
           description: "Its clients lose DHCP if that server fails. ddhcpctl subnets names the partner that lacks an interface there, or that clients' messages do not reach. After the repair, run ddhcpctl check."
       - alert: DdhcpOwnAddress
         expr: ddhcp_problem{name="own-address"} == 1

@@ -68,7 +68,8 @@ def brief_status(found: replies.Status, subnets: Sequence[replies.Subnet]) -> Re
             lines.append(text(f"Same cause (see --verbose): {'; '.join(titles)}.", "dim"))
         lines.append(Text(""))
     failover = found["failover"]
-    rows = [("failover", f"{failover['headline']}. {failover['text']}"), *_server_rows(found)]
+    rows = [("failover", f"{failover['headline']}. {failover['text']}")]
+    rows += [(name, value) for name, value in _server_rows(found) if name]  # the entries explain a partner's state
     if not is_ipv6_only(found):
         rows += _titled("subnets", _usage_lines(subnets) or [_pool(found)])
     leased4, leased6 = count_leases(found)
@@ -391,6 +392,7 @@ def _servers(row: replies.SubnetFields) -> str | None:
     """List a subnet's servers that clients reach or may reach. Older daemons do not judge that."""
     judged = row.get("redundancy", {}).get("servers")
     names = [x["name"] for x in judged if x["state"] in ("proven", "unproven")] if judged else row["servers"]
+    names = names or [x["name"] for x in judged or () if x["state"] == "unready"]  # they still renew leases
     return _abbreviate(names, row["redundancy"]["possible"] if judged else 0) or None
 
 

@@ -148,9 +148,9 @@ def is_sealed(data: bytes) -> bool:
     return command_of(data) == c.SEALED
 
 
-def inner_command_of(data: bytes) -> int:
-    """Return the command within an authenticated datagram, without verifying it; 0 if the datagram is too short."""
-    return data[_INNER_AT] if len(data) > _INNER_AT else 0
+def unverified_content(data: bytes) -> bytes:
+    """Return the datagram within an authentication envelope, without verifying it. For diagnosis only."""
+    return data[:_COMMAND_AT] + data[_INNER_AT:]
 
 
 def key_id_of(data: bytes) -> bytes:

@@ -108,12 +108,12 @@ def test_a_server_behind_a_firewall_is_reported_although_every_client_selects_it
     assert lan.nodes[1].inspect.redundancy(lan.now).lease_cap_s is None
 
 
-@pytest.mark.parametrize(("serves_clients", "name"), [(False, "key-mismatch"), (True, "other-server")])
-def test_a_server_with_another_key_means_duplicates_only_if_it_claims_blocks(serves_clients, name):
-    lan = Lan({"keys": ONE}, {"keys": TWO, "serves_clients": serves_clients})
-    lan.restart(1)
-    lan.run_for(60)
-    assert [each.name for each in rival_problems(lan.nodes[0], lan.now)] == [name]
+def test_a_server_with_another_key_means_duplicates_only_once_it_has_leases():
+    lan = Lan({"keys": ONE}, {"keys": TWO})
+    lan.run_for(180)
+    assert [each.name for each in rival_problems(lan.nodes[0], lan.now)] == ["key-mismatch"]
+    assert lan.arrive(1, at=1)
+    assert [each.name for each in rival_problems(lan.nodes[0], lan.now)] == ["other-server"]
 
 
 def test_a_restart_does_not_silence_the_warning():

@@ -15,14 +15,14 @@ from typing import Final
 
 from ...dhcp.constants import BROADCAST_ADDRESS, SERVER_PORT
 from ...primitives.identifiers import NO_ADDRESS, NO_PEER, Address, NodeIdentity
-from ...swarm import DecodeError, decode, inner_command_of, is_sealed, key_id_of
-from ...swarm.constants import UPDATECLAIM, WIDE
+from ...swarm import DecodeError, UpdateClaim, decode, is_sealed, key_id_of, unverified_content
 from ...swarm.notice import KEY_HINT_SIZE, NOTICE, Notice, read_notice, write_notice
 from ..effects import SendDhcp
 from ..events import DhcpReceived
 from ..identity.peer import Peer, address_text
 from ..policy import network_of
 from ..pool import dotted
+from ..state.claim_lifetime import signals_leases
 from ..state.component import Component, State
 from ..state.internal_events import OtherServerChosen
 from ..state.limits import remember
@@ -89,7 +89,7 @@ class _Rejections:
     span: tuple[int, int]
     since: float
     at: float
-    has_claimed: bool
+    has_leases: bool
 
 
 class Rivals(Component):
@@ -178,13 +178,23 @@ class Rivals(Component):
         before = self._rejected.get(source)
         since = before.since if before is not None and now < before.at + SELECTION_LASTS_S else now
         span = network_of(header.prefix, min(32, header.prefix_len)).span
-        command = inner_command_of(data) if is_sealed(data) else header.command
-        had_claimed = before is not None and before.since == since and before.has_claimed
-        has_claimed = had_claimed or command in (UPDATECLAIM, UPDATECLAIM + WIDE)
-        remember(self._rejected, source, _Rejections(cause, span, since, now, has_claimed), MAX_RIVALS)
+        had_leases = before is not None and before.since == since and before.has_leases
+        has_leases = had_leases or self._announces_leases(data)
+        remember(self._rejected, source, _Rejections(cause, span, since, now, has_leases), MAX_RIVALS)
         # With long leases this node is silent for long, so the rival would see no sign. A large swarm is not.
         if not self._has_met_rival and now >= since + CHECK_AFTER_S and len(self._peers) <= MAX_PARTNERS:
             self._has_met_rival = self._overlaps_ranges(*span)
+
+    def _announces_leases(self, data: bytes) -> bool:
+        """Return whether a rejected datagram claims a block that may have leases. A classic claim does not tell."""
+        try:
+            _, message = decode(unverified_content(data) if is_sealed(data) else data)
+        except DecodeError:
+            return False
+        if not isinstance(message, UpdateClaim):
+            return False
+        block_timeout_s = self._context.config.block_timeout_s
+        return not is_sealed(data) or any(signals_leases(x.timeout_s, block_timeout_s) for x in message.claims)
 
     def _server(self, address: int, link: str, source: int, now: float) -> _Server | None:
         """Return or create the entry of the server at ``address``; None if no other host can have that address."""
@@ -310,7 +320,7 @@ class Rivals(Component):
             if is_lasting and each.cause not in causes and self._overlaps_ranges(*each.span):
                 found.append(
                     RivalView(
-                        address_text(source), each.cause, NO_ADDRESS, each.cause != "no-key-there", each.has_claimed
+                        address_text(source), each.cause, NO_ADDRESS, each.cause != "no-key-there", each.has_leases
                     )
                 )
         if "block-size" not in causes:

@@ -36,8 +36,6 @@ def _first_cause(problem: Problem, found: Sequence[Problem]) -> Problem:
 def _entry(cause: Problem, consequences: list[Problem]) -> replies.Attention:
     definition = FINDINGS[cause.name]
     texts = [cause.as_json()["text"]]
-    if definition.lacks_remedy and not cause.remedies:
-        texts.append(definition.remedy)
     remedies = dict.fromkeys(cause.remedies)
     details: list[replies.Consequence] = []
     for each in consequences:
@@ -47,6 +45,8 @@ def _entry(cause: Problem, consequences: list[Problem]) -> replies.Attention:
         else:  # a command is never offered without the condition in its text
             texts.append(text)
             remedies |= dict.fromkeys(each.remedies)
+    if definition.lacks_remedy and not remedies:
+        texts.append(definition.remedy)
     return {
         "name": cause.name,
         "title": definition.title,

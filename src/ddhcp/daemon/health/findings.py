@@ -56,6 +56,7 @@ STATUS_FINDINGS: Final = (
         "A partner, or a server with copies of leases, is unreachable.",
         "Start that server, or retire it if it will stay off.",
         Impact.FAILOVER,
+        lacks_remedy=True,
         page="how-to/two-servers.md#when-a-server-stays-down",
     ),
     Finding(
