@@ -1,5 +1,9 @@
 # `make help` lists the targets. A Debian 12 with python3 and make is enough to start from.
 
+ifneq ($(shell uname -s),Linux)
+$(error ddhcp runs only on Linux; use a Linux container or virtual machine)
+endif
+
 PYTHON ?= python3
 VENV := .venv
 BIN := $(VENV)/bin
@@ -14,8 +18,6 @@ PYTEST_ARGS ?=
 PYTEST := $(BIN)/python -m pytest --dist worksteal
 # test_outbox.py subclasses a compiled class, which mypyc forbids. The effect runner's tests cover the outbox.
 ON_COMPILED := -o pythonpath="build/compiled tests" --ignore tests/core/test_outbox.py
-# A process with threads, as pytest's workers are, cannot enter a user namespace by itself.
-AS_ROOT := $(if $(filter 0,$(shell id -u)),,LOGNAME=$(shell id -un) unshare --map-root-user --net --mount)
 SOAK_ARGS ?=
 EVALUATION_ARGS ?=
 SIM_ARGS ?= --seeds 20 --nodes 5 --clients 12
@@ -132,13 +134,12 @@ build/compiled.stamp: build/packages.stamp
 compiled: build/compiled.stamp ## build the wheels, and unpack the compiled one in build/compiled
 
 demo: venv ## watch a client keep its address while it roams through a mesh of three nodes
-	@tools/unpack demo || echo "Using the built-in DHCP client."
+	@tools/unpack demo || echo "Going on with the programs that this machine has."
 	@$(BIN)/network-test demo
 
 test: venv-dev ## run the quick tests, with real DHCP clients in network namespaces
-	@tools/unpack test
-	@$(PYTEST) -n $(JOBS) -m "not slow and not netns" $(PYTEST_ARGS)
-	@$(AS_ROOT) $(PYTEST) -n $(NETNS_JOBS) -m "not slow and netns" $(PYTEST_ARGS)
+	@tools/unpack test || echo "Going on with the programs that this machine has."
+	@PYTHONPATH=tests $(BIN)/python -m support.quick_tests $(JOBS) $(NETNS_JOBS) $(PYTEST_ARGS)
 
 test-all: test test-slow test-compiled test-newest ## run all tests: also packages, browser, emulators, other servers (as root)
 

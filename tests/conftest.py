@@ -1,4 +1,4 @@
-"""Fixtures for tests that need network namespaces."""
+"""The plugins and settings of all tests, and the fixtures for network namespaces."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from ddhcp.testbed import kernel
 from ddhcp.testbed.links import Netlink
 from ddhcp.testbed.mesh import Mesh
 
-pytest_plugins = ["support.write_guard"]
+pytest_plugins = ["support.prerequisites", "support.write_guard"]
 
 PROGRAMS = Path(__file__).resolve().parents[1] / "build" / "programs" / "bin"  # filled by tools/unpack
 os.environ["PATH"] = f"{PROGRAMS}:{os.environ['PATH']}:/usr/sbin:/sbin"

@@ -30,12 +30,7 @@ def test_each_commit_has_its_version(version: str, tmp_path: Path) -> None:
     assert f'__version__ = "{version}"' in (sources / "ddhcp/__init__.py").read_text()
 
 
-@pytest.mark.parametrize(("required", "outcome"), [("", pytest.skip.Exception), ("1", pytest.fail.Exception)])
-def test_a_missing_release_is_skipped_unless_it_is_required(
-    required: str, outcome: type[BaseException], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_a_missing_release_is_skipped(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(releases.COMMITS, "0.0.0", "0" * 40)
-    monkeypatch.setenv("DDHCP_REQUIRE_RELEASES", required)
-    with pytest.raises((pytest.skip.Exception, pytest.fail.Exception), match="git fetch --unshallow") as raised:
+    with pytest.raises(pytest.skip.Exception, match="git fetch --unshallow"):
         releases.extract("0.0.0", tmp_path)
-    assert raised.type is outcome

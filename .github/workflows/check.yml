@@ -11,7 +11,7 @@ permissions:
   contents: read
 
 env:
-  DDHCP_REQUIRE_RELEASES: "1"
+  DDHCP_REQUIRE_ALL: "1"
 
 jobs:
   check:
@@ -28,6 +28,7 @@ jobs:
           apt-get install --yes --no-install-recommends build-essential ca-certificates git netbase procps \
             python3-dev python3-venv
           git config --system --add safe.directory "$GITHUB_WORKSPACE"
+          git config --system --add safe.directory "$GITHUB_WORKSPACE/.git"
       - uses: actions/checkout@v5
         with:
           fetch-depth: 0 # tests run earlier releases
@@ -35,7 +36,10 @@ jobs:
       - name: Compare the tag with the version
         if: github.ref_type == 'tag'
         run: grep -Fx "version = \"${GITHUB_REF_NAME#v}\"" pyproject.toml
-      - run: make check
+      - run: make lint types site sim
+      - name: Allow user namespaces, which the runner's Ubuntu restricts
+        run: sysctl --ignore kernel.apparmor_restrict_unprivileged_userns=0
+      - run: tools/as-user make demo test
       - if: github.ref_type == 'tag'
         run: make deb wheel COMPILE_FOR=all
       - if: github.ref_type == 'tag'

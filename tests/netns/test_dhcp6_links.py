@@ -38,6 +38,8 @@ from ddhcp.testbed.mesh import Mesh
 from ddhcp.testbed.waiting import wait_until
 from support.ipv6_site import Site, link_local, mac, open_site
 
+pytestmark = pytest.mark.needs("ip")
+
 PATIENCE_S = 30
 SERVER, CLIENT, OTHER = range(3)
 LOG = EventLog(logging.NullHandler(), logging.ERROR)
@@ -270,6 +272,7 @@ def test_a_link_for_relays_needs_no_advertisements(driver: Driver) -> None:
 
 
 @pytest.mark.parametrize("router", [SERVER, OTHER])
+@pytest.mark.needs("radvd")
 def test_a_running_radvd_answers_the_solicitations(site: Site, driver: Driver, router: int) -> None:
     site.run(router, "echo 1 > /proc/sys/net/ipv6/conf/all/forwarding")
     site.advertise(router, 0)

@@ -10,7 +10,7 @@ from ddhcp.testbed import kernel, layout
 from ddhcp.testbed.programs import UDHCPC
 from ddhcp.testbed.waiting import wait_until
 
-pytestmark = pytest.mark.netns
+pytestmark = [pytest.mark.netns, pytest.mark.needs("ip")]
 
 PATIENCE_S = 60
 FLAGS = ("-c", "br-client", "-i", "server0", "-L", "-t", "2", "-b", "2", "-N", "10.0.4.0/22", "--store", "memory")

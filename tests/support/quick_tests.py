@@ -1,0 +1,59 @@
+"""``make test``: check the prerequisites, run the quick tests that this machine can, and list what was skipped.
+
+Usage: python -m support.quick_tests JOBS NETNS_JOBS [PYTEST_ARGUMENT...]
+"""
+
+from __future__ import annotations
+
+import getpass
+import os
+import subprocess
+import sys
+import tempfile
+from collections import Counter
+
+import pytest
+
+from ddhcp.testbed import kernel
+from support import prerequisites
+
+
+def main(jobs: str, netns_jobs: str, *arguments: str) -> int:
+    """Return the exit status."""
+    lacks = [reason for name in prerequisites.ALL if (reason := prerequisites.lack(name))]
+    for reason in lacks:
+        print(reason, file=sys.stderr)
+    if lacks and prerequisites.are_all_required():
+        return 1
+    with tempfile.NamedTemporaryFile("r") as skips:
+        status = _run_all(jobs, netns_jobs, f"--skips-to={skips.name}", *arguments)
+        reasons = Counter(skips.read().splitlines())
+    print("\nThe tests failed." if status else "\nThe tests passed.", f"Skipped: {reasons.total() or 'none'}.")
+    for reason, count in reasons.most_common():
+        print(f"{count:5}  {reason}")
+    return status
+
+
+def _run_all(jobs: str, netns_jobs: str, *arguments: str) -> int:
+    if prerequisites.lack(prerequisites.NAMESPACES):
+        return _pytest(jobs, "not slow", *arguments)
+    first = _pytest(jobs, "not slow and not netns", *arguments)
+    if first not in (pytest.ExitCode.OK, pytest.ExitCode.NO_TESTS_COLLECTED):
+        return first
+    # A process with threads, as pytest's workers are, cannot enter a user namespace by itself.
+    if not kernel.has_capabilities():
+        os.environ["LOGNAME"] = getpass.getuser()  # pytest names its temporary folder after the user
+        kernel.become_root_in_user_namespace()
+    # Importing schemathesis takes each worker longer than most of these tests.
+    second = _pytest(netns_jobs, "not slow and netns", "-p", "no:schemathesis", *arguments)
+    return first if second == pytest.ExitCode.NO_TESTS_COLLECTED else second
+
+
+def _pytest(jobs: str, marks: str, *arguments: str) -> int:
+    command = [sys.executable, "-m", "pytest", "-rfE", "--dist", "worksteal", "-n", jobs, "-m", marks]
+    return subprocess.call([*command, *arguments])
+
+
+if __name__ == "__main__":
+    os.environ.pop("PYTHONPATH", None)  # it has found this module, and must not reach the programs under test
+    sys.exit(main(*sys.argv[1:]))
