@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+import contextlib
 import gc
+import importlib
 import os
+import re
 import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
+from unittest import mock
 
 import hypothesis
 import pytest
@@ -17,11 +21,19 @@ from ddhcp.testbed.mesh import Mesh
 
 pytest_plugins = ["support.prerequisites", "support.write_guard"]
 
-PROGRAMS = Path(__file__).resolve().parents[1] / "build" / "programs" / "bin"  # filled by tools/unpack
+BUILD = Path(__file__).resolve().parents[1] / "build"
+PROGRAMS = BUILD / "programs" / "bin"  # filled by tools/unpack
 os.environ["PATH"] = f"{PROGRAMS}:{os.environ['PATH']}:/usr/sbin:/sbin"
 os.environ.pop("PYTHONDONTWRITEBYTECODE", None)  # or every daemon that a test starts compiles all its modules
 os.environ["TZ"] = "NST3:30"  # in UTC, local time in place of UTC would go unnoticed
 time.tzset()
+# At its first import, scapy would create its folders in the user's home.
+BUILD.mkdir(exist_ok=True)
+with (
+    mock.patch.dict(os.environ, XDG_CACHE_HOME=str(BUILD), XDG_CONFIG_HOME=str(BUILD)),
+    contextlib.suppress(ModuleNotFoundError),
+):
+    importlib.import_module("scapy.main")
 # Every worker imports all the tests that it collects, which takes longer than most tests in namespaces.
 WITHOUT_NAMESPACES = {
     Path(__file__).parent / name
@@ -30,9 +42,11 @@ WITHOUT_NAMESPACES = {
         "daemon/test_http_schema.py", "test_log_events.py",
     )
 }  # fmt: skip
+SLOW_MODULE = re.compile(r"^pytestmark = .*pytest\.mark\.slow", re.MULTILINE)
 
 gc.set_threshold(20_000, 10, 10)  # with the default, collections take almost a tenth of the time
 hypothesis.settings.register_profile("busy-machine", deadline=None)  # timing is not under test
+hypothesis.settings.register_profile("quick", deadline=None, max_examples=25)  # `make test` outside CI
 hypothesis.settings.register_profile(  # for tools/mutate.py, which needs no shrunk example
     "mutation", deadline=None, derandomize=True, max_examples=20, phases=("explicit", "generate")
 )
@@ -46,11 +60,16 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
+    is_quick = config.option.markexpr.startswith("not slow")
+    if is_quick and collection_path.suffix == ".py" and SLOW_MODULE.search(collection_path.read_text("utf-8")):
+        return True
     is_only_netns = config.option.markexpr in ("slow and netns", "not slow and netns")
     return True if is_only_netns and collection_path in WITHOUT_NAMESPACES else None
 
 
 def pytest_itemcollected(item: pytest.Item) -> None:
+    if item.get_closest_marker("first_case_quick") and any(item.callspec.indices.values()):
+        item.add_marker("slow")
     if "isolated" in getattr(item, "fixturenames", ()):
         item.add_marker("netns")
     if item.get_closest_marker("netns") and not WITHOUT_NAMESPACES.isdisjoint((item.path, *item.path.parents)):

@@ -26,7 +26,9 @@ def sources() -> dict[str, str]:
         text = path.read_text()
         lines = text.splitlines()
         marks = "".join(f"{line}\n" for line in lines if line.startswith("pytestmark"))
-        for node in ast.walk(ast.parse(text)):
+        statements = ast.parse(text).body
+        methods = [each for node in statements if isinstance(node, ast.ClassDef) for each in node.body]
+        for node in (*statements, *methods):
             if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef) and node.name.startswith("test_"):
                 first = min(each.lineno for each in (node, *node.decorator_list))
                 source = "\n".join(lines[first - 1 : node.end_lineno])

@@ -51,6 +51,8 @@ def _run_all(jobs: str, netns_jobs: str, *arguments: str) -> int:
 
 def _pytest(jobs: str, marks: str, *arguments: str) -> int:
     command = [sys.executable, "-m", "pytest", "-rfE", "--dist", "worksteal", "-n", jobs, "-m", marks]
+    if not prerequisites.are_all_required():
+        command.append("--hypothesis-profile=quick")
     return subprocess.call([*command, *arguments])
 
 

@@ -47,6 +47,11 @@ def pytest_configure(config: pytest.Config) -> None:
     sys.addaudithook(_audit)
 
 
+@pytest.hookimpl(tryfirst=True)
+def pytest_sessionfinish() -> None:
+    _allowed.append(Path("/"))  # pytest writes its reports where the user asks
+
+
 @pytest.fixture(autouse=True)
 def _no_refused_write() -> Iterator[None]:
     """Fail the test even if the code under test has caught the refusal."""
@@ -60,8 +65,6 @@ def _audit(event: str, arguments: tuple[Any, ...]) -> None:
     if event not in _CHANGED_PATHS:
         return
     if event == "open" and not arguments[2] & _WRITING_FLAGS:
-        return
-    if "PYTEST_CURRENT_TEST" not in os.environ:  # pytest writes its reports where the user asks
         return
     for path in _changed_paths(event, arguments):
         changes_nothing = event == "os.mkdir" and os.path.isdir(path)
