@@ -138,6 +138,7 @@ def test_a_flood_takes_bounded_room():
 def joined():
     """Return two servers that met after each had leased most of the range, and the addresses with two clients."""
     lan = VirtualLan()
+    lan.expects_duplicates = True
     lan.partition()
     for number in (0, 1):
         lan.restart(number, type(lan.disks[0])())

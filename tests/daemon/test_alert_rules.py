@@ -130,6 +130,7 @@ def test_subnets_with_one_server_or_none_raise_alerts(tmp_path: Path) -> None:
 def test_a_split_pair_raises_alerts_and_then_one_for_its_duplicates(tmp_path: Path) -> None:
     pair = MonitoredPair(tmp_path, clients=0)
     lan = pair.lan
+    lan.expects_duplicates = True
     lan.partition(splits_lan=False)
     for node in (0, 1):
         lan.restart(node, Disk())

@@ -11,6 +11,7 @@ from ddhcp.core import Node, NodeConfig
 from ddhcp.core import effects as f
 from ddhcp.core import events as e
 from ddhcp.core.membership.failure_detection import BEACON
+from ddhcp.core.pool import dotted
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
 from ddhcp.sim.disk import Disk
@@ -36,7 +37,11 @@ class VirtualSwarm:
 
     Records: ``answers`` has all DHCP replies, ``hooks`` all hook calls, and ``duplicates`` the (time, address) of each
     double allocation. ``on_memo(node, effect)`` receives management messages.
+
+    A double allocation fails the test at once, unless the test has set ``expects_duplicates``.
     """
+
+    expects_duplicates = False
 
     def __init__(
         self, count: int, config: NodeConfig, *, seed: int = 0, loss: float = 0.0, jitter_s: float = 0.0
@@ -150,6 +155,10 @@ class VirtualSwarm:
         holder = self._holders.get(message.yiaddr)
         if holder is not None and holder[0] != message.chaddr and holder[1] > self.now:
             self.duplicates.append((self.now, message.yiaddr))
+            assert self.expects_duplicates, (
+                f"{dotted(message.yiaddr)} goes to {message.chaddr[:6].hex(':')} at {self.now:.1f}, "
+                f"but {holder[0][:6].hex(':')} has it until {holder[1]:.1f}"
+            )
         self._holders[message.yiaddr] = (message.chaddr, self.now + message.lease_time_s)
 
     def is_awaited(self, message: Message) -> bool:

@@ -163,6 +163,7 @@ def test_after_any_edit_a_client_has_a_valid_address_after_one_refusal_at_most(s
             kinds = lan.kinds(c.REQUEST, client, **way)
             assert kinds
             if c.NAK in kinds:
+                lan.release(held[client])
                 held[client] = lan.join(client, wish=rng.choice([0, held[client]]))
             assert held[client] in allowed[client]
             assert len(set(held.values())) == len(held)

@@ -37,6 +37,7 @@ def test_a_forged_release_and_a_request_do_not_take_an_address_in_use(servers, w
 @on_link_and_relayed
 def test_a_released_address_that_nobody_uses_goes_to_a_client_that_asks_for_it(servers, way):
     lan, held = released(servers, way)
+    lan.release(held)
     assert lan.kinds(c.REQUEST, FORGER, o50=held, **way) == {c.ACK}
 
 

@@ -54,6 +54,7 @@ def test_a_server_that_returns_alone_probes_the_address_of_its_former_client(rec
     lan.start(1)
     assert lan.reboot([former], at=1) == {0}
     del lan.responders[lan.held[holder]]
+    lan.expects_duplicates = True  # the probe was the only protection of the holder
     lan.run_for(110)
     # The released address was among those that the server handed over.
     assert lan.boot(former, at=1) if record == "released" else lan.reboot([former], at=1) != {0}

@@ -202,6 +202,7 @@ def test_a_long_partition_gives_no_duplicate(splits_lan):
 
 def test_after_a_wrong_declaration_one_client_keeps_each_address():
     lan, _ = pair(1)
+    lan.expects_duplicates = True
     lan.partition()
     lan.run_for(DOWN_S + 2 * LEASE_S)
     clients = lan.arrive(70, at=0) + lan.arrive(70, at=1)
@@ -522,6 +523,7 @@ def test_a_reservation_passes_to_another_host_once_the_first_has_moved():
     for number, node in enumerate(lan.nodes):
         lan.feed(number, e.Reconfigure(replace(node.config, policy=reserving((901, address)))))
     lan.run_for(2)
+    lan.release(address)  # the first host starts anew
     lan.boot(900)
     lan.run_for(2)
     lan.boot(901)

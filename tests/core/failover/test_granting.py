@@ -192,6 +192,7 @@ def test_a_lease_of_a_mesh_is_replicated_from_its_first_grant_and_stamped_after_
 
 def test_the_generation_grows_by_two_for_another_key_and_by_one_for_other_hardware() -> None:
     lan, address = with_client(1)
+    lan.expects_duplicates = True  # one client changes its MAC address
     steps = []
     for options, client in (({61: b"identifier"}, 1), ({}, 1), ({61: b"identifier"}, 2)):
         generation = lan.disks[0].leases[address].generation

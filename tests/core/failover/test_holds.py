@@ -121,6 +121,7 @@ def test_merging_a_subnet_into_one_with_short_leases_does_not_shorten_the_hold(m
 def test_end_wait_ends_that_hold():
     lan = after_service_alone(0)
     reinstall(lan, 1)
+    lan.expects_duplicates = True  # the risk of ending the wait
     for server in (0, 1):
         lan.feed(server, e.EndWaits())
     lan.run_for(30)

@@ -70,6 +70,7 @@ def renewed_at_replica(without=()):
 @pytest.mark.parametrize("without", [(), (Safeguard.ENDED_LEASES,)], ids=["asked", "not asked"])
 def test_an_address_renewed_at_a_replica_is_not_reallocated(without):
     swarm, address = renewed_at_replica(without)
+    swarm.expects_duplicates = bool(without)
     for _ in range(5):
         serve(swarm, range(3, 90, 3))  # exhaust the owner's addresses
     assert (address in {again for _, again in swarm.duplicates}) is bool(without)

@@ -25,6 +25,7 @@ def test_replicas_converge_after_random_link_failures_and_restarts(seed, peer_do
     rng = random.Random(seed)
     servers = range(rng.choice((2, 3, 3, 4)))
     lan = VirtualLan(len(servers), seed=seed, lease_time_s=300, heartbeat_s=20, peer_down_after_s=peer_down_after_s)
+    lan.expects_duplicates = peer_down_after_s is None  # the timer may declare a running server down
     clients = lan.arrive(5)
     for _ in range(3):
         cuts = {(a, b) for a in servers for b in servers if rng.random() < 0.3}
@@ -40,7 +41,6 @@ def test_replicas_converge_after_random_link_failures_and_restarts(seed, peer_do
     lan.run_for(60)
     assert lan.renew(clients) == {300}
     assert not any(node.inspect.redundancy(lan.now).unreplicated for node in lan.nodes)
-    assert peer_down_after_s is None or not lan.duplicates
 
 
 def test_a_node_that_was_silent_when_replicas_were_chosen_is_added_once_it_is_heard():

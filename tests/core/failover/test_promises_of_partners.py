@@ -16,12 +16,13 @@ pytestmark = pytest.mark.parametrize(("a", "mode"), [(0, None), (1, None), (0, N
 
 
 @pytest.fixture
-def lan(mode, request):
-    """Return a pair, or three servers if the test's name says so. No test may end with a duplicate."""
-    servers = 3 if "three" in request.node.name else 2
-    made = WatchedLan(servers, pool=POOL, lease_time_s=LONG_S, peer_down_after_s=mode, heartbeat_s=20)
-    yield made
-    assert not made.duplicates
+def servers():
+    return 2
+
+
+@pytest.fixture
+def lan(mode, servers):
+    return WatchedLan(servers, pool=POOL, lease_time_s=LONG_S, peer_down_after_s=mode, heartbeat_s=20)
 
 
 def standing(lan, number):
@@ -315,6 +316,7 @@ def test_visitors_beside_an_interrupted_partner(lan, a, mode, is_heard):
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("servers", [3])
 def test_visitors_drain_nothing_beside_one_of_three_that_is_stopped(lan, a):
     lan.arrive(6)
     lan.stop(a)
@@ -323,6 +325,7 @@ def test_visitors_drain_nothing_beside_one_of_three_that_is_stopped(lan, a):
         lan.run_for(1.03 * LONG_S)
 
 
+@pytest.mark.parametrize("servers", [3])
 def test_two_of_three_restart_in_turn_while_the_third_is_stopped(lan, a):
     lan.stop(2)
     for number in (a, 1 - a):
@@ -332,6 +335,7 @@ def test_two_of_three_restart_in_turn_while_the_third_is_stopped(lan, a):
     assert len(lan.arrive(SIZE)) >= SIZE - KEPT
 
 
+@pytest.mark.parametrize("servers", [3])
 def test_one_of_three_that_was_declared_down_allocates_again_while_the_third_is_stopped(lan, a):
     lan.stop(2)
     lan.kill(a)

@@ -404,6 +404,7 @@ def test_a_declined_address_is_not_reclaimed_if_the_partner_has_leased_it_since(
     (client,) = lan.arrive(1, at=0)
     lan.partition()
     lan.exchange(c.DECLINE, client, 0, options=[(50, lan.held[client]), (54, FIRST_SERVER)])
+    lan.release(lan.held[client])
     lan.run_for(20)
     if returns:
         assert lan.reboot([client], at=1) == {LEASE_S}

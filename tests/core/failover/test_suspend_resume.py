@@ -19,6 +19,7 @@ from support.virtual_swarm import VirtualSwarm
 @pytest.mark.parametrize("is_notified", [True, False])
 def test_a_resumed_node_does_not_allocate_from_blocks_that_peers_took_over(is_notified: bool) -> None:
     swarm = VirtualSwarm(3, CONFIG)
+    swarm.expects_duplicates = not is_notified
     swarm.run_for(30)
     serve(swarm, range(0, 12, 3))  # at node 0
 

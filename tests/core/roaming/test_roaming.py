@@ -63,6 +63,7 @@ def test_client_moved_is_not_logged_for_the_next_holder_of_an_address() -> None:
     assert kind == c.ACK
     assert swarm.nodes[0].inspect.place(address) == swarm.addresses[1]
     swarm.client_sends(0, message(c.RELEASE, xid=10, ciaddr=address))
+    swarm.release(address)
     ((_, offered, _),) = replies_to(swarm, 0, message(c.DISCOVER, client=2, xid=11, o50=address), 1)
     assert offered == address
     request = message(c.REQUEST, client=2, xid=11, o50=address, o54=SERVER_ID)

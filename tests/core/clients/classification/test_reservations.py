@@ -127,6 +127,7 @@ def test_a_hosts_second_mac_gets_the_reserved_address_at_another_node():
     host = Reservation((mac(1), mac(99)), address=RESERVED)
     config = NodeConfig(POOL, tentative_timeout_s=3, learning_phase=False, policy=Policy(reservations=(host,)))
     swarm = VirtualSwarm(2, config)
+    swarm.expects_duplicates = True  # both MAC addresses are one host's
     swarm.run_for(5)
     for node, client in enumerate((1, 99)):
         swarm.client_sends(node, discover(client))
