@@ -31,12 +31,14 @@ def test_help_needs_no_packages(name: str) -> None:
     assert result.stdout.startswith("usage: ")
 
 
+@pytest.mark.slow
 def test_the_planner_and_the_simulator_need_no_packages() -> None:
     assert run("ddhcp-plan", "--nodes", "3", "--clients", "20").returncode == 0
     result = run("ddhcp-sim", "--nodes", "2", "--clients", "2", "--hours", "0.02", "--faults", "none")
     assert (result.returncode, result.stderr) == (0, "")
 
 
+@pytest.mark.slow
 def test_the_daemon_names_the_packages_needed_for_http() -> None:
     assert run("ddhcp", "--print-config", "-N", "10.0.0.0/24").returncode == 0
     result = run("ddhcp", "--http", "8067", "--print-config", "-N", "10.0.0.0/24")
@@ -45,6 +47,7 @@ def test_the_daemon_names_the_packages_needed_for_http() -> None:
     assert line.endswith("get them with `pip install starlette uvicorn prometheus-client`")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("action", ["--print-config", "--foreground"])
 def test_the_daemon_needs_a_library_for_etcd(action: str, tmp_path: Path) -> None:
     (tmp_path / "key").write_text("a key for all of these nodes")

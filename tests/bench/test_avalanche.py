@@ -27,6 +27,7 @@ def answer(number: int, kind: int) -> int:
     return OFFER if kind == DISCOVER else ACK
 
 
+@pytest.mark.slow
 def test_all_clients_bind_without_retransmission() -> None:
     outcome, link, clients = run()
     assert (len(outcome.bound_ns), sum(outcome.retries.values()), outcome.naks) == (COUNT, 0, 0)
@@ -34,6 +35,7 @@ def test_all_clients_bind_without_retransmission() -> None:
     assert all(clients.addresses)
 
 
+@pytest.mark.slow
 def test_clients_start_within_the_interval() -> None:
     outcome, link, _ = run(within_s=10.0)
     came_s = [when / SECOND for when, _, kind in link.sent if kind == DISCOVER]
@@ -42,6 +44,7 @@ def test_clients_start_within_the_interval() -> None:
     assert outcome.seconds >= max(came_s)
 
 
+@pytest.mark.slow
 def test_unanswered_clients_back_off() -> None:
     outcome, link, _ = run(answer=lambda number, kind: 0, within_s=0.5, timeout_s=50.0)
     assert outcome.bound_ns == []
@@ -53,6 +56,7 @@ def test_unanswered_clients_back_off() -> None:
     assert outcome.summary()["most_retries"] == 3
 
 
+@pytest.mark.slow
 def test_a_lost_request_is_sent_again() -> None:
     lost = Counter[int]()
 
@@ -66,6 +70,7 @@ def test_a_lost_request_is_sent_again() -> None:
     assert max(outcome.bound_ns) > (BACKOFF_S[0] - JITTER_S) * SECOND
 
 
+@pytest.mark.slow
 def test_a_client_restarts_after_a_nak() -> None:
     seen = Counter[int]()
 
@@ -78,6 +83,7 @@ def test_a_client_restarts_after_a_nak() -> None:
     assert Counter(kind for _, _, kind in link.sent) == {DISCOVER: COUNT + 1, REQUEST: COUNT + 1}
 
 
+@pytest.mark.slow
 def test_duplicate_addresses_are_counted() -> None:
     assert run(same=True)[2].duplicates() == COUNT - 1
 

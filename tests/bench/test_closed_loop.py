@@ -29,6 +29,7 @@ def answer(number: int, kind: int) -> int:
     return OFFER if kind == DISCOVER else ACK
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("type_last", [False, True])
 def test_every_client_gets_an_address_and_renews_it(type_last: bool) -> None:
     bench = Bench(type_last=type_last)

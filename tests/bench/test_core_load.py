@@ -8,6 +8,7 @@ from bench.core_load import IN_FLIGHT, SETUPS, Run, replay
 CLIENTS = 100
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("name", SETUPS)
 def test_a_replay_binds_the_clients_of_the_recorded_run(name: str) -> None:
     setup = SETUPS[name]

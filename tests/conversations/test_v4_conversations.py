@@ -66,6 +66,7 @@ def test_each_deliberate_difference_is_in_the_manual() -> None:
     assert [each.documented for each in DELIBERATE if each.documented not in manual] == []
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("seed", range(4))
 def test_a_pair_renews_a_relayed_address_of_the_previous_server_by_unicast(seed: int) -> None:
     """The renewal bypasses the relay, and waits both for the partner's answer and for a claim."""

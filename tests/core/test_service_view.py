@@ -151,6 +151,7 @@ def joined():
     return lan, first & second
 
 
+@pytest.mark.slow
 def test_both_servers_know_the_contested_addresses_until_the_clients_renew(joined):
     lan, twice = joined
     for view in views(lan):
@@ -165,6 +166,7 @@ def test_both_servers_know_the_contested_addresses_until_the_clients_renew(joine
     assert not any(view.contested for view in views(lan))
 
 
+@pytest.mark.slow
 def test_a_contest_ends_with_the_leases(joined):
     lan, _ = joined
     lan.run_for(LEASE_S)

@@ -67,6 +67,7 @@ for arguments in json.loads(sys.argv[2]):
 """
 
 
+@pytest.mark.slow
 def test_output_is_the_same_without_rich(run: Run, daemon: Daemon) -> None:
     """OpenWrt has only the standard library."""
     commands = [words for words in COMMANDS if words[0] != "top"]
@@ -167,6 +168,7 @@ def test_events_show_past_dates_and_abbreviate_long_lists(run: Run, daemon: Daem
     assert json.loads(run("events", "--json")[1])["events"] == events
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize(
     "arguments", [["blocks"], ["events"], ["events", "--follow"], ["status", "--json"]], ids=" ".join
 )

@@ -2,6 +2,8 @@
 
 from ipaddress import IPv4Address
 
+import pytest
+
 from ddhcp.dhcp import constants as c
 from ddhcp.dhcp6 import constants as c6
 from support.dhcp6 import NA, PD, ia, withdrawn
@@ -34,6 +36,7 @@ def refused(lan):
     return [row for server in lan.servers for row in server.ask("refused")["refused"]]
 
 
+@pytest.mark.slow
 def test_its_clients_get_no_nak_and_do_not_count_as_refused(lived_in):
     clients = {
         newcomer(1): f"{HOME}50",
@@ -56,6 +59,7 @@ def test_it_may_serve_the_devices_without_a_reservation(lived_in):
     assert not refused(lived_in)
 
 
+@pytest.mark.slow
 def test_explain_names_it_for_a_client_that_has_not_moved_to_its_reserved_address(lived_in):
     replace_subnets(lived_in, "reservations-only = true")
     accept(lived_in, SERVER)
@@ -69,6 +73,7 @@ def test_explain_names_it_for_a_client_that_has_not_moved_to_its_reserved_addres
     assert "free address" not in text
 
 
+@pytest.mark.slow
 def test_wrong_networks_and_own_addresses_still_get_a_nak(lived_in):
     accept(lived_in, SERVER)
     leased = lived_in.residents.addresses["tv"]
@@ -80,6 +85,7 @@ def test_wrong_networks_and_own_addresses_still_get_a_nak(lived_in):
     assert replies(lived_in, lived_in.residents.devices["tv"], leased) == {c.NAK}
 
 
+@pytest.mark.slow
 def test_its_dhcp6_clients_keep_address_and_prefix_at_a_rebind(lived_in):
     held = [f"{PREFIX}abcd:0:0:5", "2001:db8:2000::/56"]
     ias = [ia(NA, held[0]), ia(PD, held[1])]

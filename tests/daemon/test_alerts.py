@@ -119,6 +119,7 @@ def test_a_restart_neither_repeats_nor_loses_a_message(site):
     assert site.wait(60) == ["Resolved: Server unreachable"]
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("content", ["", "[1]", '{"sent": 1}', '{"sent": [["newer", "", "", "", 1.0, false, 0.0]]}'])
 def test_an_unreadable_state_is_ignored(site, content):
     site.end(0)

@@ -433,6 +433,7 @@ def test_the_map_of_a_window_is_aligned(host: Host) -> None:
     assert (answer["first"], answer["end"], answer["cell_size"]) == (8, 25, 4)
 
 
+@pytest.mark.slow
 def test_the_largest_pool_is_mapped_in_bounded_steps() -> None:
     pool = Pool(0x0A000000, 8, 4)
     node = Node(NodeConfig(pool, learning_phase=False), random.Random(1))

@@ -202,6 +202,7 @@ def test_nothing_is_acknowledged_after_the_writer_dies(tmp_path: Path) -> None:
     SqliteStore(path).close()  # the lock was released
 
 
+@pytest.mark.slow
 def test_the_writer_dies_with_the_daemon_and_inherits_no_lock_or_pipe(tmp_path: Path) -> None:
     path = tmp_path / "leases.sqlite"
     environment = os.environ | {"PYTHONPATH": os.pathsep.join(sys.path)}

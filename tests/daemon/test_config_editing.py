@@ -68,6 +68,7 @@ def test_a_fragment_changes_single_fields_and_options_in_any_spelling(cluster):
     )
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize(
     ("keys", "kind", "why"),
     [
@@ -104,6 +105,7 @@ def test_an_upload_is_refused_if_its_base_is_outdated(cluster):
     assert (refused.value.kind, cluster.lease_times()) == ("conflict", [99] * 3)
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize(
     ("toml", "lines"),
     [
@@ -164,6 +166,7 @@ def answers(monkeypatch):
     return lambda text: monkeypatch.setattr("sys.stdin", io.StringIO(text))
 
 
+@pytest.mark.slow
 def test_a_terminal_is_asked_only_before_clients_lose_their_addresses(server, answers):
     answers("")
     assert "Confirmed by 2 of 2" in server.ctl("config", "set", "lease-time=2h")
@@ -180,6 +183,7 @@ def editor(monkeypatch, script):
     monkeypatch.setenv("EDITOR", f"sed -i {shlex.quote(script)}")
 
 
+@pytest.mark.slow
 def test_edit_shows_the_difference_before_it_applies(server, answers, monkeypatch, tmp_path):
     editor(monkeypatch, 's/"soon"/"2h"/; s/"1h"/"soon"/')
     answers("\ny\n")
@@ -189,6 +193,7 @@ def test_edit_shows_the_difference_before_it_applies(server, answers, monkeypatc
     assert server.ctl("config", "edit") == "No changes.\n"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("script", "why"), [("d", "empty"), ("q1", "ended with status 1"), ("s/1h/2h/", "cancelled")])
 def test_an_abandoned_edit_changes_nothing(server, answers, monkeypatch, script, why):
     editor(monkeypatch, script)
@@ -197,6 +202,7 @@ def test_an_abandoned_edit_changes_nothing(server, answers, monkeypatch, script,
     assert server.node.lease_time_s == 3600
 
 
+@pytest.mark.slow
 def test_an_edit_does_not_undo_a_change_made_meanwhile_and_is_kept(server, monkeypatch, tmp_path):
     def edit_slowly(path):
         path.write_text(path.read_text().replace("1h", "2h"))

@@ -132,6 +132,7 @@ def in_outages(*outages):
     return pytest.mark.parametrize(("outage", "timer"), [*cases, pytest.param("dead", NEVER, id="dead-never")])
 
 
+@pytest.mark.slow
 @in_outages(*OUTAGES, "retired", "alone", "own-disk", "other-disk")
 def test_just_the_reservations_that_wait_say_so(site, outage):
     site.arrive(6)
@@ -151,6 +152,7 @@ def test_just_the_reservations_that_wait_say_so(site, outage):
         assert {host: site.gets(host) for host in hosts} == hosts
 
 
+@pytest.mark.first_case_quick
 @in_outages(*OUTAGES)
 @pytest.mark.parametrize(
     ("address", "way"),
@@ -184,6 +186,7 @@ def test_a_printer_is_swapped(site, outage, address, way):
     assert site.gets(NEW) == address, warning
 
 
+@pytest.mark.slow
 @in_outages(*OUTAGES, "alone")
 @pytest.mark.parametrize("has_expired", [False, True])
 def test_dynamic_leases_give_way_to_reservations(site, outage, has_expired):
@@ -195,6 +198,7 @@ def test_dynamic_leases_give_way_to_reservations(site, outage, has_expired):
     assert {host: site.gets(host) for host in hosts} == hosts
 
 
+@pytest.mark.slow
 @in_outages(*OUTAGES)
 def test_released_addresses_go_to_new_clients(site, outage):
     site.edit("set-subnet", network="10.0.0.0/24", ranges=["10.0.0.100-10.0.0.105"])
@@ -210,6 +214,7 @@ def test_released_addresses_go_to_new_clients(site, outage):
     assert len(set(site.held.values())) == 6
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("outage", OUTAGES)
 def test_prefixes_are_reserved_and_moved(site, outage):
     (taken,) = site.client(kinds=(PD,)).boot()
@@ -222,6 +227,7 @@ def test_prefixes_are_reserved_and_moved(site, outage):
     assert [router.boot() for router in routers.values()] == [[prefix] for prefix in prefixes]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("outage", [*OUTAGES, "alone"])
 def test_a_moved_range_is_usable_at_the_printed_time(site, outage):
     site.suffer(outage)
@@ -239,6 +245,7 @@ def test_an_edit_warns_of_a_partner_whose_failure_is_not_detected_yet(site):
     assert "cellar may just have failed" in answer["warning"]
 
 
+@pytest.mark.slow
 def test_a_range_that_grows_into_the_blocks_of_a_stopped_partner_is_usable_at_the_printed_time(site):
     site.arrive(80)
     site.edit("set-subnet", network="10.0.0.0/24", ranges=["10.0.0.100-10.0.0.101"])
@@ -248,6 +255,7 @@ def test_a_range_that_grows_into_the_blocks_of_a_stopped_partner_is_usable_at_th
     assert len(site.arrive(48)) == 48
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("outage", [*OUTAGES, "retired"])
 def test_a_raised_lease_time_applies_after_the_advised_command(site, outage):
     clients = site.arrive(2)
@@ -273,6 +281,7 @@ def test_a_raised_lead_time_waits_for_a_missing_partner(site):
     assert site.renew(clients) == {1800}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("number", [0, 2], ids=["survivor", "replacement"])
 def test_the_advice_works_after_a_join_beside_a_dead_server(lived_in, number):  # noqa: F811
     lived_in.kill(1)
@@ -290,6 +299,7 @@ def test_the_advice_works_after_a_join_beside_a_dead_server(lived_in, number):  
     assert {host: residents.boot(host) for host in hosts} == hosts
 
 
+@pytest.mark.slow
 def test_without_a_command_the_timer_ends_the_delay(site):
     site.suffer("dead")
     host, address, warning = next((n, x, said) for n, x in enumerate(site.free(), 900) if (said := site.reserve(n, x)))
@@ -311,6 +321,7 @@ def test_a_partner_that_runs_is_not_to_be_declared_down(site):
     assert site.gets(NEW) == address
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("timer", [NEVER])
 def test_every_way_to_edit_prints_the_advice(site, tmp_path):
     address = site.unplug(*site.arrive(1))
@@ -331,6 +342,7 @@ def test_every_way_to_edit_prints_the_advice(site, tmp_path):
         assert commands(" ".join(text.split())) == ["peer-down cellar", f"release {address}"], text
 
 
+@pytest.mark.slow
 def test_a_former_host_is_listed_without_an_identifier(site):
     addresses = [INSIDE, "2001:db8:1000:7700::/56"]
     for address in addresses:

@@ -188,6 +188,7 @@ def test_slots_that_a_peer_of_version_0_3_reports_as_ipv4_are_dropped(lan, monke
     assert found["nodes"]["missing"] == []
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("replicas", [0, 1])
 def test_each_node_lists_the_leases_of_all_in_address_order(make, replicas):
     lan = make(replicas=replicas)
@@ -271,6 +272,7 @@ def test_explain_covers_both_families_of_a_device(lan):
     assert "IA_PD 1: Its last REQUEST" in unwrapped(lan.servers[1].ctl("explain", lan.phone.duid.hex()))
 
 
+@pytest.mark.slow
 def test_explain_gives_the_wait_of_a_reserved_prefix_that_a_missing_partner_may_have_delegated(lan):
     lan.kill(1)
     lan.declare_down(1, at=0)
@@ -293,6 +295,7 @@ def test_explain_says_why_an_address_has_no_lease(lan):
         assert wanted in unwrapped(lan.servers[0].ctl("explain", subject))
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("replicas", [0, 1])
 def test_a_lease_is_released_from_any_node(make, replicas):
     lan = make(replicas=replicas)
@@ -357,6 +360,7 @@ def test_a_full_pool_and_its_unserved_client_are_reported(make):
     assert {name for name in counted if name.startswith("dhcp.")} <= {"dhcp.probes"}
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("is_granter_dead", [False, True])
 def test_the_history_tells_who_had_the_prefix_around_an_address(lan, is_granter_dead):
     began, (host, delegated), server = int(lan.now), lan.router.held, lan.servers[1]
@@ -394,6 +398,7 @@ def test_a_history_query_for_a_prefix_round_trips():
     assert m.read(m.write(request)) == request
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("events", [(), ("claim", "unclaim", "conflict"), ("lease6", "release6", "conflict6")])
 def test_only_a_hook_that_asks_is_called_for_dhcpv6(lan, events, tmp_path):
     lan.router.send(c.RELEASE)

@@ -153,6 +153,7 @@ def test_a_compressed_record_before_the_opt_record_is_skipped() -> None:
     assert (response.rcode(), response.edns) == (dns.rcode.REFUSED, 0)
 
 
+@pytest.mark.slow
 def test_answers_need_only_the_standard_library() -> None:
     program = "import ddhcp.daemon.names.answers.service"
     subprocess.run([sys.executable, "-S", "-c", program], cwd=Path(ddhcp.__file__).parents[1], check=True)

@@ -17,6 +17,7 @@ def recommended(problem):
     return [each[0] for each in remedies]
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize(
     ("servers", "end", "ended", "expected"),
     [

@@ -68,6 +68,7 @@ def test_both_partners_name_the_server_and_its_devices_whatever_its_range(lived_
     assert lived_in.logged("foreign-dhcp-server") == {0, 1}
 
 
+@pytest.mark.slow
 def test_the_alert_names_a_device_in_plain_words(lived_in):
     win(lived_in, Device("<!channel> [a](b.example) `c`", 0x99))
     changes = Episodes().observe(lived_in.servers[0].api.health.findings(), 0, 0, 0)
@@ -75,6 +76,7 @@ def test_the_alert_names_a_device_in_plain_words(lived_in):
     assert alert.text.endswith('Devices: "channel a b example c" (02:00:5E:10:00:99).')
 
 
+@pytest.mark.slow
 def test_the_finding_ends_when_the_devices_are_back_or_no_more_are_won(lived_in):
     win(lived_in, newcomer(1))
     assert findings(lived_in)
@@ -87,6 +89,7 @@ def test_the_finding_ends_when_the_devices_are_back_or_no_more_are_won(lived_in)
     assert not findings(lived_in)
 
 
+@pytest.mark.slow
 def test_a_server_that_wins_only_devices_without_a_reservation_is_named(lived_in):
     subnet = f'[[subnet]]\nnetwork = "{HOME}0/24"\nreservations-only = true\n'
     lived_in.servers[0].ask("config-apply", toml=subnet, prune=True)
@@ -94,6 +97,7 @@ def test_a_server_that_wins_only_devices_without_a_reservation_is_named(lived_in
     assert len(findings(lived_in)) == 2
 
 
+@pytest.mark.slow
 def test_the_printed_command_accepts_one_server_after_another_in_both_families(lived_in):
     win(lived_in, newcomer(1))
     accept(lived_in, findings(lived_in)[0])
@@ -112,11 +116,13 @@ def test_the_printed_command_accepts_one_server_after_another_in_both_families(l
     assert not findings(lived_in)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("value", "cure"), [("fe80::1", "DUID"), ("router", "10.0.0.1"), ("10.0.0.1/24", "alone")])
 def test_a_wrong_server_identifier_is_refused_with_its_cure(lived_in, value, cure):
     assert cure in lived_in.servers[0].ctl("config", "set", f"accepted-servers={value}", status=2)
 
 
+@pytest.mark.slow
 def test_a_relay_that_overrides_the_server_identifier_is_no_server(lived_in):
     """Each of two relay agents names itself (RFC 5107), and both pass on the request that selects the first."""
     residents, device = lived_in.residents, newcomer(1, ANNEX)
@@ -136,6 +142,7 @@ def test_a_relay_that_overrides_the_server_identifier_is_no_server(lived_in):
     assert not findings(lived_in)
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("servers", [1, 10 * MAX_SERVERS])
 def test_a_flood_takes_bounded_room(servers):
     lan = VirtualLan(1)

@@ -92,6 +92,7 @@ def test_an_added_class_goes_last_and_a_renamed_one_stays(cluster):
     assert [each.name for each in cluster.hosts[2].node.config.policy.classes] == ["a", "z", "c"]
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize(
     ("request_", "message"),
     [

@@ -212,6 +212,7 @@ def cluster(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, request: pytest.Fix
         store.close()
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("dead", [None, 1, 2])
 def test_a_period_is_listed_once_whichever_node_is_dead(cluster: Recording, dead: int | None) -> None:
     began = int(cluster.time())
@@ -351,6 +352,7 @@ def test_a_replica_knows_the_relay_port(cluster: Recording) -> None:
     assert (row["circuit_id"], row["remote_id"]) == ("Gi1/0/7", "sw1")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("has_restarted", [False, True])
 def test_a_node_that_returns_has_the_history_of_its_absence_when_the_others_fail(
     cluster: Recording, has_restarted: bool

@@ -343,6 +343,7 @@ def test_a_body_does_not_wait_for_the_ack_of_its_headers(server: HttpServer, mon
     assert no_delay == [1]
 
 
+@pytest.mark.slow
 def test_a_client_that_stops_reading_times_out(serve: Serve, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("ddhcp.daemon.http.connection.SEND_TIMEOUT_S", 0.3)
     monkeypatch.setattr("ddhcp.daemon.http.connection.CHECK_EVERY_S", 0.1)

@@ -20,6 +20,7 @@ def cluster():
         yield made
 
 
+@pytest.mark.slow
 def test_a_dry_run_of_any_change_changes_nothing(cluster, monkeypatch):
     host, address = cluster.hosts[0], lease(cluster.swarm, 0, 7)
     cluster.api("PUT", "/config", {"toml": '[[class]]\nname = "phones"\nvendor-class = "snom"'})

@@ -107,6 +107,7 @@ def test_on_a_point_to_point_link_the_own_address_counts(netlink: IPRoute) -> No
     assert found.ipv4 == (number("10.9.9.1"), 32)
 
 
+@pytest.mark.slow
 def test_many_addresses_elsewhere_do_not_matter(netlink: IPRoute) -> None:
     crowded, index = make_pair(netlink, "edge1"), make_pair(netlink, "edge0")
     for host in range(1, 1000):

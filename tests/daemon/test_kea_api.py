@@ -99,6 +99,7 @@ def test_a_host_is_provisioned_changed_and_removed(kea):
     assert kea.ask("reservation-get", by_mac(LAB_ID))["ip-address"] == "10.0.8.9"
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize(
     "more",
     [
@@ -161,6 +162,7 @@ def test_hosts_of_a_nodes_file_are_listed_but_not_changed(kea):
     assert "own file" in kea.add({"subnet-id": LAB_ID, "hw-address": PRINTER, "ip-address": "10.0.8.9"}, result=1)
 
 
+@pytest.mark.slow
 def test_pages_of_hosts_miss_none_while_others_are_removed(kea):
     rows = [f"02:00:00:00:{n >> 8:02x}:{n & 255:02x},{IPv4Address('10.0.4.1') + n}" for n in range(300)]
     kea.api("POST", "/hosts.csv", "\n".join(rows))

@@ -40,6 +40,7 @@ def test_a_list_about_one_client_has_only_its_leases() -> None:
     assert about("tab") == []
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("subject", [PHONE, PHONE.replace(":", ""), "10.0.3.9", "Phone"])
 def test_a_list_about_one_host_has_only_its_reservation(subject: str) -> None:
     cluster = Cluster()

@@ -63,6 +63,7 @@ def nodes(count: int, each: int) -> Nodes:
     )
 
 
+@pytest.mark.slow
 def test_querying_a_thousand_nodes_is_rate_limited() -> None:
     many = nodes(1000, 20)
     found = many.round()

@@ -206,6 +206,7 @@ def test_a_new_ipv6_client_is_not_turned_away_during_a_short_wait(lived_in: Live
     assert [len(ia.leases) for ia in advertised.ias] == [1, 1]
 
 
+@pytest.mark.slow
 def test_partners_with_different_lead_times_both_say_so(lived_in: LivedInLan) -> None:
     def said(server: int) -> str:
         return "".join(x["text"] for x in lived_in.servers[server].json("status")["problems"])
@@ -219,6 +220,7 @@ def test_partners_with_different_lead_times_both_say_so(lived_in: LivedInLan) ->
         assert "failover.lead-time differs: 600s at attic; 3600s at cellar." in said(server)
 
 
+@pytest.mark.slow
 def test_retire_and_peer_down_name_a_longer_wait_that_already_runs(lived_in: LivedInLan) -> None:
     lived_in.stop(1)
     lived_in.kill(0)
@@ -236,6 +238,7 @@ def test_retire_and_peer_down_name_a_longer_wait_that_already_runs(lived_in: Liv
         assert re.search(f"another 7d 04h in {HOME}0/24.*`ddhcpctl end-wait`.*takes over.*another 10m", answer)
 
 
+@pytest.mark.slow
 def test_a_range_that_is_moved_during_a_wait_is_reported_with_that_wait(lived_in: LivedInLan) -> None:
     lived_in.kill(1)
     lived_in.pass_time(65)
@@ -251,6 +254,7 @@ def test_a_range_that_is_moved_during_a_wait_is_reported_with_that_wait(lived_in
         assert "withheld for another" in texts["takeover-pending"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "setting",
     ["dhcp.next-server", "options.tftp-server-name", '[[class]]\nname = "pxe"\nvendor-class = "PXE"\noptions.66'],

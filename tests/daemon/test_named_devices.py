@@ -73,6 +73,7 @@ def test_keas_api_shows_and_finds_each_identity_on_both_servers(lan: LivedInLan)
     assert running(server).keys() == BY_NAME.keys() - KINDS
 
 
+@pytest.mark.slow
 def test_keas_api_reserves_by_client_identifier(lan: LivedInLan) -> None:
     server, device = lan.servers[0], BY_NAME["switch"]
     lease = kea(server, "lease4-get", {"ip-address": lan.residents.addresses["switch"]})

@@ -85,6 +85,7 @@ def site(lived_in, tmp_path, monkeypatch):
     return Site(lived_in, tmp_path, monkeypatch)
 
 
+@pytest.mark.slow
 def test_a_pair_sends_one_notice_in_which_the_name_is_plain_words(site):
     site.residents.move_in([replace(newcomer(1, ANNEX), name="@everyone <b>*evil.example*")])
     assert site.wait() == ["New device"]
@@ -93,6 +94,7 @@ def test_a_pair_sends_one_notice_in_which_the_name_is_plain_words(site):
     assert site.inbox[0].body == f"New device\n{line}"
 
 
+@pytest.mark.slow
 def test_a_crowd_that_both_servers_serve_gives_one_summary(site):
     crowd = [newcomer(number, GUESTS) for number in range(25)]
     for device in crowd:
@@ -103,6 +105,7 @@ def test_a_crowd_that_both_servers_serve_gives_one_summary(site):
     assert site.inbox[0].body.endswith("and 15 more")
 
 
+@pytest.mark.slow
 def test_known_reserved_and_adopted_devices_are_no_news(site):
     residents, reserved, adopted = site.residents, newcomer(1), newcomer(2, GUESTS)
     residents.renew(residents.awake)
@@ -116,6 +119,7 @@ def test_known_reserved_and_adopted_devices_are_no_news(site):
     assert site.wait() == []
 
 
+@pytest.mark.slow
 def test_a_device_of_both_families_is_one_device(site):
     both, ipv6_only = site.lan.client(), site.lan.client()
     both.mac = newcomer(1).mac
@@ -126,6 +130,7 @@ def test_a_device_of_both_families_is_one_device(site):
     assert site.inbox[0].body.endswith(" in 2001:db8:1::/64")
 
 
+@pytest.mark.slow
 def test_notices_can_be_limited_to_subnets(site):
     site.restart(0, 1, settings=f'{ON}\nalerts.new-device-subnets = "{HOME}0/24"')
     site.residents.move_in([newcomer(1, GUESTS), newcomer(2)])
@@ -146,6 +151,7 @@ def test_a_restart_neither_loses_nor_repeats_a_notice(site):
     assert site.wait() == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("number", [0, 1])
 def test_a_partner_that_sends_no_notices_or_dies_loses_none(site, number):
     site.restart(number, settings="")
@@ -158,6 +164,7 @@ def test_a_partner_that_sends_no_notices_or_dies_loses_none(site, number):
     assert site.wait() == ["New device"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("away_s", "notices"), [(KNOWN_FOR_S - 3600, []), (KNOWN_FOR_S + 3600, ["New device"])])
 def test_an_absent_device_is_remembered_for_a_time_also_for_a_replaced_partner(site, away_s, notices):
     visitor = newcomer(1)
@@ -175,6 +182,7 @@ def test_an_absent_device_is_remembered_for_a_time_also_for_a_replaced_partner(s
     assert site.wait() == notices
 
 
+@pytest.mark.slow
 def test_a_replacement_still_knows_its_partners_devices_when_that_has_died(site, monkeypatch):
     monkeypatch.setattr(new_devices, "DEVICES_PER_PAGE", 10)
     ages_s = {newcomer(1): KNOWN_FOR_S - 3600, newcomer(2): KNOWN_FOR_S - 10}

@@ -102,6 +102,7 @@ def test_changes_that_a_stopped_partner_would_contradict_come_with_a_warning():
     assert "earlier length" in warning("config-merge", toml=pool.format(60))
 
 
+@pytest.mark.slow
 def test_reserve_warns_of_just_the_addresses_that_a_stopped_partner_leases_if_it_returns_alone():
     lan = VirtualLan(keys=KEYED.keys)
     lan.arrive(20)

@@ -66,6 +66,7 @@ def test_both_servers_explain_by_the_latest_renewal(lived_in: LivedInLan) -> Non
         assert server.json("explain", "laptop")["clients"][0]["heard_ago_s"] < 20
 
 
+@pytest.mark.slow
 def test_replies_have_their_declared_types(lived_in: LivedInLan) -> None:
     server = lived_in.servers[1]
     assert set(server.api.commands) == set(COMMANDS) == set(reply_types())

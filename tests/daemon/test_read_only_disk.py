@@ -30,6 +30,7 @@ def names(problems):
     return {each["name"] for each in problems}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("partner_runs", [True, False])
 def test_every_view_blames_only_the_disk(lived_in, partner_runs):  # noqa: F811
     before = names(lived_in.servers[0].ask("check")["findings"])

@@ -56,6 +56,7 @@ def lose_peer(host: Host) -> None:
     host.swarm.run_for(60)
 
 
+@pytest.mark.slow
 def test_quiet_healthy_nodes_never_warn(host: Host) -> None:
     host.uptime_s = 86400.0
     for _ in range(60):
@@ -123,6 +124,7 @@ def test_peer_down_is_refused_before_the_partner_has_noticed_a_partition() -> No
         Host(lan, 0).ask("peer-down", node=PEER)
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("lease_s", [300, 12 * 3600])
 @pytest.mark.parametrize("survivor", [0, 1])
 def test_a_restarted_survivor_serves_its_partners_blocks_at_once(survivor: int, lease_s: int) -> None:
@@ -207,6 +209,7 @@ def lose_the_disk(lan: VirtualLan) -> None:
 PEER_DOWN = f"ddhcpctl peer-down {PEER}"
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize(
     ("outage", "mode", "phase", "meaning", "ends_s", "command"),
     [
@@ -253,6 +256,7 @@ def test_end_wait_lets_a_node_serve_new_clients(outage: Callable[[VirtualLan], N
     assert len(lan.arrive(10, at=0)) == 10
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_stopped", [False, True])
 def test_peer_down_names_a_third_server_that_delays_the_takeover(is_stopped, capsys) -> None:
     lan = pair(servers=3)
@@ -367,6 +371,7 @@ def test_explain_gives_the_wait_of_a_reservation_that_a_missing_partner_has_not_
     assert lan.held[900] == address
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("joins", [False, True])
 def test_explain_names_the_missing_server_for_which_a_reservation_waits(joins) -> None:
     lan = pair()
@@ -387,6 +392,7 @@ def test_explain_names_the_missing_server_for_which_a_reservation_waits(joins) -
                 assert ("may not know the reservation" in said) == (host in lacking), said
 
 
+@pytest.mark.slow
 def test_end_wait_is_advised_for_every_running_server_and_frees_the_addresses_then(capsys) -> None:
     lan = pair()
     lan.stop(0)

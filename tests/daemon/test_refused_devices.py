@@ -34,6 +34,7 @@ def reasons(lan):
     return [[row["reason"] for row in server.json("refused")["refused"]] for server in lan.servers]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("rule", "reason", "words"),
     [
@@ -60,6 +61,7 @@ def test_an_excluded_device_is_listed_and_explained_until_it_is_reserved(lived_i
     assert lived_in.residents.boot(VISITOR) == address
 
 
+@pytest.mark.slow
 def test_a_denial_is_the_reason_also_where_a_reservation_is_needed(lived_in):
     closed = shared_configuration("client0").replace(GUEST_RANGE, "reservations-only = true")
     lived_in.servers[0].ask("config-apply", toml=f'{closed}[[reservation]]\nmac = "{MAC}"\ndeny = true\n')
@@ -67,6 +69,7 @@ def test_a_denial_is_the_reason_also_where_a_reservation_is_needed(lived_in):
     assert reasons(lived_in) == [["denied-host"], ["denied-host"]]
 
 
+@pytest.mark.slow
 def test_a_reserved_address_that_another_client_holds_is_the_reason_where_no_range_stands_in(lived_in):
     address = lived_in.residents.boot(newcomer(2, GUESTS))
     edit(lived_in, GUEST_RANGE, "reservations-only = true")
@@ -93,6 +96,7 @@ def test_a_denied_device_and_one_that_gets_a_nak_are_listed_with_their_subnet(li
     assert [row["network"] for row in server.json("refused")["refused"]] == [f"{GUESTS}0/24"] * 2
 
 
+@pytest.mark.slow
 def test_only_the_device_that_finds_the_range_full_is_listed_and_for_an_hour(lived_in):
     lived_in.residents.move_in(map(newcomer, range(FREE_AT_HOME)))
     assert lived_in.residents.boot(newcomer(99), attempts=2) is None
@@ -104,6 +108,7 @@ def test_only_the_device_that_finds_the_range_full_is_listed_and_for_an_hour(liv
     assert lived_in.residents.boot(newcomer(99)) == values["address"]
 
 
+@pytest.mark.slow
 def test_a_dhcpv6_client_is_listed_only_if_it_gets_neither_address_nor_prefix(lived_in):
     edit(lived_in, PREFIX_POOLS, "")
     assert len(lived_in.client().boot()) == 1

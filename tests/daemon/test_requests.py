@@ -57,6 +57,7 @@ def test_concurrent_polls_are_limited() -> None:
     requests.poll([b"a"], lambda *_: None, 60.0)
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("remembers", [True, False], ids=["current", "0.3"])
 @pytest.mark.parametrize("lost", range(4))
 def test_a_release_is_confirmed_whichever_datagram_is_lost(

@@ -29,6 +29,7 @@ def reserved(lan: ManagedLan6) -> list[list[str | None]]:
     ]
 
 
+@pytest.mark.slow
 def test_one_host_collects_both_families_and_loses_them_one_by_one(lan: ManagedLan6, tmp_path: Path) -> None:
     attic, cellar = lan.servers
     for each in (ADDRESS.upper(), "10.0.0.200", PREFIX):
@@ -46,6 +47,7 @@ def test_one_host_collects_both_families_and_loses_them_one_by_one(lan: ManagedL
     assert reserved(lan) == [["10.0.0.200", ADDRESS, PREFIX]]
 
 
+@pytest.mark.slow
 def test_a_client_is_named_by_its_duid(lan: ManagedLan6) -> None:
     client = lan.client()
     held, _ = client.boot()
@@ -61,6 +63,7 @@ def test_a_client_is_named_by_its_duid(lan: ManagedLan6) -> None:
     assert reserved(lan) == []
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize(
     ("address", "message"),
     [
@@ -76,6 +79,7 @@ def test_a_refused_address_changes_nothing(lan: ManagedLan6, address: str, messa
     assert reserved(lan) == [[None, ADDRESS, None]]
 
 
+@pytest.mark.slow
 def test_a_followed_prefix_takes_suffixes_and_is_not_edited_itself(lan: ManagedLan6) -> None:
     attic, cellar = lan.servers
     attic.ask("config-apply", toml='[[subnet]]\nnetwork = "::/64"\n', prune=True)

@@ -48,6 +48,7 @@ def test_a_node_that_serves_nobody_beside_free_addresses_is_failing_and_names_th
     assert "ddhcp_failing 1.0" in Host(lan, 0).metrics()
 
 
+@pytest.mark.slow
 def test_a_survivor_names_the_wait_of_its_reinstalled_partner_as_the_cause():
     lan = VirtualLan()
     lan.arrive(2)
@@ -58,6 +59,7 @@ def test_a_survivor_names_the_wait_of_its_reinstalled_partner_as_the_cause():
     assert "has lost its store, and withholds its share for another" in problems(lan)["clients-unanswered"]["text"]
 
 
+@pytest.mark.slow
 def test_a_partner_that_still_leases_is_not_to_be_declared_down():
     lan = VirtualLan()
     lan.arrive(2)

@@ -50,6 +50,7 @@ def test_a_setting_can_be_shared_exactly_if_it_is_declared_so():
     assert all(each.reloadable for each in scopes.SHARED)
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize(
     ("both", "one", "expected"),
     [
@@ -113,6 +114,7 @@ def test_a_file_that_overrides_a_shared_value_is_reported_on_all_servers(lan):
     assert said(lan).startswith("The shared options.dns-servers is overridden at cellar.")
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize(("own", "is_declared_down"), [("", True), (NEVER, False)])
 def test_the_shared_timer_runs_on_each_server_without_one_of_its_own(lan, own, is_declared_down):
     reload(lan.servers[1], own)

@@ -224,6 +224,7 @@ def test_imported_hosts_with_other_identifiers_are_shared_updated_and_removed(cl
     assert len(cluster.hosts[0].node.reservations()) == 1
 
 
+@pytest.mark.slow
 def test_a_large_change_arrives_whole_over_a_lossy_link(cluster: Cluster) -> None:
     rng, sizes = random.Random(1), set()
 

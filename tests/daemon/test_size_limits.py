@@ -111,6 +111,7 @@ def test_edits_do_not_add_up_beyond_the_limit_but_what_peers_added_can_shrink(va
     assert len(shared.edited({"class a": None}, AUTHOR, "", 3).values) == 3
 
 
+@pytest.mark.slow
 def test_replaced_entries_never_make_the_file_unreadable_and_the_last_change_can_be_undone():
     shared, text = records.EMPTY, json.dumps("a" * 5_000_000)
     for number in range(1, 16):

@@ -29,6 +29,7 @@ def restart_partner(pair, *disk):
     pair.servers[1].api = build_api(pair.nodes[1], pair.servers[1], pair.servers[1].log.recent, pair.time)
 
 
+@pytest.mark.slow
 def test_one_of_a_healthy_pair_can_be_stopped(pair):
     assert verdict(pair)["safe"]
     assert "to stop safe." in " ".join(pair.servers[0].ctl("status").split())

@@ -242,6 +242,7 @@ def test_a_refused_file_is_not_kept_locked(tmp_path: Path) -> None:
     assert "\n" not in str(refused.value)
 
 
+@pytest.mark.slow
 def test_a_store_held_by_another_process_is_refused_until_that_process_ends(tmp_path: Path) -> None:
     path = tmp_path / "leases.sqlite"
     script = (

@@ -108,6 +108,7 @@ def test_the_evidence_against_a_server_outlives_its_partner(lan):
     assert states(lan, LAN) == ("single", {"attic": "proven", "cellar": "absent"})
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize(
     ("hear_router", "state", "said"),
     [
@@ -152,6 +153,7 @@ def check(lan, at=0, reaching=()):
     return next(row["redundancy"]["state"] for row in found[0]["subnets"] if row["network"] == LAN)
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize(("reaching", "state"), [(BOTH, "redundant"), ((0,), "single"), ((1,), "single"), ((), "none")])
 def test_a_check_does_not_count_the_requests_of_the_check_before(lan, reaching, state):
     compare(lan)
@@ -167,6 +169,7 @@ def test_a_check_does_not_count_a_client_that_came_just_before(lan):
     assert check(lan, reaching=[0]) == "single"
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("delay_s", range(0, 10, 3))
 def test_the_finding_of_a_check_outlives_the_server_that_ran_it(lan, delay_s):
     compare(lan)
@@ -205,6 +208,7 @@ def test_clients_that_came_while_a_server_had_no_link_do_not_count_against_it(la
     assert states(lan, LAN) == ("unproven", {"attic": "proven", "cellar": "unproven"})
 
 
+@pytest.mark.slow
 def test_each_relay_must_reach_both_servers(lan):
     lan.edit(subnets=(BEHIND_RELAYS,))
     compare(lan)
@@ -221,6 +225,7 @@ def test_each_relay_must_reach_both_servers(lan):
     assert f"{FAR}. Messages from relay 10.20.0.2 do not reach attic" in text
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize(("network", "relays"), [(LAN6, ()), (FAR6, [Relay(0, address("2001:db8:2::1"), 1)])])
 def test_dhcp6_clients_must_reach_both_servers(lan, network, relays):
     lan.edit(subnets6=(SUBNET, Subnet6(prefix(FAR6), relays=(prefix(FAR6),))))
@@ -288,6 +293,7 @@ def test_a_server_that_returns_alone_does_not_blame_its_partners_interfaces(lan)
         assert not warnings(lan, "subnet-not-redundant")
 
 
+@pytest.mark.slow
 def test_reports_of_many_subnets_take_several_messages(lan):
     many = [
         Subnet(Network(0x0B000000 + (n << 8), 24), relays=(Network(0x0B000001 + (n << 8), 32),)) for n in range(400)
@@ -355,6 +361,7 @@ class TwoSites(ManagedLan6):
         return replace(link, addresses=()) if number == 2 else link
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("answering", "state"), [(1, "redundant"), (0, "unproven")])
 def test_a_check_proves_a_pair_at_another_site(tmp_path, monkeypatch, answering, state):
     with contextlib.ExitStack() as resources:
@@ -393,6 +400,7 @@ def test_the_check_names_a_missing_router_unless_it_is_omitted_on_purpose(lan):
     assert not [each for each in lan.servers[0].ask("check")["findings"] if FAR in each["text"]]
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize(("router", "is_found"), [(0x0A140001, False), (0x0A150001, True)])
 def test_the_check_names_a_router_outside_its_subnet(lan, router, is_found):
     lan.edit(subnets=(replace(BEHIND_RELAYS, profile=Profile(options={c.OPT_ROUTER: router.to_bytes(4)})),))
@@ -473,6 +481,7 @@ def own(text, **state):
     return OwnAddress("client0", ip_address(text), **state)
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize(
     ("addresses", "said"),
     [

@@ -28,6 +28,7 @@ def solicit(*, ias: list[Ia] | None = None, relays: int = 0) -> bytes:
     return Message(c.SOLICIT, 7, {c.OPT_CLIENT_ID: CLIENT}, ias, [Relay(0, 1, 2)] * relays).encode()
 
 
+@pytest.mark.slow
 @settings(derandomize=True, deadline=None, max_examples=60)
 @given(MESSAGES)
 def test_a_message_is_encoded_as_by_scapy_and_decoded_again(message: Message) -> None:

@@ -89,6 +89,7 @@ def test_a_mistake_is_explained(name: int | str, value: object, message: str) ->
         encode_option(name, value)
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("code", {info.kind: code for code, info in OPTIONS.items()}.values())
 @settings(derandomize=True, deadline=None, max_examples=40)
 @given(st.binary(min_size=1, max_size=40) | st.lists(st.sampled_from(b"\0\1\3a,"), min_size=1).map(bytes))

@@ -40,6 +40,7 @@ def test_an_anonymous_information_request_gets_no_client_id() -> None:
     assert reply.options == {c.OPT_SERVER_ID: SERVER}
 
 
+@pytest.mark.slow
 @settings(derandomize=True, deadline=None, max_examples=50)
 @given(RELAYS, IAS)
 def test_every_relay_is_mirrored(relays: list[Relay], ias: list[Ia]) -> None:

@@ -80,6 +80,7 @@ def test_seeds_parse() -> None:
     )
 
 
+@pytest.mark.slow
 def test_event_sequence_seeds_reach_leases_and_peers() -> None:
     """A seed whose client gets no lease, or whose peer is ignored, would test nothing."""
     leased, with_peers = 0, 0
@@ -93,6 +94,7 @@ def test_event_sequence_seeds_reach_leases_and_peers() -> None:
     assert with_peers > 5
 
 
+@pytest.mark.slow
 def test_a_dhcpv6_sequence_reaches_leases() -> None:
     source = Source(seeds("session6")[0])
     session = fuzz_dhcp6.Session(source)

@@ -128,6 +128,7 @@ def test_malformed_frames_are_rejected(frame: bytes) -> None:
     assert parse_udp_frame(frame) is None
 
 
+@pytest.mark.slow
 def test_rejected_requests_leave_bounded_state() -> None:
     """CVE-2018-5733, CVE-2022-2928: ten thousand bad packets of as many clients leave bounded traces."""
     # tests/rules.md: I6
@@ -354,6 +355,7 @@ def test_forged_declines_and_releases() -> None:
     assert {lease.state for lease in segment.node.leases()} == {"leased"}
 
 
+@pytest.mark.slow
 def test_random_macs_do_not_keep_others_from_an_address() -> None:
     # tests/rules.md: I25
     segment = Segment(Policy(conflicts=Conflicts(probe=Probe.NEVER)))

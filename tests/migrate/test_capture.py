@@ -89,6 +89,7 @@ def changed(found: Any) -> list[tuple[str, list[int]]]:
     return [(group["what"], [int(each["mac"][-2:], 16) for each in group["devices"]]) for group in found["differences"]]
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize(
     "header",
     [ETHERNET, ETHERNET / Dot1AD(vlan=5) / Dot1Q(vlan=7), CookedLinux() / Dot1Q(), CookedLinuxV2(), Loopback(type=2)],
@@ -177,6 +178,7 @@ def test_an_imported_lease_that_does_not_match_its_device_shows(compare: Compare
     assert not Path("store").exists()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("write", [wrpcap, wrpcapng])
 def test_damage_is_reported_and_never_raises(compare: Compare, write: Callable[..., None]) -> None:
     packets = exchange(1, "10.1.0.150") + exchange(2, "10.1.0.151")
@@ -205,6 +207,7 @@ def test_a_capture_that_proves_nothing_is_refused(
         assert cause in capsys.readouterr().err
 
 
+@pytest.mark.slow
 def test_a_full_range_stays_full_during_the_replay(compare: Compare) -> None:
     Path("ddhcp.toml").write_text(CONFIGURATION.replace("10.1.0.199", "10.1.0.100"))
     found = compare([x for n in range(120) for x in exchange(n, f"10.1.0.{100 + n}", kind=c.REQUEST)])

@@ -196,6 +196,7 @@ def test_any_settings_of_dnsmasq_make_a_valid_file(lines: list[tuple[str, list[s
     is_valid(read)
 
 
+@pytest.mark.slow
 @settings(max_examples=150)
 @given(st.lists(st.sampled_from([*ISC_WORDS, *VALUES]), max_size=60))
 def test_any_words_of_isc_dhcpd_make_a_valid_file(words: list[str]) -> None:

@@ -118,6 +118,7 @@ KEA = listed(
 ).map(lambda subnets: json.dumps({"Dhcp6": {"subnet6": subnets}}))  # fmt: skip
 
 
+@pytest.mark.slow
 @settings(max_examples=100, derandomize=True)
 @given(DNSMASQ | DHCPD | KEA)
 def test_any_settings_make_a_valid_file(tmp_path_factory: pytest.TempPathFactory, text: str) -> None:

@@ -63,6 +63,7 @@ def test_next_steps(tmp_path: Path, text: str, line: str) -> None:
     assert line in Imported(tmp_path, {"old.conf": text}, LAN).text
 
 
+@pytest.mark.slow
 def test_an_uplink_serves_only_relayed_clients(tmp_path: Path) -> None:
     subnets = [{"subnet": f"172.16.{n}.0/24", "pools": [{"pool": f"172.16.{n}.64/26"}]} for n in range(190)]
     subnets[5]["relay"] = {"ip-addresses": ["172.16.4.2"]}

@@ -38,6 +38,7 @@ def test_an_address_in_use_is_not_offered(make_mesh: Callable[[int], Mesh], tmp_
     assert f"by={mesh.clients.get(squatter).mac.upper()}" in node.read_log()
 
 
+@pytest.mark.slow
 def test_a_free_address_is_offered_after_the_probe(make_mesh: Callable[[int], Mesh], tmp_path: Path) -> None:
     mesh = make_mesh(1)
     client = mesh.clients.add(0)

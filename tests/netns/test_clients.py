@@ -90,6 +90,7 @@ def assert_never_refused(mesh: Mesh, client: int, since: int = 0) -> None:
 # -- startup ------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_three_nodes_have_a_block_each_soon_after_their_start(make_mesh: Callable[[int], Mesh]) -> None:
     mesh = running_mesh(make_mesh, 3, *NODE)
     for node in mesh.nodes.values():
@@ -213,6 +214,7 @@ def test_restart_after_a_move_asks_for_the_old_address(make_mesh: Callable[[int]
         assert "server_id" not in options
 
 
+@pytest.mark.slow
 @every_program
 def test_release_frees_the_address(make_mesh: Callable[[int], Mesh], program: Program) -> None:
     mesh = running_mesh(make_mesh, 1, *MANUAL_LEASES)
@@ -252,6 +254,7 @@ def test_clients_keep_their_address_through_a_move_and_back(
     assert len(set(addresses.values())) == len(clients)
 
 
+@pytest.mark.slow
 def test_dhcpcd_sees_carrier_loss_on_each_move_and_keeps_its_address(make_mesh: Callable[[int], Mesh]) -> None:
     mesh = running_mesh(make_mesh, 2, *NODE)
     client = mesh.join(0, DHCPCD)
@@ -266,6 +269,7 @@ def test_dhcpcd_sees_carrier_loss_on_each_move_and_keeps_its_address(make_mesh: 
 # -- many clients -------------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_a_hundred_clients_hold_exactly_one_address_each(make_mesh: Callable[[int], Mesh]) -> None:
     mesh = running_mesh(make_mesh, 1, "-L", "-t", str(TENTATIVE_S), "-b", "7", "-s", "20")
     rng = random.Random(1)

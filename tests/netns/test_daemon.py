@@ -80,6 +80,7 @@ def test_bad_input_gets_one_line_and_status_2(
     assert part in startup_error(make_mesh(1), "-L", *arguments)
 
 
+@pytest.mark.slow
 def test_a_hook_that_cannot_be_run_is_refused(make_mesh: Callable[[int], Mesh], tmp_path: Path) -> None:
     """Only shell scripts may lack the execute bit."""
     hook = tmp_path / "hook"
@@ -87,6 +88,7 @@ def test_a_hook_that_cannot_be_run_is_refused(make_mesh: Callable[[int], Mesh], 
     assert str(hook) in startup_error(make_mesh(1), "-L", "-H", str(hook))
 
 
+@pytest.mark.slow
 def test_a_taken_port_is_refused(make_mesh: Callable[[int], Mesh]) -> None:
     mesh = make_mesh(1)
     with kernel.entered(mesh.network.require_realm(0)), socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as taken:
@@ -94,12 +96,14 @@ def test_a_taken_port_is_refused(make_mesh: Callable[[int], Mesh]) -> None:
         assert "67" in startup_error(mesh, "-L")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("capability", ["net_raw", "net_bind_service"])
 def test_a_missing_capability_is_named(make_mesh: Callable[[int], Mesh], capability: str) -> None:
     prefix = ("setpriv", f"--bounding-set=-{capability}", f"--inh-caps=-{capability}")
     assert f"CAP_{capability.upper()}" in startup_error(make_mesh(1), "-L", prefix=prefix)
 
 
+@pytest.mark.slow
 def test_a_second_daemon_on_the_same_socket_is_refused(make_mesh: Callable[[int], Mesh]) -> None:
     mesh = make_mesh(2)
     mesh.start(0, *NODE)
@@ -233,6 +237,7 @@ def test_classic_requests_get_classic_answers(make_mesh: Callable[[int], Mesh]) 
     assert node.statistics()["mcast.send_inquire"] == 0
 
 
+@pytest.mark.slow
 def test_the_control_socket_is_for_its_owner_only(make_mesh: Callable[[int], Mesh]) -> None:
     mesh = make_mesh(1)
     node = mesh.start(0, *NODE)
@@ -261,6 +266,7 @@ def test_a_pool_outside_the_client_network_logs_a_warning(
     assert (" pool-elsewhere " in node.read_log()) is warns
 
 
+@pytest.mark.slow
 def test_renumbering_an_interface_out_of_the_pool_logs_a_warning(make_mesh: Callable[[int], Mesh]) -> None:
     """Without -N its new network would be served instead."""
     mesh = make_mesh(1)
@@ -275,6 +281,7 @@ def test_renumbering_an_interface_out_of_the_pool_logs_a_warning(make_mesh: Call
 # -- stopping -----------------------------------------------------------------------------------------------
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
 def test_a_termination_signal_stops_the_daemon_cleanly(
     make_mesh: Callable[[int], Mesh], number: signal.Signals
@@ -287,6 +294,7 @@ def test_a_termination_signal_stops_the_daemon_cleanly(
     assert not node.socket.exists()
 
 
+@pytest.mark.slow
 def test_a_stale_control_socket_does_not_prevent_a_restart(make_mesh: Callable[[int], Mesh]) -> None:
     mesh = make_mesh(1)
     mesh.start(0, *NODE)

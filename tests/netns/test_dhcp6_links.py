@@ -128,6 +128,7 @@ def test_clients_come_with_the_source_of_their_frames_and_are_answered(site: Sit
             assert driver.answer(sock, got) == (link_local(SERVER), 547)
 
 
+@pytest.mark.slow
 def test_a_host_with_the_same_address_in_a_vlan_is_not_mistaken_for_a_client(site: Site, driver: Driver) -> None:
     addresses = IPv6Address(link_local(CLIENT)).packed, IPv6Address("ff02::1:2").packed
     packet = ipv6_packet(*addresses, socket.IPPROTO_UDP, struct.pack("!4H", 546, 547, 12, 0) + SOLICIT)
@@ -139,6 +140,7 @@ def test_a_host_with_the_same_address_in_a_vlan_is_not_mistaken_for_a_client(sit
     assert [event.mac.hex(":") for event in driver.fed if isinstance(event, e.Dhcp6Received)] == [mac(CLIENT)]
 
 
+@pytest.mark.slow
 def test_a_relay_is_answered_from_the_address_that_it_asked(site: Site, driver: Driver) -> None:
     site.run(SERVER, "ip address add 2001:db8:1::547/64 dev lan0")
     with site.udp(CLIENT, port=547) as sock:
@@ -152,6 +154,7 @@ def test_a_relay_is_answered_from_the_address_that_it_asked(site: Site, driver: 
         assert driver.answer(sock, got)[0].startswith("2001:db8:1::")
 
 
+@pytest.mark.slow
 def test_replies_follow_an_asymmetric_route(site: Site, driver: Driver) -> None:
     driver.policy = Policy(subnets6=POLICY.subnets6, relay_interfaces=("lan0",))
     with site.udp(CLIENT) as sock:
@@ -164,6 +167,7 @@ def test_replies_follow_an_asymmetric_route(site: Site, driver: Driver) -> None:
         assert driver.answer(sock, driver.fed[0]) == ("2001:db8:1::1", 547)
 
 
+@pytest.mark.slow
 def test_the_core_follows_the_interface(site: Site, driver: Driver) -> None:
     def after(script: str) -> e.Event:
         driver.fed.clear()
@@ -183,6 +187,7 @@ def test_the_core_follows_the_interface(site: Site, driver: Driver) -> None:
     assert "disable_ipv6=0" in driver.links.status().down["lan0"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("address", ["::", "2001:db8:1::1"])
 def test_a_local_name_server_is_reported(site: Site, driver: Driver, address: str) -> None:
     with site.udp(SERVER, address, 53) as sock:  # the daemon's own sockets do not count
@@ -194,6 +199,7 @@ def test_a_local_name_server_is_reported(site: Site, driver: Driver, address: st
     assert [link.answers_at for link in links] == [(), (number("2001:db8:1::1"),), ()]
 
 
+@pytest.mark.slow
 def test_a_taken_port_is_explained_and_retried(site: Site, driver: Driver) -> None:
     driver.links.refresh({}, 0.0)
     with site.udp(SERVER, port=547):
@@ -205,6 +211,7 @@ def test_a_taken_port_is_explained_and_retried(site: Site, driver: Driver) -> No
     assert (driver.links.status().up, driver.links.status().down) == (("lan0",), {})
 
 
+@pytest.mark.slow
 def test_a_renewal_overtakes_a_backlog(site: Site, driver: Driver) -> None:
     with site.udp(CLIENT) as sock:
         to = ("2001:db8:1::1", 547)
@@ -225,6 +232,7 @@ def give_up(driver: Driver) -> None:
         driver.step()
 
 
+@pytest.mark.slow
 def test_a_relay_is_astray_if_the_route_to_it_uses_another_interface(site: Site, driver: Driver) -> None:
     site.run(SERVER, "ip route add 2001:db8:5::/64 via 2001:db8:2::2; ip route add default via 2001:db8:2::2")
     site.run(SERVER, "ip route add 2001:db8:6::/64 via 2001:db8:1::2")
@@ -244,6 +252,7 @@ def advertise(site: Site, machine: int, flags: int, *, hops: int = 255, code: in
         sock.sendto(message, to)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("router", "flags"), [(OTHER, 0x80), (SERVER, 0x40)])
 def test_missing_advertisements_are_reported(site: Site, driver: Driver, router: int, flags: int) -> None:
     with closing(site.mesh.capture_at_node(SERVER, "lan0")) as capture:
@@ -264,6 +273,7 @@ def test_missing_advertisements_are_reported(site: Site, driver: Driver, router:
     assert driver.links.status().unadvertised
 
 
+@pytest.mark.slow
 def test_a_link_for_relays_needs_no_advertisements(driver: Driver) -> None:
     driver.policy = Policy(subnets6=POLICY.subnets6[1:])
     driver.step()
@@ -271,6 +281,7 @@ def test_a_link_for_relays_needs_no_advertisements(driver: Driver) -> None:
     assert not driver.links.status().unadvertised
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("router", [SERVER, OTHER])
 @pytest.mark.needs("radvd")
 def test_a_running_radvd_answers_the_solicitations(site: Site, driver: Driver, router: int) -> None:
@@ -349,6 +360,7 @@ def test_routes_follow_the_lease_table(site: Site, router: Router) -> None:
     assert (router.installed(), router.routes.error) == ({}, "")
 
 
+@pytest.mark.slow
 def test_lost_routes_return_and_only_own_stale_ones_go(site: Site, router: Router) -> None:
     leased, stale, static, foreign = (f"2001:db8:{n}::/56" for n in (1000, 7000, 8000, 9000))
     ours = f"proto {PROTOCOL} metric {METRIC}"
@@ -374,6 +386,7 @@ def test_lost_routes_return_and_only_own_stale_ones_go(site: Site, router: Route
     assert set(site.routes(SERVER, "static")) == {static, leased}
 
 
+@pytest.mark.slow
 def test_a_refused_route_is_reported_until_its_lease_ends(router: Router) -> None:
     router.lease("2001:db8:1000::/56", link_local(SERVER))
     assert router.installed() == {}

@@ -76,6 +76,7 @@ def test_the_server_identifier_need_not_be_on_this_host(make_mesh):
     assert mesh.wait_for_lease(client, PATIENCE_S, seen) == address
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("more", [(), (*SITE, "-c", "lo")], ids=["no identifier", "several interfaces"])
 def test_otherwise_the_interface_waits_for_an_address(make_mesh, more):
     mesh = make_mesh(1)

@@ -95,6 +95,7 @@ def test_a_listen_address_is_reachable_only_through_its_own_interface(make_mesh:
     wait_until(lambda: status() == 403, PATIENCE_S, "HTTP on the new interface")
 
 
+@pytest.mark.slow
 def test_http_on_an_interface_follows_its_address_and_stays_off_others(make_mesh: Callable[[int], Mesh]) -> None:
     mesh = make_mesh(1)
     namespace = layout.node_namespace(0)
@@ -112,6 +113,7 @@ def test_http_on_an_interface_follows_its_address_and_stays_off_others(make_mesh
         socket.create_connection(("10.98.0.1", 8067), PATIENCE_S)
 
 
+@pytest.mark.slow
 def test_http_returns_when_a_recreated_interface_gets_its_address_late(make_mesh: Callable[[int], Mesh]) -> None:
     mesh = make_mesh(1)
     namespace = layout.node_namespace(0)
@@ -131,6 +133,7 @@ def test_http_returns_when_a_recreated_interface_gets_its_address_late(make_mesh
     assert "http-error" not in node.read_log()
 
 
+@pytest.mark.slow
 def test_a_change_over_https_is_recorded_with_the_tokens_name(make_mesh: Callable[[int], Mesh], tmp_path: Path) -> None:
     mesh, (cert, key) = make_mesh(1), make_certificate(tmp_path)
     add_management_link(layout.node_namespace(0))

@@ -82,6 +82,7 @@ def test_the_daemon_detaches_reopens_its_log_and_cleans_up(
     assert "stopped" in events(log)
 
 
+@pytest.mark.slow
 def test_startup_errors_are_reported_before_detaching(
     background: Callable[..., subprocess.CompletedProcess[str]], tmp_path: Path
 ) -> None:

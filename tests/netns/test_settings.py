@@ -104,6 +104,7 @@ def test_client_interfaces_can_be_changed_by_a_reload(make_mesh: Callable[[int],
     assert api(node, "status")["client_interfaces"] == []
 
 
+@pytest.mark.slow
 def test_disabled_ipv6_is_reported_and_the_daemon_recovers(make_mesh: Callable[[int], Mesh]) -> None:
     mesh = make_mesh(1)
     switch = Path("/proc/sys/net/ipv6/conf/server0/disable_ipv6")

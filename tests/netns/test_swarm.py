@@ -34,6 +34,7 @@ def counter(mesh: Mesh, realm: int, name: str) -> int:
     return mesh.nodes[realm].statistics().get(name, 0)
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("has_key", [False, True], ids=["no key", "key"])
 def test_a_client_keeps_its_address_when_its_owner_is_killed(
     make_mesh: Callable[[int], Mesh], tmp_path: Path, has_key: bool
@@ -88,6 +89,7 @@ def test_a_restarted_node_does_not_claim_the_share_of_an_unreachable_peer(
     wait_until(lambda: len(mesh.nodes[0].blocks()) == 4, PATIENCE_S, "all blocks, once the other consents")
 
 
+@pytest.mark.slow
 def test_a_client_that_forgot_its_address_gets_it_in_another_realm(make_mesh: Callable[[int], Mesh]) -> None:
     mesh = make_mesh(3)
     for realm in range(3):
@@ -103,6 +105,7 @@ def test_a_client_that_forgot_its_address_gets_it_in_another_realm(make_mesh: Ca
     assert mesh.wait_for_lease(client, PATIENCE_S, seen) == address
 
 
+@pytest.mark.slow
 def test_with_a_key_all_peer_traffic_is_authenticated_and_keyless_nodes_are_ignored(
     make_mesh: Callable[[int], Mesh], tmp_path: Path
 ) -> None:

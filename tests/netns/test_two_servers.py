@@ -86,6 +86,7 @@ def test_real_clients_keep_their_addresses_when_a_server_is_killed(lan: Lan, tmp
         assert reasons <= {"RENEW", "REBIND"}, "the client did not return to INIT"
 
 
+@pytest.mark.slow
 def test_clients_keep_their_addresses_while_a_server_is_unplugged(lan: Lan) -> None:
     start_both(lan)
     clients = new_clients(20)
@@ -166,6 +167,7 @@ class RapidCommitClient(DhcpClient):
         super().handle(message, source_mac, now)
 
 
+@pytest.mark.slow
 def test_each_client_gets_exactly_one_lease_from_the_pair(lan: Lan, tmp_path: Path) -> None:
     """Includes clients that select the deferring server, use rapid commit or have a reservation."""
     path = tmp_path / "ddhcp.toml"
@@ -194,6 +196,7 @@ def test_each_client_gets_exactly_one_lease_from_the_pair(lan: Lan, tmp_path: Pa
     assert not lost(all_clients)
 
 
+@pytest.mark.slow
 def test_leases_imported_on_one_server_are_honoured_by_both(lan: Lan, tmp_path: Path) -> None:
     clients = new_clients(60)
     old = {client.mac: f"10.0.1.{number}" for number, client in enumerate(clients, 10)}
@@ -209,6 +212,7 @@ def test_leases_imported_on_one_server_are_honoured_by_both(lan: Lan, tmp_path: 
     assert addresses(list(lan.crowd.clients.values())).items() >= old.items()
 
 
+@pytest.mark.slow
 def test_both_servers_log_an_option_mismatch(lan: Lan) -> None:
     lan.start(0, *QUICK, "-o", "router=10.0.0.1")
     lan.start(1, *QUICK, "-o", "router=10.0.0.2")

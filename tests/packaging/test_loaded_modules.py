@@ -38,10 +38,12 @@ def loaded_after(program: str) -> set[str]:
     return set(subprocess.run(command, capture_output=True, text=True, check=True).stdout.split())
 
 
+@pytest.mark.slow
 def test_http_loads_no_terminal_library() -> None:
     assert "rich" not in loaded_after("import ddhcp.daemon.http.uvicorn_runner")
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("isolated")
 def test_a_user_who_cannot_read_the_modules_gets_them_preloaded() -> None:
     loaded = loaded_after(

@@ -46,6 +46,7 @@ def settings(words: list[str]) -> dict[str, str]:
     return {key.strip(): value.strip() for key, _, value in pairs}
 
 
+@pytest.mark.slow
 def test_the_classic_configuration_file_is_understood(tmp_path: Path) -> None:
     words = started(
         """
@@ -84,6 +85,7 @@ def test_reload_watches_the_configuration_file(tmp_path: Path) -> None:
     assert started(configuration, tmp_path, "file") == ["/etc/ddhcp.toml"]
 
 
+@pytest.mark.slow
 def test_server_interface_defaults_to_the_client_bridge(tmp_path: Path) -> None:
     found = settings(started("config ddhcpd 'settings'\n", tmp_path))
     assert found["server-interface"] == '"br-client"'
@@ -144,6 +146,7 @@ def test_what_the_package_cannot_do_is_said_in_one_line(command: str, cure: str,
     assert cure in result.stderr
 
 
+@pytest.mark.slow
 def test_no_packaged_module_needs_one_that_is_left_out(router: Path) -> None:
     left_out = tuple(f"ddhcp.{name.removesuffix('.py').replace('/', '.')}." for name in recipe_words("LEFT_OUT"))
     found = set()
@@ -160,6 +163,7 @@ def test_the_recipe_installs_every_file() -> None:
     assert installed == {str(path.relative_to(FILES)) for path in FILES.rglob("*") if path.is_file()}
 
 
+@pytest.mark.slow
 def test_gluon_takes_the_settings_from_its_site(tmp_path: Path) -> None:
     site = "prefix4 = '10.8.0.0/18', next_node = {ip4 = '10.8.0.1'}, ddhcpd = {range = '10.8.32.0/22', block_size = 3}"
     files = configure_gluon(site)

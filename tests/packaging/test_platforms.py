@@ -130,6 +130,7 @@ def test_the_containers_command_capabilities_and_health_check(tmp_path: Path) ->
     Path("/run/ddhcp").rmdir()  # later tests in this process share /run
 
 
+@pytest.mark.slow
 def test_the_configuration_is_printed_as_utf_8_in_an_ascii_locale(tmp_path: Path) -> None:
     file = tmp_path / "lan.toml"
     file.write_bytes('network = "10.0.0.0/24"\n[[class]]\nname = "Büro"\nvendor-class = ["phone"]\n'.encode())

@@ -196,6 +196,7 @@ def test_repeated_declines_of_apple_clients_are_limited() -> None:
     assert segment.lease(2)
 
 
+@pytest.mark.slow
 def test_randomized_macs_do_not_exhaust_the_pool() -> None:
     """These clients never return, so their expired leases are reused, oldest first."""
     # tests/rules.md: Q16, G5

@@ -263,6 +263,7 @@ def test_clients_are_served_after_a_wall_clock_step() -> None:
     assert forward.unserved == 0
 
 
+@pytest.mark.slow
 def test_malformed_datagrams_are_dropped() -> None:
     """Malformed datagrams are counted and raise no exception (invariant I10)."""
     simulation = Simulation(SETUP, 6)
@@ -324,6 +325,7 @@ def test_the_shrinker_removes_irrelevant_faults_and_clients() -> None:
     assert all(len(shrunk.clients) < 20 for shrunk in left)
 
 
+@pytest.mark.slow
 def test_trace_names_the_fault_and_the_violation() -> None:
     setup = SETUP.replaced(faults=("crash", "loss"), fault_rate=60.0)
     trace = io.StringIO()

@@ -62,6 +62,7 @@ def tamper(simulation: LanSimulation, change) -> None:
     host.reply6 = reply6
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("is_relayed", [False, True])
 def test_addresses_and_prefixes_outlast_a_server(is_relayed: bool) -> None:
     simulation = pair(DEATH, lan=Lan(tuple(replace(x, is_relayed=is_relayed) for x in (HOSTS, ROUTERS))))
@@ -72,6 +73,7 @@ def test_addresses_and_prefixes_outlast_a_server(is_relayed: bool) -> None:
     assert [text.partition("/")[2] for text in before.values()] == ["", "", "", "56", "56", "56"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", [c.OPT_IA_NA, c.OPT_IA_PD])
 @pytest.mark.parametrize(
     ("field", "value", "expected"),
@@ -107,7 +109,9 @@ def test_missing_replicas_are_reported() -> None:
     assert "I15" in run(pair(without=frozenset({"replication"}))).invariants()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("is_withheld", "expected"), [(True, False), (False, True)])
+@pytest.mark.interpreted
 def test_prefixes_of_a_new_length_must_not_overlap_the_old(
     monkeypatch: pytest.MonkeyPatch, is_withheld: bool, expected: bool
 ) -> None:
@@ -146,6 +150,7 @@ def test_seeds_that_once_failed(seed: int) -> None:
     assert report.violations == []
 
 
+@pytest.mark.slow
 def test_a_replaced_lease_stays_on_the_disks_until_the_reply_leaves() -> None:
     moved = replace(ROUTERS, addresses=leasables(DELEGATED + (8 << 72), 8, 56))
     checks = [Fault(MOVE, 500.0 + at / 100, 500.0 + at / 100, clients=(0,)) for at in range(1, 30)]
@@ -156,6 +161,7 @@ def test_a_replaced_lease_stays_on_the_disks_until_the_reply_leaves() -> None:
     assert run(simulation).violations == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_followed", [False, True])
 def test_clients_follow_a_renumbering_that_reaches_the_servers_in_turn(is_followed: bool) -> None:
     link = [replace(x, is_followed=is_followed) for x in (HOSTS, ROUTERS)]
@@ -200,6 +206,8 @@ def test_missing_replicas_are_reported_while_another_pool_differs() -> None:
     assert "I15" in run(simulation).invariants()
 
 
+@pytest.mark.slow
+@pytest.mark.interpreted
 def test_an_address_does_not_excuse_health_that_hides_a_router_without_a_prefix(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

@@ -70,6 +70,7 @@ def test_the_projection_has_a_daily_reboot_of_each_node(among_40: int, among_100
     assert projection.reboots_per_s(results, "ours", "multicasts") * 86400 == pytest.approx(1000 * among_1000)
 
 
+@pytest.mark.slow
 def test_a_lease_costs_few_messages_and_no_more_in_a_larger_mesh() -> None:
     small = SCENARIOS["lease-b5"](Run("ours", 8))
     large = SCENARIOS["lease-b5"](Run("ours", 24))

@@ -24,6 +24,7 @@ def simulate(family: str, seed: int, until: float | None = None, **fixed: object
     return simulation
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("family", FAMILIES)
 def test_family_setups_are_reproducible(family: str) -> None:
     """Faults end within the safety phase, and command-line overrides apply."""
@@ -64,6 +65,7 @@ def test_a_late_link_causes_duplicates_unless_a_lone_node_keeps_listening() -> N
     assert not violated(60.0)
 
 
+@pytest.mark.slow
 def test_roaming_clients_move_to_three_nodes() -> None:
     simulation = simulate("roam", 1, nodes=5, clients=20)
     assert {client.host.number for client in simulation.clients.values() if client.host is not None} == {0, 1, 2}
@@ -80,6 +82,7 @@ def test_nodes_with_more_clients_than_addresses_borrow_from_peers() -> None:
     assert lent > 10
 
 
+@pytest.mark.slow
 def test_most_clients_keep_their_addresses_in_the_update_family() -> None:
     simulation = simulate("update", 2, nodes=4)
     assert {host.incarnation > 0 for host in simulation.hosts.values()} == {True}
@@ -128,6 +131,7 @@ def test_a_failing_run_prints_the_command_that_reproduces_it(capsys: pytest.Capt
     assert violation.partition(" I2 ")[2] in capsys.readouterr().out
 
 
+@pytest.mark.slow
 def test_a_line_of_json_names_the_family(capsys: pytest.CaptureFixture[str]) -> None:
     arguments = "--family crowd --nodes 4 --clients 8 --seeds 2 --jobs 2 --quiet --json -"
     assert main(arguments.split()) == 0

@@ -64,6 +64,7 @@ def test_a_survivor_that_ignores_a_client_is_reported(dropped: int | None, expec
     assert run(simulation).invariants() == expected
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("option", "value", "expected"),
     [(c.OPT_LEASE_TIME, (3000).to_bytes(4, "big"), "I16"), (c.OPT_MESSAGE_TYPE, bytes((c.NAK,)), "I12")],
@@ -81,6 +82,7 @@ def test_a_shortened_or_refused_renewal_is_reported(option: int, value: bytes, e
     assert run(simulation).invariants() == [expected]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("how", "is_declared"), [("crash", False), ("stop", False), ("stop", True)])
 def test_a_client_of_a_dead_partner_is_to_be_believed_unless_the_survivor_has_handed_over(how, is_declared) -> None:
     """Client 5 gets its lease while the survivor is off, and hears no answer until that lease has expired."""
@@ -143,6 +145,7 @@ def test_a_long_split_gives_duplicates_only_with_the_peer_down_timer() -> None:
     assert run(pair(*faults, lan=replace(NEVER, segments=(small,)))).violations == []
 
 
+@pytest.mark.slow
 def test_a_trace_can_be_limited_to_one_address(capsys: pytest.CaptureFixture[str]) -> None:
     arguments = ["--family", "death", "--nodes", "2", "--clients", "2", "--lease", "3600", "--quiet", "--trace", "-"]
     main(arguments)

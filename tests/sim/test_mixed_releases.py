@@ -122,6 +122,7 @@ def test_a_server_of_a_recent_release_is_a_full_partner(release: str, family: st
     assert "I15" in without_replication.invariants()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("release", ["0.1.0"], indirect=True)
 def test_an_older_node_that_spins_ends_the_run(release: str) -> None:
     """Version 0.1 never clears its timer for claiming more blocks once no client waits in a subnet."""

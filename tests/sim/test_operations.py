@@ -40,6 +40,7 @@ def test_the_readme_family_runs_with_the_defaults() -> None:
     assert not config.policy.subnets
 
 
+@pytest.mark.slow
 def test_clients_follow_an_edit() -> None:
     simulation = LanSimulation(PAIR, faults=[ARRIVAL, EDITED])
     report = run(simulation)
@@ -47,6 +48,7 @@ def test_clients_follow_an_edit() -> None:
     assert all(client.address in MOVED.addresses for client in simulation.clients.values())
 
 
+@pytest.mark.slow
 def test_a_server_that_ignores_an_edit_is_reported() -> None:
     simulation = LanSimulation(PAIR, faults=[ARRIVAL, EDITED])
     for host in simulation.ddhcp_hosts():
@@ -54,6 +56,7 @@ def test_a_server_that_ignores_an_edit_is_reported() -> None:
     assert run(simulation).invariants() == ["I13"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("refusals", "fault", "is_reported"), [(1, None, True), (2, UNPLUG, False), (3, UNPLUG, True)])
 def test_a_refused_offer_is_reported_unless_a_fault_may_have_overtaken_it(
     refusals: int, fault: str | None, is_reported: bool
@@ -88,6 +91,8 @@ def test_a_node_whose_tables_disagree_is_reported() -> None:
     assert "I22" in run(simulation, stop_at_violation=True).invariants()
 
 
+@pytest.mark.slow
+@pytest.mark.interpreted
 def test_a_full_range_must_show_in_health(monkeypatch: pytest.MonkeyPatch) -> None:
     small = PAIR.replaced(lan=Lan((replace(SEGMENT, addresses=SEGMENT.addresses[:6]),)), safety_s=400.0)
     assert run(LanSimulation(small, faults=[ARRIVAL])).invariants() == []
@@ -95,6 +100,7 @@ def test_a_full_range_must_show_in_health(monkeypatch: pytest.MonkeyPatch) -> No
     assert run(LanSimulation(small, faults=[ARRIVAL])).invariants() == ["I21"]
 
 
+@pytest.mark.slow
 def test_visitors_use_more_leases_than_the_range_has_addresses() -> None:
     visits = Fault(VISITS, 200.0, 2000.0, value=200.0, clients=(0, 1, 2))
     report = run(LanSimulation(PAIR.replaced(safety_s=2000.0), faults=[visits]))
@@ -102,12 +108,14 @@ def test_visitors_use_more_leases_than_the_range_has_addresses() -> None:
     assert report.allocations > len(SEGMENT.addresses)
 
 
+@pytest.mark.slow
 def test_a_lossy_network_delays_clients_without_blaming_the_servers() -> None:
     report = run(LanSimulation(PAIR.replaced(lan=Lan((SEGMENT,), loss=0.15, delay_s=0.1)), faults=[ARRIVAL]))
     assert report.violations == []
     assert max(report.latencies_s) > 3.0
 
 
+@pytest.mark.slow
 def test_odd_clients_send_what_real_ones_do() -> None:
     simulation = LanSimulation(PAIR, faults=[ARRIVAL], client_numbers=[0])
     simulation.clients[0].adopt(
@@ -134,6 +142,7 @@ def test_a_mesh_must_end_with_complete_replicas() -> None:
     assert run(Simulation(MESH.replaced(without=frozenset({"replication"})), 1)).invariants() == ["I15"]
 
 
+@pytest.mark.slow
 def test_a_client_of_a_mesh_that_waits_beside_free_addresses_is_reported() -> None:
     simulation = Simulation(MESH, 1)
     deliver = simulation.answer
@@ -148,6 +157,7 @@ def test_every_invariant_holds_when_a_mesh_is_edited() -> None:
         assert report.violations == []
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("is_ignored", [False, True])
 def test_an_edit_does_not_excuse_a_reservation_that_it_leaves_alone(is_ignored: bool) -> None:
     before = replace(SEGMENT, reservations=((0, NET + 50),))
@@ -165,6 +175,7 @@ def test_an_edit_does_not_excuse_a_reservation_that_it_leaves_alone(is_ignored: 
     assert ("I13" in run(simulation).invariants()) == is_ignored
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize(("lease_s", "is_reported"), [(120, False), (200, True)])
 def test_a_new_reservation_excuses_only_the_interim_lease(lease_s: int, is_reported: bool) -> None:
     setup = PAIR.replaced(edits=((replace(SEGMENT, reservations=((0, NET + 50),)),),), safety_s=400.0)
@@ -182,6 +193,7 @@ def test_a_new_reservation_excuses_only_the_interim_lease(lease_s: int, is_repor
     assert ("I16" in run(simulation).invariants()) == is_reported
 
 
+@pytest.mark.slow
 def test_a_reservation_for_a_replaced_device_moves_its_successor() -> None:
     small = replace(SEGMENT, addresses=SEGMENT.addresses[:1])
     edited = replace(SEGMENT, reservations=((0, small.addresses[0]),))

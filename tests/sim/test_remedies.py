@@ -20,6 +20,7 @@ def test_a_scenario_fails_only_without_its_remedy(scenario: Scenario) -> None:
     assert not scenario.fails(has_remedy=True), "the remedy does not prevent the failure"
 
 
+@pytest.mark.slow
 def test_the_command_runs_a_scenario(capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["--scenario", "S9"]) == 0
     assert capsys.readouterr().out == "S9: holds with monotonic-time, fails without (without replication, probing)\n"

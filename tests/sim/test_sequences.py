@@ -72,6 +72,7 @@ def test_hard_sequences(layout: str, events: str) -> None:
     assert play_one(LAYOUTS[layout], events.split()).violations == []
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("layout", ["cable", "routed", "lived-in"])
 def test_a_disk_that_is_replaced_after_a_handover_causes_no_wait(layout: str) -> None:
     stage = Stage(LAYOUTS[layout])
@@ -89,6 +90,7 @@ def nothing(*_):
     return None
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize(
     ("promise", "layout", "events", "broken"),
     [
@@ -98,6 +100,7 @@ def nothing(*_):
         ("P3", "one-link", "stop1 start1", (Standing, "become_current", nothing)),
     ],
 )
+@pytest.mark.interpreted
 def test_the_judge_notices_a_missing_rule(promise, layout, events, broken, monkeypatch) -> None:
     monkeypatch.setattr(*broken)
     assert any(f" {promise} " in each for each in play_one(LAYOUTS[layout], events.split()).violations)

@@ -42,6 +42,7 @@ def test_same_seed_same_trace_whatever_the_hash_seed() -> None:
     assert len(digests.pop().split()) == 2
 
 
+@pytest.mark.slow
 def test_clients_leave_a_node_that_stops_permanently_as_the_faults_end() -> None:
     """The node is still handing over its blocks when the recovery phase begins."""
     stop = Fault("stop", SMALL.safety_s - 0.001, SMALL.safety_s, (2,), PERMANENT)
@@ -56,6 +57,7 @@ def test_different_seeds_give_different_traces() -> None:
     assert run(Simulation(SMALL, 1)).digest != run(Simulation(SMALL, 2)).digest
 
 
+@pytest.mark.slow
 def test_clients_of_an_undisturbed_swarm_are_served() -> None:
     simulation = Simulation(SMALL.replaced(faults=()), 3)
     report = run(simulation)
@@ -66,6 +68,7 @@ def test_clients_of_an_undisturbed_swarm_are_served() -> None:
     assert report.converged_s is not None
 
 
+@pytest.mark.slow
 def test_the_trace_lists_messages_starts_and_phases() -> None:
     trace = io.StringIO()
     run(Simulation(SMALL.replaced(faults=()), 3, trace=trace))
@@ -100,6 +103,7 @@ def test_invalid_arguments_are_rejected(arguments: list[str], capsys: pytest.Cap
     assert "ddhcp-sim" in capsys.readouterr().err
 
 
+@pytest.mark.slow
 def test_the_command_reports_each_seed(capsys: pytest.CaptureFixture[str]) -> None:
     arguments = "--seeds 2 --nodes 3 --clients 3 --lease 60 --hours 0.05 --faults none --quiet --twice --json -"
     assert main(arguments.split()) == 0

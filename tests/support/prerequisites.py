@@ -23,21 +23,15 @@ IPV6 = "IPv6 on loopback"
 # The Debian package of each program.
 _PACKAGES = {
     "busybox": "busybox",
-    "curl": "curl",
     "dhclient": "isc-dhcp-client",
     "dhcpcd": "dhcpcd-base",
-    "dnsmasq": "dnsmasq-base",
     "etcd": "etcd-server",
     "git": "git",
     "ip": "iproute2",
-    "logger": "bsdutils",
     "lua5.1": "lua5.1",
-    "nft": "nftables",
     "openssl": "openssl",
-    "ping": "iputils-ping",
     "radvd": "radvd",
     "setpriv": "util-linux",
-    "sqlite3": "sqlite3",
     "udhcpc": "udhcpc",
     "unshare": "util-linux",
 }

@@ -53,6 +53,7 @@ def test_the_demo_needs_neither_root_nor_a_dhcp_client(isolated: None) -> None:
     assert "the testbed's own" in words(result)
 
 
+@pytest.mark.slow
 def test_a_failed_step_is_reported(isolated: None) -> None:
     program = (
         "import sys; from ddhcp.testbed import demo; "

@@ -89,6 +89,7 @@ def test_stopping_leaves_nothing_and_works_twice(net: Network) -> None:
     assert_nothing_left()
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("interface", ["srv0", "clt0", "clt0-up", "br-srv"])
 def test_a_deleted_interface_is_made_again(net: Network, interface: str) -> None:
     net.ensure(1)
@@ -271,6 +272,7 @@ def test_a_node_is_stopped_by_its_realm(net: Network) -> None:
     assert net.realm(1).processes
 
 
+@pytest.mark.slow
 def test_each_node_gets_its_own_runtime_directory(net: Network) -> None:
     net.ensure(2)
     told = [run("srv-start", str(realm), "sh", "-c", "stat -c '%a %n' $DDHCP_RUNTIME_DIR").stdout for realm in (0, 1)]
@@ -408,6 +410,7 @@ def test_the_hook_names_events_alike_for_every_program(tmp_path: Path) -> None:
     assert all('"reason": "BOUND", "address": "10.0.0.9", "lease_s": 300, "server": "10.0.0.1"' in e for e in events)
 
 
+@pytest.mark.slow
 def test_the_hook_needs_nothing_but_the_standard_library(tmp_path: Path) -> None:
     (tmp_path / hook.LOG_FILE).touch()
     command = [sys.executable, "-I", "-S", hook.__file__, str(tmp_path), "udhcpc", "deconfig"]

@@ -78,6 +78,7 @@ def test_a_peer_without_the_right_key_is_ignored(outsider: NodeConfig) -> None:
     assert len(swarm.nodes[0]._peers) == 1
 
 
+@pytest.mark.slow
 def test_the_handshake_recovers_from_packet_loss() -> None:
     for seed in range(20):
         swarm = VirtualSwarm(2, STRICT, seed=seed, loss=0.3)

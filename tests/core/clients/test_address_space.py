@@ -96,6 +96,7 @@ def test_scope_size_equals_the_dynamic_addresses_of_its_blocks(
         assert plan.size_of(scope) == len(expected)
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("dead", [0, 1])
 def test_subnets_of_prefix_length_8_to_30_fail_over(dead: int) -> None:
     subnets = [relayed(text) for text in ("192.168.0.0/30", "192.168.0.4/30", "9.0.0.0/8", "172.16.0.16/28")]
@@ -112,6 +113,7 @@ def test_subnets_of_prefix_length_8_to_30_fail_over(dead: int) -> None:
     assert [row.address for row in listed] == sorted(ack.yiaddr for ack in acks)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("dead", [0, 1])
 def test_a_survivor_serves_relayed_subnets_that_had_no_client_yet(dead: int) -> None:
     swarm = servers(2, config(*TINY))
@@ -131,6 +133,7 @@ def test_a_subnet_configured_on_one_node_is_served_without_the_peer() -> None:
     assert all(lease(swarm, 0, client, subnet) for client, subnet in enumerate(TINY))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_first_early", [False, True])
 def test_subnets_added_during_a_partition_get_no_duplicates(is_first_early: bool) -> None:
     subnets = [relayed(f"192.168.{number}.0/30") for number in range(6)]
@@ -145,6 +148,7 @@ def test_subnets_added_during_a_partition_get_no_duplicates(is_first_early: bool
         assert sum(lease(swarm, node, 2 * number + node, subnet) is not None for node in (0, 1)) == 1
 
 
+@pytest.mark.slow
 def test_a_subnet_is_added_resized_and_removed_without_losing_a_lease() -> None:
     swarm = servers(2, config())
     swarm.feed(0, e.Reconfigure(config(LAB)))
@@ -159,6 +163,7 @@ def test_a_subnet_is_added_resized_and_removed_without_losing_a_lease() -> None:
     assert answer(swarm, 1, request(1, ciaddr=bound)).yiaddr == bound
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("key", [None, Key.derive(b"k" * 32)])
 def test_nodes_with_different_home_prefixes_share_a_subnet(key: Key | None) -> None:
     settings = replace(config(LAB), keys=key and KeyRing(key, (key,)))
@@ -256,6 +261,7 @@ def test_only_a_new_address_is_pinged_behind_a_relay() -> None:
     assert [x.address for x in segment.effects if isinstance(x, f.ProbeAddress) and not x.link].count(offers[1]) == 1
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("delay_s", [0, 0.1])
 @pytest.mark.parametrize("kept", [[], [TINY[-1]]])
 def test_a_reload_renumbers_scopes_while_a_client_waits(delay_s: float, kept: list[Subnet]) -> None:

@@ -85,6 +85,7 @@ class Site(VirtualLan):
         return len(self.nodes[0].own_blocks(self.now))
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("is_subnet", [False, True])
 @pytest.mark.parametrize("servers", [1, 2])
 def test_200_clients_at_once_are_bound_after_little_more_than_one_probe(servers, is_subnet):
@@ -169,6 +170,7 @@ def test_after_a_burst_a_node_releases_spare_blocks_and_reduces_probing():
     assert len(site.probes) <= 10 * MIN_STOCK
 
 
+@pytest.mark.slow
 def test_a_mesh_node_claims_few_extra_blocks_and_keeps_the_inquiry_interval():
     site = Site(3, is_mesh=True)
     site.serve(200, 200, 3)
@@ -183,6 +185,7 @@ def test_a_burst_leaves_most_of_a_small_range_unclaimed(is_subnet):
     assert site.blocks() <= 3
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("survivor", [0, 1])
 def test_after_a_burst_either_partner_has_a_fair_share_of_a_small_range(survivor):
     site = Site(2, prefix_len=24)

@@ -38,6 +38,7 @@ def test_a_host_whose_reservation_is_removed_gets_an_address_of_the_range(server
     assert lan.held[1] in LOW
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("field", ["o50", "ciaddr"])
 def test_a_server_that_returns_with_the_old_range_leaves_the_new_leases_to_its_partner(field):
     lan = WatchedLan(2, policy=Policy(ranges=(LOW,)))
@@ -78,6 +79,7 @@ def test_a_member_moves_to_a_class_range_of_which_no_block_is_claimed(servers, i
     assert lan.join(1, wish=held, giaddr=relay) in phones.ranges[0]
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("after_s", [0, 0.3, 1, 2, 3])
 @pytest.mark.parametrize("at", [0, 1])
 def test_a_member_gets_no_ordinary_address_while_the_partners_divide_a_new_class_range(after_s, at):

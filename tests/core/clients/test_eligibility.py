@@ -97,6 +97,7 @@ def test_a_lease_stored_under_the_hardware_address_learns_the_identifier_and_kee
     assert lan.join(1, giaddr=RELAY, o61=b"\0guest") not in (0, held)
 
 
+@pytest.mark.first_case_quick
 @alone_and_paired
 def test_clients_without_a_hardware_address_are_not_one_device(servers):
     lan = WatchedLan(servers, policy=BEHIND_RELAY)

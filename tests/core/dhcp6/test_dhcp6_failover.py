@@ -50,6 +50,7 @@ def test_clients_keep_everything_through_the_death_of_either_server(has_ipv4, se
     assert_disjoint(held)
 
 
+@pytest.mark.slow
 def test_a_server_keeps_its_duid_and_an_empty_disk_is_refilled():
     lan = Lan6()
     held = booted(lan, 8)
@@ -62,6 +63,7 @@ def test_a_server_keeps_its_duid_and_an_empty_disk_is_refilled():
     assert {client: client.renew() for client in held} == held
 
 
+@pytest.mark.slow
 def test_the_halves_of_a_split_lan_grant_nothing_twice():
     lan = Lan6()
     lan.partition()
@@ -109,6 +111,7 @@ def test_only_one_server_commits_rapidly():
     assert sum(arguments[0] == "lease6" for _, arguments in lan.hooks) == 2 * len(held)
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("lease_s", [300, LEASE_S])
 @pytest.mark.parametrize("at", [0, 1])
 def test_both_partners_know_the_next_hop_of_a_prefix_whoever_allocates_it(at, lease_s):
@@ -125,6 +128,7 @@ def test_both_partners_know_the_next_hop_of_a_prefix_whoever_allocates_it(at, le
         assert ([binding.text], binding.next_hop, binding.mac) == (held, address("fe80::1:1"), mac(1))
 
 
+@pytest.mark.slow
 def test_relayed_clients_outlive_a_restart_and_a_death():
     far = Subnet6(prefix("2001:db8:2::/64"), prefix_pools=(PrefixPool(prefix("2001:db8:2000::/48"), 56),))
     lan, relays = Lan6(policy=Policy(subnets6=(far,))), [Relay(0, address("2001:db8:2::1"), address("fe80::9"), {})]
@@ -146,6 +150,7 @@ class Mesh6(Lan6):
         return super().client_link6(0)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("has_ipv4", [True, False])
 def test_a_roaming_client_keeps_everything(has_ipv4):
     lan = Mesh6(7, has_ipv4=has_ipv4)
@@ -168,6 +173,7 @@ EDITS = {
 }
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("edit", EDITS)
 @pytest.mark.parametrize("first", [0, 1])
 def test_an_edit_replaces_what_it_outdates_in_one_exchange(edit, first):
@@ -266,6 +272,7 @@ def test_prefixes_of_a_new_length_overlap_no_running_delegation(old, new, first)
     assert_disjoint(clients)
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("before", [(SUBNET,), ()])
 @pytest.mark.parametrize("first", [0, 1])
 def test_a_partner_stores_the_leases_of_a_pool_that_it_lacks(before, first):
@@ -340,6 +347,7 @@ def test_ipv6_comes_and_goes_without_disturbing_ipv4():
     assert client.rebind() == held
 
 
+@pytest.mark.slow
 def test_a_partner_of_release_0_3_keeps_replicating_ipv4(tmp_path):
     releases.extract("0.3.0", tmp_path)
     lan = Lan6(1)
@@ -370,6 +378,7 @@ def test_an_added_pool_takes_nothing_from_the_clients_of_another():
     assert {client: client.renew() for client in held} == held
 
 
+@pytest.mark.slow
 def test_no_prefix_of_a_new_length_lies_in_one_that_is_still_held():
     """The slots of the /56s have low halves that the addresses of the second subnet have too."""
     other = Subnet6(prefix("2001:db8:a:9::/64"))

@@ -27,6 +27,7 @@ def preferred(client):
     return [network for network, preferred_s, _ in lifetimes(client) if preferred_s]
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("servers", [1, 2])
 def test_clients_move_to_a_new_prefix_and_the_old_one_runs_out(servers):
     lan = FollowingLan(servers, reservations=(PRINTER,))
@@ -96,6 +97,7 @@ def test_an_old_address_is_deprecated_although_its_client_no_longer_names_it(ser
     ]
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("dead", [0, 1])
 def test_an_address_that_has_run_out_does_not_come_back_with_the_partner(dead):
     lan = FollowingLan(2, reservations=(PRINTER,))

@@ -103,6 +103,7 @@ def test_both_sides_of_a_partition_delegate_their_own_half_of_a_new_pool(site, e
     assert [each for router in routers for each in router.rebind()] == held
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("dead", [0, 1])
 def test_the_half_of_a_server_that_is_down_waits_for_what_it_delegated_unheard(dead):
     lan = lan_with(2, WHOLE)
@@ -178,6 +179,7 @@ def test_a_replacement_that_is_left_alone_takes_nothing_of_its_predecessors_half
     assert len(distinct(routers + fill(lan, 2) + unheard)) >= len(unheard) > 0
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("site", [2, 3, 7])
 @pytest.mark.interpreted
 def test_a_pool_that_falls_to_a_dead_partner_of_an_older_release_waits_for_the_takeover(site, monkeypatch):
@@ -194,6 +196,7 @@ def test_a_pool_that_falls_to_a_dead_partner_of_an_older_release_waits_for_the_t
     assert router.boot()[0].startswith(f"2001:db8:{site}:")
 
 
+@pytest.mark.slow
 def test_the_blocks_of_former_prefixes_are_given_up():
     lan = FollowingLan(2, followed6=(replace(FOLLOWED, prefix_pools=(WHOLE,), profile=Profile(lease_time_s=120)),))
     router = lan.client()
@@ -258,6 +261,7 @@ def sites(held):
     return [int(each.split(":")[2]) for each in held]
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize(("old", "new"), [(2, 3), (3, 2)])
 def test_a_new_prefix_is_delegated_first_although_the_former_was_never_deprecated(old, new):
     lan = lan_with(2, WHOLE)

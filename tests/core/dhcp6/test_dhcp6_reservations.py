@@ -34,6 +34,7 @@ def test_a_repeated_renew_does_not_undo_the_move_to_a_reserved_address():
     assert [valid(client.send(c.RENEW), NA) for _ in range(2)] == [[ADDRESS]] * 2
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("edited", [0, 1])
 def test_partners_with_different_ranges_do_not_both_commit(edited):
     """The second binding would end the first, which the client may use."""
@@ -46,6 +47,7 @@ def test_partners_with_different_ranges_do_not_both_commit(edited):
         assert sum(message.kind == c.REPLY for _, message in lan.answers6) <= 1
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("edited", [0, 1])
 def test_what_one_partner_extends_is_not_released_by_the_other(edited):
     """Both answer a Rebind, and the client may act on either Reply."""
@@ -61,6 +63,7 @@ def test_what_one_partner_extends_is_not_released_by_the_other(edited):
         assert lan.storing(slot_of(address(before), 128)) == [0, 1]
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("seed", range(4))
 def test_servers_that_claim_its_block_together_all_offer_a_reserved_address(seed):
     hosts = [Reservation((mac(n),), address6=address(ADDRESS) + n) for n in (1, 2)]

@@ -1,5 +1,7 @@
 """Servers that replace another one answer to its DUID, also as a pair."""
 
+import pytest
+
 from ddhcp.dhcp6 import constants as c
 from support.dhcp6 import Lan6
 
@@ -15,6 +17,7 @@ def test_a_single_server_uses_the_duid():
     assert not client.renew()
 
 
+@pytest.mark.slow
 def test_partners_advertise_their_own_duids_and_either_renews_for_the_former_server():
     lan = Lan6(server_duid=FORMER)
     held = {client: client.boot() for client in [lan.client() for _ in range(8)]}

@@ -136,6 +136,7 @@ def test_a_replacement_withholds_a_removed_reservation_in_a_block_that_it_has_cl
     assert lan.duplicates == []
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("returns", [False, True])
 def test_the_host_of_a_removed_reservation_keeps_its_unheard_lease(returns):
     lan, hosts = after_unheard_leases_of_hosts(0)
@@ -148,6 +149,7 @@ def test_the_host_of_a_removed_reservation_keeps_its_unheard_lease(returns):
     assert lan.logged("addresses-contested") == set()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("survivor", [0, 1])
 def test_a_reservation_that_is_removed_before_the_failure_is_noticed_waits_too(survivor):
     lan = lan_with_leases()
@@ -164,6 +166,7 @@ def test_a_reservation_that_is_removed_before_the_failure_is_noticed_waits_too(s
     assert lan.duplicates == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("servers", [2, 3])
 def test_a_reservation_that_is_removed_while_all_servers_run_is_free_at_once(servers):
     lan = lan_with_leases(servers)
@@ -222,6 +225,7 @@ def after_leases_beyond_a_cut(survivor):
     return lan, lost
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("survivor", [0, 1, 2])
 def test_a_server_that_was_cut_off_from_both_partners_waits_a_lease_time_for_their_shares(survivor):
     lan, lost = after_leases_beyond_a_cut(survivor)
@@ -250,6 +254,7 @@ def beside_a_replacement(steps):
     return lan
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize(
     "history",
     [
@@ -284,6 +289,7 @@ def test_a_raise_counts_if_the_lost_servers_had_it_first():
     assert last_wait_s(lan, 0) > 2.9 * LEASE_S
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize(("later_s", "wait_s"), [(0, LEASE_S), (LEASE_S / 2, LEASE_S / 2), (LEASE_S, 900)])
 def test_a_lowered_lease_time_counts_as_the_longer_leases_run_out(later_s, wait_s):
     lan = lan_with_leases(3, replicas=2)
@@ -292,6 +298,7 @@ def test_a_lowered_lease_time_counts_as_the_longer_leases_run_out(later_s, wait_
     assert last_wait_s(after_two_losses(lan), 0) == pytest.approx(wait_s, abs=200)
 
 
+@pytest.mark.slow
 def test_a_lowered_lease_time_does_not_count_for_servers_that_have_missed_it():
     lan = lan_with_leases(3, replicas=2)
     lan.set_lease_time(900, servers=[0])
@@ -326,6 +333,7 @@ def test_a_replacement_allows_for_a_lease_time_that_was_lowered_before_it_joined
     assert lan.duplicates == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("restarted", [0, 1])
 def test_a_new_server_does_not_take_a_block_that_fell_empty_during_its_claim_for_a_lost_one(restarted):
     lan = VirtualLan(pool=Pool(0x0A000080, 25, 8))
@@ -351,6 +359,7 @@ def with_class(clients, seconds):
     return Policy(classes=(ClientClass("long", mac_prefixes=tuple(map(mac, clients)), profile=profile),))
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("survivor", [0, 1])
 @pytest.mark.parametrize("policy", [Policy(), with_class([800], 10 * LEASE_S)], ids=["plain", "with-a-class"])
 def test_an_ended_lease_waits_for_a_lease_time_that_was_raised_and_is_lowered_after_the_failure(survivor, policy):
@@ -367,6 +376,7 @@ def test_an_ended_lease_waits_for_a_lease_time_that_was_raised_and_is_lowered_af
     assert lan.duplicates == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("survivor", [0, 1])
 @pytest.mark.parametrize("steps", ["lower remove down", "lower down wait remove", "down lower wait remove restart"])
 def test_a_removed_reservation_waits_for_a_lease_time_that_is_lowered_after_the_failure(survivor, steps):
@@ -392,6 +402,7 @@ def test_a_removed_reservation_waits_for_a_lease_time_that_is_lowered_after_the_
     assert set(hosts.values()) <= {lan.held[client] for client in lan.arrive(RANGE_SIZE)}
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("survivor", [0, 1])
 def test_a_class_lengthens_a_running_lease_only_in_contact_with_the_partner(survivor):
     lan = lan_with_leases(lease_time_s=900)
@@ -408,6 +419,7 @@ def test_a_class_lengthens_a_running_lease_only_in_contact_with_the_partner(surv
     assert lan.duplicates == []
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("survivor", [0, 1])
 def test_a_silent_partner_keeps_its_share_for_a_lease_time_that_is_lowered_after_its_failure(survivor):
     lan = after_unheard_leases(survivor)
@@ -417,6 +429,7 @@ def test_a_silent_partner_keeps_its_share_for_a_lease_time_that_is_lowered_after
     assert lan.duplicates == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("lost", [0, 1])
 def test_a_server_with_a_new_disk_waits_for_a_lease_time_that_is_lowered_after_its_return(lost):
     lan = lan_with_leases(lease_time_s=900)
@@ -432,6 +445,7 @@ def test_a_server_with_a_new_disk_waits_for_a_lease_time_that_is_lowered_after_i
     assert lan.duplicates == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("lost", [0, 1])
 def test_a_server_with_a_new_disk_waits_for_a_lease_time_that_was_lowered_in_its_absence(lost):
     lan = lan_with_leases()
@@ -447,6 +461,7 @@ def test_a_server_with_a_new_disk_waits_for_a_lease_time_that_was_lowered_in_its
     assert lan.duplicates == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("seed", "lost"), [(1, 0), (3, 1)])
 def test_a_server_announces_no_wait_for_a_block_in_which_it_has_no_free_address(seed, lost):
     lan = VirtualLan(pool=Pool(0x0A000080, 25, 8), seed=seed, lease_time_s=120, lead_time_s=60, heartbeat_s=5)

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+import pytest
+
 from ddhcp.core import events as e
 from ddhcp.core.config import NEVER
 from ddhcp.core.policy import Policy, Reservation
@@ -19,6 +21,7 @@ def pair():
     return WatchedLan(pool=POOL, lease_time_s=LONG_S, peer_down_after_s=NEVER, heartbeat_s=20)
 
 
+@pytest.mark.slow
 def test_fenced_a_resumed_replica_that_hears_the_claim_but_cannot_compare_honours_no_old_reservation():
     swarm = claimed(2, CONFIG)
     address = lease(swarm, 1) ^ 1
@@ -75,6 +78,7 @@ def test_left_to_partner_a_server_that_cannot_commit_renews_only_while_its_partn
     assert 0 not in lan.renew_by_unicast(clients, at=0)
 
 
+@pytest.mark.slow
 def test_unclaimed_a_replica_allocates_nothing_under_a_claim_that_expired_while_it_was_suspended():
     swarm = claimed(3, CONFIG)
     serve(swarm, range(0, 12, 3))
@@ -89,6 +93,7 @@ def test_unclaimed_a_replica_allocates_nothing_under_a_claim_that_expired_while_
     assert not swarm.duplicates
 
 
+@pytest.mark.slow
 def test_recovering_a_server_that_lost_its_disk_waits_for_the_leases_that_only_it_had():
     lan = pair()
     lan.arrive(2)

@@ -23,6 +23,7 @@ class ProbedLan(VirtualLan):
             super()._perform(number, effect)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("is_holder", "storing"), [(True, [0, 1]), (False, [])])
 def test_a_lease_outlasts_a_conflict_only_if_its_own_client_answered(is_holder, storing):
     lan = ProbedLan()
@@ -37,6 +38,7 @@ def test_a_lease_outlasts_a_conflict_only_if_its_own_client_answered(is_holder, 
     assert lan.storing(lan.held[client]) == storing
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("record", ["leased", "expired", "released"])
 def test_a_server_that_returns_alone_probes_the_address_of_its_former_client(record):
     lan = ProbedLan()

@@ -60,6 +60,7 @@ def test_a_server_with_another_range_learns_at_once_that_its_client_has_moved_to
     assert lan.kinds(c.REQUEST, client, o50=address) == {c.ACK}
 
 
+@pytest.mark.slow
 def test_the_share_of_one_of_four_partners_is_usable_a_lead_time_after_it_is_declared_down():
     lan = WatchedLan(4, pool=replace(POOL, block_size=2), spare_leases=1)
     lan.kill(3)

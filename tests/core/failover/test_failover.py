@@ -49,6 +49,7 @@ def test_a_death_is_noticed_within_15_seconds(lease_s):
     assert health(lan, 1) == (10, ["unreachable"])
 
 
+@pytest.mark.first_case_quick
 @either
 @pytest.mark.parametrize(
     ("lease_s", "heartbeat_s"), [(20, 5), (LEASE_S, 60), pytest.param(7 * 86400, 6000, marks=pytest.mark.slow)]
@@ -74,6 +75,7 @@ def test_the_survivor_serves_after_its_own_restart(a, b, has_carrier):
     assert lan.keep_renewing(clients, DOWN_S) == {LEASE_S}
 
 
+@pytest.mark.slow
 @either
 def test_the_survivor_serves_without_carrier_on_the_sync_cable(a, b):
     lan, clients = pair(5)
@@ -83,6 +85,7 @@ def test_the_survivor_serves_without_carrier_on_the_sync_cable(a, b):
     assert len(lan.arrive(ALL)) == RANGE_SIZE - 5
 
 
+@pytest.mark.first_case_quick
 @either
 @pytest.mark.parametrize("count", [0, 56, 110])
 def test_after_a_clean_restart_a_survivor_has_all_leases_and_its_share(a, b, count):
@@ -111,6 +114,7 @@ def test_leases_from_a_partition_are_short_until_they_are_replicated(a, b):
     assert lan.renew(clients) == {LEASE_S}
 
 
+@pytest.mark.first_case_quick
 @either
 @pytest.mark.parametrize("is_empty", [True, False], ids=["empty", "snapshot"])
 def test_a_lost_disk_is_refilled_and_survives_the_peers_death(a, b, is_empty):
@@ -151,6 +155,7 @@ def test_what_only_a_lost_disk_knew_is_waited_out(a, b, is_empty):
     assert len(lan.arrive(ALL)) == RANGE_SIZE
 
 
+@pytest.mark.slow
 @either
 def test_peer_down_yields_free_addresses_after_the_lead_time_and_expired_ones_after_a_lease(a, b):
     lan, clients = pair(10, peer_down_after_s=NEVER)
@@ -174,6 +179,7 @@ def test_peer_down_yields_free_addresses_after_the_lead_time_and_expired_ones_af
     assert not lan.duplicates
 
 
+@pytest.mark.slow
 @either
 def test_a_server_that_was_declared_down_returns_with_its_old_disk(a, b):
     lan, _ = pair(20)
@@ -200,6 +206,7 @@ def test_a_long_partition_gives_no_duplicate(splits_lan):
     assert not lan.duplicates
 
 
+@pytest.mark.slow
 def test_after_a_wrong_declaration_one_client_keeps_each_address():
     lan, _ = pair(1)
     lan.expects_duplicates = True
@@ -279,6 +286,7 @@ def test_a_server_with_another_address_takes_the_place_of_the_old_one(keeps_disk
     assert not lan.duplicates
 
 
+@pytest.mark.slow
 def test_the_last_of_three_servers_renews_everything():
     lan, clients = pair(20, servers=3)
     lan.kill(0)
@@ -296,6 +304,7 @@ def test_a_range_within_one_block_is_shared(a, b):
     assert len(lan.arrive(ALL)) == 7
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize(("servers", "replicas"), [(3, 1), (5, 2)])
 def test_partners_that_store_different_blocks_stop_passing_addresses(servers, replicas):
     lan = VirtualLan(servers, replicas=replicas)
@@ -318,6 +327,7 @@ def replaced_pair():
     return lan, clients
 
 
+@pytest.mark.slow
 @either
 def test_an_earlier_failure_does_not_prolong_the_next_takeover(a, b):
     lan, clients = replaced_pair()
@@ -331,6 +341,7 @@ def test_an_earlier_failure_does_not_prolong_the_next_takeover(a, b):
     assert (lan.renew(clients), lan.duplicates) == ({LEASE_S}, [])
 
 
+@pytest.mark.slow
 def test_an_earlier_failure_does_not_prolong_the_recovery_of_a_lost_disk():
     lan, clients = replaced_pair()
     lan.restart(1, Disk())
@@ -339,6 +350,7 @@ def test_an_earlier_failure_does_not_prolong_the_recovery_of_a_lost_disk():
     assert not lan.duplicates
 
 
+@pytest.mark.slow
 def test_leases_that_two_lost_servers_shared_are_waited_out():
     lan, _ = pair(60, servers=3)
     lan.cut = lambda sender, receiver: 2 in (sender, receiver)
@@ -385,6 +397,7 @@ def test_a_client_that_reboots_behind_a_broken_sync_cable_gets_its_servers_offer
     assert lan.held == before
 
 
+@pytest.mark.first_case_quick
 @either
 def test_a_server_that_cannot_commit_takes_no_claim_over(a, b):
     lan, clients = pair(60)
@@ -398,6 +411,7 @@ def test_a_server_that_cannot_commit_takes_no_claim_over(a, b):
     assert claimed <= lan.nodes[b].own_blocks(lan.now)
 
 
+@pytest.mark.slow
 @either
 def test_a_server_that_was_paused_beyond_its_claims_allocates_nothing_that_was_taken_over(a, b):
     lan, clients = pair(4)
@@ -410,6 +424,7 @@ def test_a_server_that_was_paused_beyond_its_claims_allocates_nothing_that_was_t
     assert 0 not in lan.renew(clients, at=a)
 
 
+@pytest.mark.first_case_quick
 @either
 def test_a_client_that_released_during_an_outage_can_return_afterwards(a, b):
     lan, clients = pair(6)
@@ -431,6 +446,7 @@ def test_a_dead_partner_is_not_shown_as_up_when_the_carrier_returns():
     assert health(lan, 1) == (10, ["unreachable"])
 
 
+@pytest.mark.first_case_quick
 @either
 def test_a_server_keeps_its_share_while_its_client_link_is_down(a, b):
     lan, _ = pair(80)
@@ -441,6 +457,7 @@ def test_a_server_keeps_its_share_while_its_client_link_is_down(a, b):
     assert len(lan.arrive(ALL)) >= (RANGE_SIZE - 80) // 3
 
 
+@pytest.mark.slow
 @either
 def test_the_partner_of_a_server_without_client_link_can_lease_the_whole_range(a, b):
     lan, _ = pair(80)
@@ -452,6 +469,7 @@ def reserving(*hosts):
     return Policy(reservations=tuple(Reservation(address=x, hardware_addresses=(mac(client),)) for client, x in hosts))
 
 
+@pytest.mark.slow
 @either
 def test_a_reservation_is_served_in_a_block_that_the_dead_partner_never_replicated(a, b):
     hosts = {900 + block: 0x0A000090 + 32 * block for block in range(16)}
@@ -469,6 +487,7 @@ def test_a_reservation_is_served_in_a_block_that_the_dead_partner_never_replicat
     assert lan.held == hosts
 
 
+@pytest.mark.first_case_quick
 @either
 @pytest.mark.parametrize("dynamic", [10, 200], ids=["addresses to borrow", "full pool"])
 def test_a_reserved_host_that_boots_during_a_resynchronisation_is_offered_its_address(a, b, dynamic):
@@ -499,6 +518,7 @@ def test_a_long_lease_expires_although_a_restart_made_its_replicas_differ(server
     assert {disk.leases[lan.held[client]].state for disk in lan.disks} == {"expired"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("lender", [0, 1])
 def test_a_lent_address_stays_held_when_its_lender_sees_the_request_to_the_borrower(lender):
     """One of the two servers has the last free address."""
@@ -540,6 +560,7 @@ def test_the_survivor_serves_after_a_step_of_its_wall_clock(a, b):
     assert len(lan.arrive(30)) == 30
 
 
+@pytest.mark.slow
 @either
 def test_in_never_mode_a_returning_server_grants_no_expired_lease_before_it_has_compared(a, b):
     lan, (sleeper, *_) = pair(4, peer_down_after_s=NEVER)
@@ -553,6 +574,7 @@ def test_in_never_mode_a_returning_server_grants_no_expired_lease_before_it_has_
     assert lan.reboot([sleeper], a) == {0}
 
 
+@pytest.mark.slow
 def test_servers_that_reach_each_other_only_through_a_third_do_not_rejoin_in_a_loop():
     lan = VirtualLan(3, lease_time_s=300, heartbeat_s=5)
     clients = lan.arrive(6)
@@ -565,6 +587,7 @@ def test_servers_that_reach_each_other_only_through_a_third_do_not_rejoin_in_a_l
     assert not lan.duplicates
 
 
+@pytest.mark.slow
 @either
 def test_the_survivor_announces_blocks_that_were_claimed_for_reservations(a, b):
     hosts = {900 + block: 0x0A000090 + 32 * block for block in range(16)}
@@ -576,6 +599,7 @@ def test_the_survivor_announces_blocks_that_were_claimed_for_reservations(a, b):
     assert claimed <= lan.nodes[b].own_blocks(lan.now)
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("seed", range(4))
 def test_reserved_leases_are_replicated_although_messages_cross_the_claims_of_their_blocks(seed):
     hosts = {900 + block: 0x0A000090 + 32 * block for block in range(16)}
@@ -599,6 +623,7 @@ def test_restarts_do_not_keep_an_abandoned_lease_alive():
     assert lan.storing(lan.held[client]) == []
 
 
+@pytest.mark.slow
 def test_the_first_claim_of_a_block_that_is_stored_for_a_reservation_is_no_loss_to_its_replicas():
     hosts = {900 + block: 0x0A000090 + 32 * block for block in range(16)}
     lan = VirtualLan(3, pool=Pool(0x0A000000, 22, 32), policy=reserving(*hosts.items()))
@@ -626,6 +651,7 @@ def test_a_rebinding_client_that_names_its_dead_server_or_its_address_is_believe
     assert [(each.message.message_type, each.message.yiaddr) for each in lan.answers] == [(c.ACK, address)]
 
 
+@pytest.mark.slow
 def test_a_client_is_believed_if_its_server_died_while_the_survivor_was_joining_the_block():
     lan = VirtualLan(pool=Pool(0x0A000000, 24, 32))
 

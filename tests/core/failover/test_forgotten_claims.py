@@ -19,6 +19,7 @@ def lan_with_begun_claims(claimant, seed=0):
     return lan, hosts
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("lost", [0, 1])
 @pytest.mark.parametrize("seed", range(3))
 def test_a_claim_that_ends_beyond_a_cut_is_not_forgotten_with_the_disk(lost, seed):
@@ -34,6 +35,7 @@ def test_a_claim_that_ends_beyond_a_cut_is_not_forgotten_with_the_disk(lost, see
     assert lan.duplicates == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("lost", [0, 1])
 def test_a_consent_ends_with_the_wait_for_a_retired_server(lost):
     lan, hosts = lan_with_begun_claims(lost)
@@ -52,6 +54,7 @@ class LanThatLosesLedgers(VirtualLan):
             super()._carry(sender, receiver, data, is_multicast=is_multicast)
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("remembers_sequence", [True, False])
 @pytest.mark.parametrize("seed", range(2))
 def test_a_new_disk_consents_to_nothing_before_it_has_the_ledger(seed, remembers_sequence):

@@ -54,6 +54,7 @@ def owners(swarm: VirtualSwarm, addresses: list[int]) -> Counter[int]:
     )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("loss", [0.0, 0.2])
 def test_many_blocks_are_handed_over_and_spread(loss: float) -> None:
     swarm, held = with_leases(4, 100, seed=4)

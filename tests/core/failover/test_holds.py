@@ -59,6 +59,7 @@ def test_a_new_disk_does_not_end_the_hold_for_leases_that_were_granted_alone(sur
     assert len(lan.arrive(RANGE_SIZE)) == RANGE_SIZE
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("lost", [0, 1])
 def test_retiring_covers_a_server_that_has_run_unheard_since_its_clean_stop(lost):
     lan = pair(lease_time_s=900)
@@ -80,6 +81,7 @@ def long_leases_for(clients):
     return Policy(classes=(ClientClass("long", mac_prefixes=tuple(map(mac, clients)), profile=profile),))
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("survivor", [0, 1])
 @pytest.mark.parametrize("cure", ["reinstall", "peer-down"])
 def test_the_timer_of_a_subnet_frees_no_longer_lease_that_was_granted_alone(survivor, cure):
@@ -118,6 +120,7 @@ def test_merging_a_subnet_into_one_with_short_leases_does_not_shorten_the_hold(m
     assert_no_duplicate(lan)
 
 
+@pytest.mark.slow
 def test_end_wait_ends_that_hold():
     lan = after_service_alone(0)
     reinstall(lan, 1)
@@ -128,6 +131,7 @@ def test_end_wait_ends_that_hold():
     assert len(lan.arrive(RANGE_SIZE)) == RANGE_SIZE - 4
 
 
+@pytest.mark.slow
 def test_the_hold_ends_when_the_missing_leases_come_back():
     lan = after_service_alone(0)
     perform(lan, 0, "retire join")
@@ -137,6 +141,7 @@ def test_the_hold_ends_when_the_missing_leases_come_back():
     assert len(lan.arrive(RANGE_SIZE)) == RANGE_SIZE - 64
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize(
     "then",
     [lambda lan: lan.start(1), lambda lan: lan.stop(1), VirtualLan.join, lambda lan: reinstall(lan, 0)],
@@ -249,6 +254,7 @@ def test_hosts_get_the_addresses_that_a_partner_has_confirmed_a_second_before_it
     assert {host: lan.held[host] for host in hosts} == hosts
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("then", [lambda lan: lan.start(0), lambda lan: reinstall(lan, 1)], ids=["restart", "new-disk"])
 def test_a_reservation_that_the_lost_store_never_had_takes_no_address_from_its_clients(then):
     lan = after_unheard_leases(0)
@@ -259,6 +265,7 @@ def test_a_reservation_that_the_lost_store_never_had_takes_no_address_from_its_c
     assert lan.duplicates == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("survivor", [0, 1])
 def test_a_replacement_that_joins_without_retire_serves_as_many_visitors_as_the_survivor_alone(survivor):
     served = []
@@ -274,6 +281,7 @@ def test_a_replacement_that_joins_without_retire_serves_as_many_visitors_as_the_
     assert served[1] >= served[0] > 30
 
 
+@pytest.mark.slow
 def test_servers_that_have_both_handed_over_are_held_for_the_lead_time_only():
     lan = pair()
     for old in (0, 1):
@@ -310,6 +318,7 @@ def test_a_full_ledger_forgets_its_oldest_losses_and_comes_to_rest():
     assert len(lan.arrive(RANGE_SIZE)) == RANGE_SIZE - 4
 
 
+@pytest.mark.slow
 def test_the_terms_of_a_thousand_subnets_reach_the_partner_despite_loss():
     def subnets(first_s):
         networks = [Network(0x0A000000 + (number << 8), 24) for number in range(1000)]
@@ -331,6 +340,7 @@ def test_the_terms_of_a_thousand_subnets_reach_the_partner_despite_loss():
     assert max(x.ends_s for x in waits if "10.0.0.0/24" in x.subnets) == pytest.approx(1.02 * LEASE_S, abs=10)
 
 
+@pytest.mark.slow
 def test_a_damaged_ledger_is_refused_or_read_but_raises_nothing():
     lan = after_service_alone(0)
     reinstall(lan, 1)
@@ -344,6 +354,7 @@ def test_a_damaged_ledger_is_refused_or_read_but_raises_nothing():
         assert found is None or write_ledger(found, node.address, 0.0)
 
 
+@pytest.mark.slow
 def test_a_reinstall_after_a_handover_waits_only_the_lead_time_although_the_survivor_has_rebooted():
     lan = pair()
     lan.stop(1)
@@ -402,6 +413,7 @@ def test_retire_on_a_replacement_says_that_the_survivor_may_shorten_its_wait():
     assert "a shorter wait" in answer["takeover"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("then", [VirtualLan.join, lambda lan: reinstall(lan, 2)], ids=["join", "new-disk"])
 def test_a_server_without_the_leases_is_not_the_missing_second_copy(then):
     lan = pair(servers=3, replicas=2)

@@ -38,6 +38,7 @@ def known(lan, number):
     return len(lan.nodes[number].inspect.known_peers(lan.now))
 
 
+@pytest.mark.first_case_quick
 @setups
 @pytest.mark.parametrize("in_order", [False, True])
 def test_both_servers_return_with_new_addresses(a, keys, in_order):
@@ -52,6 +53,7 @@ def test_both_servers_return_with_new_addresses(a, keys, in_order):
     assert_healthy(lan, staying)
 
 
+@pytest.mark.first_case_quick
 @setups
 def test_the_servers_return_with_each_others_addresses(a, keys):
     lan = MovingLan(keys=keys, **SETTINGS)
@@ -64,6 +66,7 @@ def test_the_servers_return_with_each_others_addresses(a, keys):
     assert_healthy(lan, staying)
 
 
+@pytest.mark.first_case_quick
 @setups
 def test_a_datagram_that_leaves_after_a_change_of_address_is_no_new_peer(a, keys):
     lan = MovingLan(keys=keys, **SETTINGS)
@@ -81,6 +84,7 @@ def test_a_datagram_that_leaves_after_a_change_of_address_is_no_new_peer(a, keys
     assert_healthy(lan, staying)
 
 
+@pytest.mark.slow
 @setups
 def test_a_clone_starts_before_its_original(a, keys):
     lan = MovingLan(keys=keys, **SETTINGS)
@@ -95,6 +99,7 @@ def test_a_clone_starts_before_its_original(a, keys):
     assert_healthy(lan, staying)
 
 
+@pytest.mark.first_case_quick
 @setups
 def test_a_new_address_at_each_start_leaves_no_phantom(a, keys):
     lan = MovingLan(keys=keys, **SETTINGS)
@@ -122,6 +127,7 @@ def test_a_survivor_with_a_new_address_still_serves(a, keys):
     assert len(lan.arrive(15)) == 15
 
 
+@pytest.mark.first_case_quick
 @setups
 @pytest.mark.parametrize("is_first_address", [False, True])
 def test_an_address_moves_between_the_servers(a, keys, is_first_address):
@@ -138,6 +144,7 @@ def test_an_address_moves_between_the_servers(a, keys, is_first_address):
     assert_healthy(lan, staying)
 
 
+@pytest.mark.slow
 @setups
 def test_a_clone_beside_its_original_becomes_a_third_server(a, keys):
     lan = MovingLan(keys=keys, **SETTINGS)
@@ -151,6 +158,7 @@ def test_a_clone_beside_its_original_becomes_a_third_server(a, keys):
     assert_healthy(lan, staying)
 
 
+@pytest.mark.first_case_quick
 @setups
 def test_a_clone_of_the_survivor_replaces_its_dead_partner(a, keys):
     lan = MovingLan(keys=keys, **SETTINGS)
@@ -181,6 +189,7 @@ def test_a_clone_whose_port_forwards_late_becomes_the_partner(a, keys):
     assert lan.phases(0) == lan.phases(1) == ["interrupted", "normal"]
 
 
+@pytest.mark.slow
 def test_a_clone_does_not_inherit_an_earlier_outage_of_its_original():
     lan = MovingLan()
     lan.arrive(40)
@@ -195,6 +204,7 @@ def test_a_clone_does_not_inherit_an_earlier_outage_of_its_original():
     assert len(lan.arrive(RANGE_SIZE)) == RANGE_SIZE - 40
 
 
+@pytest.mark.slow
 @setups
 def test_a_server_is_retired_on_all_nodes_for_good(a, keys):
     lan = MovingLan(4, keys=keys, **SETTINGS)
@@ -214,6 +224,7 @@ def test_a_server_is_retired_on_all_nodes_for_good(a, keys):
     assert_healthy(lan, staying)
 
 
+@pytest.mark.first_case_quick
 @setups
 def test_a_retired_server_that_is_started_again_leases_nothing_twice(a, keys):
     lan = MovingLan(keys=keys, **SETTINGS)
@@ -230,6 +241,7 @@ def sites(names):
     return RoutedLan(names, keys=RING, policy=Policy(subnets=(RELAYED,)), **SETTINGS)
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("names", [[[1], [0]], [[1], []], [[], [0]], [[0, 1], [0, 1]], [[], [0], [0]]], ids=str)
 def test_naming_one_member_makes_all_routed_servers_partners(names):
     lan = sites(names)

@@ -28,6 +28,7 @@ def exhausted_swarm(without=()):
     return swarm, had
 
 
+@pytest.mark.slow
 def test_an_exhausted_pool_serves_new_clients_soon_after_leases_expire():
     swarm, before = exhausted_swarm()
     began_at, had = swarm.now, {}
@@ -37,6 +38,7 @@ def test_an_exhausted_pool_serves_new_clients_soon_after_leases_expire():
     assert swarm.duplicates == []
 
 
+@pytest.mark.slow
 def test_expired_leases_are_reclaimed_after_a_replica_was_declared_down():
     swarm, before = exhausted_swarm()
     swarm.feed(2, e.Stop())
@@ -67,6 +69,7 @@ def renewed_at_replica(without=()):
     return swarm, address
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("without", [(), (Safeguard.ENDED_LEASES,)], ids=["asked", "not asked"])
 def test_an_address_renewed_at_a_replica_is_not_reallocated(without):
     swarm, address = renewed_at_replica(without)
@@ -76,6 +79,7 @@ def test_an_address_renewed_at_a_replica_is_not_reallocated(without):
     assert (address in {again for _, again in swarm.duplicates}) is bool(without)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_reachable", [True, False])
 def test_an_expired_lease_is_not_reclaimed_while_a_replica_is_unreachable(is_reachable):
     swarm, _ = exhausted_swarm()
@@ -88,6 +92,7 @@ def test_an_expired_lease_is_not_reclaimed_while_a_replica_is_unreachable(is_rea
     assert {lease.state for lease in swarm.nodes[0].leases()} <= {"expired"}
 
 
+@pytest.mark.slow
 def test_all_replicas_keep_an_expired_binding_while_one_is_unreachable():
     """The unreachable replica may have renewed the lease, and any other may become the owner."""
     swarm, _ = exhausted_swarm()

@@ -74,6 +74,7 @@ def test_a_delayed_message_does_not_make_a_partner_forget_the_new_subnet(late):
             assert len(lan.nodes[1 - late].subnets.views(lan.now)[-1].servers) == 2
 
 
+@pytest.mark.slow
 def test_a_server_that_claims_for_its_partner_keeps_its_spare_addresses():
     """The shares of unclaimed blocks are uneven, and a client must not wait while one server makes up for that."""
     for bits in range(20, 24):

@@ -22,6 +22,7 @@ def test_a_replacement_does_not_lease_the_addresses_of_its_predecessor(survivor,
     assert lan.duplicates == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("survivor", [0, 1])
 def test_after_the_wait_a_replacement_uses_the_whole_range_or_its_share_alone(survivor):
     lan = after_unheard_leases(survivor)
@@ -37,6 +38,7 @@ def test_after_the_wait_a_replacement_uses_the_whole_range_or_its_share_alone(su
     assert lan.duplicates == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("survivor", [0, 1])
 def test_a_replacement_explains_the_same_waits_as_the_survivor(survivor):
     lan = after_unheard_leases(survivor)
@@ -62,6 +64,7 @@ def test_only_the_old_servers_share_is_shown_as_withheld(survivor):
     assert not withheld & leased
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("block_size", [8, 32])
 @pytest.mark.parametrize("survivor", [0, 1])
 def test_a_replacement_that_is_left_alone_renews_the_unknown_leases_of_its_predecessor(survivor, block_size):
@@ -75,6 +78,7 @@ def test_a_replacement_that_is_left_alone_renews_the_unknown_leases_of_its_prede
     assert lan.duplicates == []
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("survivor_is_down", [False, True])
 @pytest.mark.parametrize("survivor", [0, 1])
 def test_an_old_server_keeps_its_share_until_it_is_declared_down(survivor, survivor_is_down):
@@ -94,6 +98,7 @@ def test_an_old_server_keeps_its_share_until_it_is_declared_down(survivor, survi
     assert lan.duplicates == []
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("has_timer", [False, True])
 @pytest.mark.parametrize("survivor", [0, 1])
 def test_a_replacement_that_outlives_both_old_servers_gets_the_whole_range(survivor, has_timer):
@@ -110,6 +115,7 @@ def test_a_replacement_that_outlives_both_old_servers_gets_the_whole_range(survi
     assert len(lan.arrive(RANGE_SIZE)) == RANGE_SIZE
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("survivor", [0, 1])
 def test_a_replacement_asks_the_survivor_which_hears_that_the_old_server_runs_again(survivor):
     lan, old = after_unheard_leases(survivor), 1 - survivor
@@ -150,6 +156,7 @@ def test_a_replacement_waits_as_long_as_a_survivor_that_has_missed_leases(surviv
     assert lan.duplicates == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("survivor", [0, 1])
 @pytest.mark.parametrize("steps", ["retire join", "join retire"])
 def test_a_replacement_does_not_vouch_for_a_survivor_whose_power_was_cut(survivor, steps):
@@ -209,6 +216,7 @@ def test_a_reservation_takes_no_address_from_a_client_of_the_predecessor(survivo
     assert lan.duplicates == []
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("survivor", [0, 1])
 @pytest.mark.parametrize("wait_s", [0, 700])
 def test_hosts_that_the_predecessor_knew_get_their_addresses_after_a_replacement(survivor, wait_s):
@@ -279,6 +287,7 @@ def test_the_status_and_explain_agree_on_the_last_wait_of_every_server(past, sur
     assert last[-1] == pytest.approx(last[0], abs=300)
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("survivor", [0, 1])
 @pytest.mark.parametrize("steps", ["retire", "retire join kill"])
 def test_the_status_names_a_subnet_in_which_no_block_is_claimed_yet(survivor, steps):
@@ -347,6 +356,7 @@ def after_service_alone_in_the_office(survivor):
     return lan
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("survivor", [0, 1])
 def test_a_claim_does_not_succeed_because_the_survivor_stops_instead_of_consenting(survivor):
     lan = after_service_alone_in_the_office(survivor)
@@ -378,6 +388,7 @@ def test_the_end_of_the_short_leases_frees_nothing_in_a_subnet_that_only_the_old
     assert lan.duplicates == []
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("survivor", [0, 1])
 def test_a_replacement_gives_the_survivors_reason_for_a_wait(survivor):
     lan = after_service_alone(survivor)
@@ -389,6 +400,7 @@ def test_a_replacement_gives_the_survivors_reason_for_a_wait(survivor):
     assert [lan.nodes[server].inspect.redundancy(lan.now).waits for server in lan.running()] == [(), ()]
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize(("steps", "is_listed"), [("join old-down", True), ("join retire", False)])
 def test_a_replacement_lists_its_predecessor_until_that_is_retired(steps, is_listed):
     lan = after_unheard_leases(0)

@@ -115,6 +115,7 @@ def test_a_renewal_beyond_a_cut_is_no_longer_than_the_lease_that_the_partner_has
     assert not lan.duplicates
 
 
+@pytest.mark.first_case_quick
 def test_a_lease_time_that_both_have_raised_applies_after_a_crash(lan, a):
     staying = lan.arrive(10)
     for number in (0, 1):
@@ -124,6 +125,7 @@ def test_a_lease_time_that_both_have_raised_applies_after_a_crash(lan, a):
     assert lan.renew(staying) == {5 * LONG_S}
 
 
+@pytest.mark.first_case_quick
 def test_a_lease_time_lowered_by_option_51_shortens_no_wait(lan, a):
     lan.feed(1 - a, e.SetOption(c.OPT_LEASE_TIME, (LEAD_S // 2).to_bytes(4, "big")))
     staying = lan.arrive(10, at=1 - a)
@@ -146,6 +148,7 @@ def test_a_new_reservation_in_a_range_gets_no_lease_time_that_the_stopped_partne
     assert (lan.boot(900), lan.held[900]) == (LONG_S, address)
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("ending", ["return", "retire"])
 def test_a_longer_lease_time_applies_once_the_partner_is_back_or_retired(lan, a, ending):
     staying = lan.arrive(10)
@@ -160,6 +163,7 @@ def test_a_longer_lease_time_applies_once_the_partner_is_back_or_retired(lan, a,
     assert lan.renew(staying) == {5 * LONG_S}
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("off_s", [1, 2 * LEAD_S])
 def test_both_stop_at_once_and_return_without_their_sync_link(lan, a, off_s):
     staying = lan.arrive(10)
@@ -199,6 +203,7 @@ def test_a_server_that_hears_an_interrupted_partner_does_not_wait(lan, a):
     assert (waits(lan, a), len(lan.arrive(5, at=a))) == (0, 5)
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("had_clients", [False, True])
 def test_two_that_have_declared_each_other_down_meet_on_the_client_link(lan, a, had_clients):
     staying = lan.arrive(6)
@@ -232,6 +237,7 @@ def test_the_partner_dies_during_maintenance_and_is_declared_down(lan, a):
     assert fills_the_range(lan, 0)
 
 
+@pytest.mark.first_case_quick
 def test_a_server_that_stops_just_after_its_partner_has_died_keeps_its_free_addresses(lan, a):
     lan.arrive(6)
     notice(lan)
@@ -242,6 +248,7 @@ def test_a_server_that_stops_just_after_its_partner_has_died_keeps_its_free_addr
     assert lan.nodes[a].inspect.totals().leases_free >= free > KEPT
 
 
+@pytest.mark.first_case_quick
 def test_hosts_that_are_reserved_while_the_partner_is_stopped_get_their_addresses(lan, a):
     lan.arrive(6)
     lan.stop(a)
@@ -282,6 +289,7 @@ def test_a_reservation_that_ends_while_the_partner_is_stopped_is_leased_once(lan
     assert {client: lan.boot(client, at=a) and lan.held[client] for client in hosts} == hosts
 
 
+@pytest.mark.first_case_quick
 def test_a_server_that_stops_while_it_is_invited_to_a_block_does_not_wait_afterwards(lan, a):
     lan.stop(a)
     lan.start(a)
@@ -292,6 +300,7 @@ def test_a_server_that_stops_while_it_is_invited_to_a_block_does_not_wait_afterw
     assert (waits(lan, a), lan.phases(1 - a)) == (0, ["normal"])
 
 
+@pytest.mark.first_case_quick
 def test_an_ended_reservation_is_free_once_the_partner_knows(lan, a):
     lan.edit(Policy(reservations=(Reservation((mac(1000),), address=POOL.prefix + 20),)))
     lan.stop(a)
@@ -325,6 +334,7 @@ def test_visitors_drain_nothing_beside_one_of_three_that_is_stopped(lan, a):
         lan.run_for(1.03 * LONG_S)
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("servers", [3])
 def test_two_of_three_restart_in_turn_while_the_third_is_stopped(lan, a):
     lan.stop(2)
@@ -335,6 +345,7 @@ def test_two_of_three_restart_in_turn_while_the_third_is_stopped(lan, a):
     assert len(lan.arrive(SIZE)) >= SIZE - KEPT
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("servers", [3])
 def test_one_of_three_that_was_declared_down_allocates_again_while_the_third_is_stopped(lan, a):
     lan.stop(2)
@@ -345,6 +356,7 @@ def test_one_of_three_that_was_declared_down_allocates_again_while_the_third_is_
     assert len(lan.arrive(SIZE)) >= SIZE - KEPT
 
 
+@pytest.mark.first_case_quick
 def test_a_server_that_missed_an_edit_and_hears_its_partner_refuses_none_of_its_leases(lan, a):
     lan.edit(Policy(ranges=(AddressRange(POOL.prefix + 1, POOL.prefix + 20),)))
     lan.stop(a)
@@ -355,6 +367,7 @@ def test_a_server_that_missed_an_edit_and_hears_its_partner_refuses_none_of_its_
     assert {kind for client in clients for kind in lan.kinds(c.REQUEST, client, o50=lan.held[client])} == {c.ACK}
 
 
+@pytest.mark.first_case_quick
 def test_a_server_that_cannot_tell_how_long_it_was_off_waits_for_its_partner(lan, a):
     staying = lan.arrive(6)
     lan.stopped.update((0, 1))

@@ -53,6 +53,7 @@ def test_beside_a_stopped_partner_visitors_drain_nothing(lan, a, lease_s):
     assert lan.arrive(1, at=a)
 
 
+@pytest.mark.first_case_quick
 @every_setup
 @pytest.mark.parametrize("is_first", [True, False])
 def test_after_both_were_stopped_either_serves_alone(lan, a, lease_s, is_first):
@@ -69,6 +70,7 @@ def test_after_both_were_stopped_either_serves_alone(lan, a, lease_s, is_first):
     assert fills_the_range(lan, 10)
 
 
+@pytest.mark.first_case_quick
 @every_setup
 def test_a_stopped_server_returns_after_its_partner_has_died(lan, a, lease_s):
     early = lan.arrive(6)
@@ -85,6 +87,7 @@ def test_a_stopped_server_returns_after_its_partner_has_died(lan, a, lease_s):
     assert lan.renew(early + later, at=1 - a) == {lease_s}
 
 
+@pytest.mark.first_case_quick
 @every_setup
 def test_the_survivor_remembers_the_stop_after_a_crash(lan, a, lease_s):
     lan.arrive(4)
@@ -96,6 +99,7 @@ def test_the_survivor_remembers_the_stop_after_a_crash(lan, a, lease_s):
     assert len(lan.arrive(SIZE)) >= SIZE - 4 - KEPT
 
 
+@pytest.mark.first_case_quick
 @every_setup
 @pytest.mark.parametrize("is_empty", [False, True])
 def test_a_stopped_server_returns_with_another_disk(lan, a, is_empty):
@@ -109,6 +113,7 @@ def test_a_stopped_server_returns_with_another_disk(lan, a, is_empty):
     assert len(lan.arrive(15)) == 15
 
 
+@pytest.mark.first_case_quick
 @every_setup
 def test_a_server_is_stopped_while_its_partner_cannot_commit(lan, a, lease_s):
     staying = lan.arrive(6)
@@ -173,6 +178,7 @@ def test_a_server_that_was_declared_down_boots_first_after_a_power_cut(lan, a, l
     assert (lan.phases(0), lan.phases(1)) == (["normal"], ["normal"])
 
 
+@pytest.mark.first_case_quick
 @every_setup
 def test_a_server_that_returns_alone_renews_at_once_and_allocates_within_two_minutes(lan, a, lease_s):
     staying = lan.arrive(6)
@@ -200,6 +206,7 @@ def test_a_power_cut_of_both_costs_no_wait_once_both_are_back(lan, a, lease_s):
     assert fills_the_range(lan, 6)
 
 
+@pytest.mark.first_case_quick
 @every_setup
 def test_a_restart_does_not_end_the_wait_for_the_partner(lan, a):
     take_over(lan, a, 1 - a)
@@ -263,6 +270,7 @@ def test_a_server_that_cannot_commit_renews_when_its_partner_dies(lan, a):
     assert 0 not in lan.renew(staying)
 
 
+@pytest.mark.first_case_quick
 @every_setup
 def test_both_disks_fill_and_leases_are_still_renewed(lan, a):
     staying = lan.arrive(6)
@@ -293,6 +301,7 @@ def test_the_repair_of_a_long_partition_causes_no_wait(lan, a, lease_s):
     assert fills_the_range(lan, 15)
 
 
+@pytest.mark.first_case_quick
 @every_setup
 def test_clients_of_a_partition_keep_their_addresses_when_their_server_dies(lan, a):
     lan.arrive(4)
@@ -308,6 +317,7 @@ def test_clients_of_a_partition_keep_their_addresses_when_their_server_dies(lan,
     assert 0 not in lan.renew(unknown, at=a)
 
 
+@pytest.mark.slow
 @never_setups
 def test_clients_that_cross_a_partition_cause_no_duplicate(lan, a, lease_s):
     lan.partition()
@@ -324,6 +334,7 @@ def test_clients_that_cross_a_partition_cause_no_duplicate(lan, a, lease_s):
 # --- restarts ---------------------------------------------------------------------------------------
 
 
+@pytest.mark.first_case_quick
 @auto_setups
 @pytest.mark.parametrize("crashes", [False, True])
 def test_restarts_of_the_survivor_do_not_reset_the_timer(lan, a, lease_s, crashes):
@@ -359,6 +370,7 @@ def test_quick_restarts_of_three_in_turn_are_no_data_loss(lan, a, gap_s):
     assert fills_the_range(lan, 6)
 
 
+@pytest.mark.first_case_quick
 @every_setup
 @pytest.mark.parametrize("partner_restarts", [False, True])
 def test_an_old_snapshot_is_noticed(lan, a, lease_s, partner_restarts):
@@ -375,6 +387,7 @@ def test_an_old_snapshot_is_noticed(lan, a, lease_s, partner_restarts):
     assert lan.renew(clients, at=a) == {lease_s}
 
 
+@pytest.mark.first_case_quick
 @every_setup
 @pytest.mark.parametrize("how", ["kill", "stop"])
 def test_a_lease_released_while_a_server_is_off_stays_released(lan, a, how):
@@ -391,6 +404,7 @@ def test_a_lease_released_while_a_server_is_off_stays_released(lan, a, how):
 # --- the operator -----------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 @every_setup
 @pytest.mark.parametrize("servers", [3])
 def test_peer_down_on_one_of_three_reaches_the_other(lan, a):
@@ -402,6 +416,7 @@ def test_peer_down_on_one_of_three_reaches_the_other(lan, a):
     assert len(lan.arrive(SIZE)) >= SIZE - 6
 
 
+@pytest.mark.first_case_quick
 @every_setup
 def test_end_wait_ends_the_wait_for_a_takeover(lan, a):
     lan.arrive(6)
@@ -424,6 +439,7 @@ def test_end_wait_ends_the_wait_for_a_partner(lan, a):
     assert len(lan.arrive(5)) == 5
 
 
+@pytest.mark.first_case_quick
 @every_setup
 def test_end_wait_ends_the_wait_after_a_lost_disk(lan, a):
     lan.arrive(6)
@@ -436,6 +452,7 @@ def test_end_wait_ends_the_wait_after_a_lost_disk(lan, a):
     assert fills_the_range(lan, 6)
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("a", [0, 1])
 def test_a_restart_does_not_revive_a_retired_servers_claims_of_blocks_that_were_released(a):
     lan = VirtualLan(pool=POOL, lease_time_s=LONG_S, heartbeat_s=120)
@@ -449,6 +466,7 @@ def test_a_restart_does_not_revive_a_retired_servers_claims_of_blocks_that_were_
     assert fills_the_range(lan, 0)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("a", [0, 1])
 def test_a_peer_down_does_not_prolong_the_wait_after_a_lost_disk(a):
     lan = VirtualLan(pool=POOL, lease_time_s=LONG_S, heartbeat_s=120)
@@ -463,6 +481,7 @@ def test_a_peer_down_does_not_prolong_the_wait_after_a_lost_disk(a):
     assert fills_the_range(lan, 0)
 
 
+@pytest.mark.first_case_quick
 @every_setup
 def test_end_wait_ends_the_wait_of_a_stopped_server_whose_partner_is_gone(lan, a):
     lan.arrive(6)
@@ -477,6 +496,7 @@ def test_end_wait_ends_the_wait_of_a_stopped_server_whose_partner_is_gone(lan, a
     assert fills_the_range(lan, 6)
 
 
+@pytest.mark.first_case_quick
 @auto_setups
 def test_a_server_that_was_unplugged_beyond_the_timer_meets_its_partner_before_it_offers(lan, a, lease_s):
     lan.arrive(4)

@@ -71,6 +71,7 @@ def test_an_address_released_while_the_partner_has_no_power_becomes_free(steps):
     assert len(lan.arrive(126)) == 126
 
 
+@pytest.mark.slow
 def test_leases_from_before_an_upgrade_are_freed_like_the_others():
     lan = VirtualLan()
     lan.arrive(1, at=0), lan.arrive(1, at=1)
@@ -116,6 +117,7 @@ def test_a_release_outlasts_the_objection_of_a_member_that_missed_it():
     assert lan.storing(lan.held[client]) == []
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("restarts", [False, True])
 def test_a_release_at_a_silent_server_does_not_end_a_later_lease(restarts):
     lan = VirtualLan(3)
@@ -132,6 +134,7 @@ def test_a_release_at_a_silent_server_does_not_end_a_later_lease(restarts):
     assert lan.storing(lan.held[client]) == [0, 1, 2]
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("returns", [False, True])
 def test_a_crashed_server_shows_by_its_stored_row_whether_the_client_returned_after_its_release(returns):
     lan = VirtualLan()
@@ -175,6 +178,7 @@ def test_a_crash_does_not_confuse_a_grant_with_a_release_that_was_seconds_apart(
     assert lan.storing(lan.held[client]) == ([] if is_released_last else [0, 1])
 
 
+@pytest.mark.slow
 def test_a_release_in_doubt_is_not_undone_by_a_member_that_was_off():
     lan = VirtualLan(3)
     (client,) = lan.arrive(1, at=0)
@@ -253,6 +257,7 @@ def test_a_server_that_was_suspended_does_not_undo_a_release(servers, renewed_fo
     assert lan.storing(lan.held[client]) == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("at", [1, 2])
 def test_a_member_that_passes_on_a_suspended_servers_lease_does_not_undo_a_release(at):
     lan = VirtualLan(3)
@@ -285,6 +290,7 @@ def test_members_agree_on_a_release_in_whatever_order_they_hear_of_a_restored_le
     assert lan.storing(lan.held[client]) == []
 
 
+@pytest.mark.slow
 def test_a_step_of_the_wall_clock_does_not_let_a_release_end_a_later_lease():
     lan, client = released_beyond_a_cut()
     assert lan.reboot([client], at=1) == {LEASE_S}
@@ -302,6 +308,7 @@ def test_a_suspension_does_not_make_a_release_look_later_than_the_clients_return
     assert lan.storing(lan.held[client]) == [0, 1]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("servers", "renewed_at"), [(2, 0), (3, 0), (3, 2)])
 def test_a_step_of_the_wall_clock_does_not_undo_a_release(servers, renewed_at):
     lan = VirtualLan(servers)
@@ -398,6 +405,7 @@ def test_a_clean_stop_does_not_vouch_for_the_process_after_a_later_crash():
     assert is_withheld(lan, client)
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("returns", [False, True])
 def test_a_declined_address_is_not_reclaimed_if_the_partner_has_leased_it_since(returns):
     lan = VirtualLan()

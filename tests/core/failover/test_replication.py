@@ -102,6 +102,7 @@ def test_releases_and_declines_are_replicated() -> None:
         assert {row.address: row.state for row in disk.leases.values()} == {released: "released", declined: "declined"}
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("emptied", [0, 1])
 def test_an_empty_disk_gets_a_block_that_needs_many_messages(emptied: int) -> None:
     swarm = claimed(2, replace(CONFIG, pool=Pool(0x0A000000, 20, 128)))
@@ -308,6 +309,7 @@ def test_stopping_answers_those_who_wait() -> None:
     assert last(swarm) == (0, c.ACK, address)
 
 
+@pytest.mark.slow
 def test_a_killed_owners_last_lease_is_known_if_it_was_acknowledged() -> None:
     for seed in range(10):
         swarm = claimed(3, CAREFUL, seed=seed)

@@ -36,6 +36,7 @@ class Routers(VirtualLan):
         return self.nodes[number]._components.leases.free_in_scope(1)
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("known", [0, 4, 70])
 @pytest.mark.parametrize("active", [0, 1])
 @pytest.mark.parametrize("end", [Routers.kill, Routers.stop])
@@ -52,6 +53,7 @@ def test_the_standby_leases_a_third_of_the_free_addresses(end, active, known):
     assert not lan.duplicates
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("active", [0, 1])
 def test_the_active_router_can_use_the_whole_range(active):
     assert len(Routers(active).arrive(SIZE + 1, at=active)) == SIZE

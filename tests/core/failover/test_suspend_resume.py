@@ -16,6 +16,7 @@ from support.short_leases import CLAIM_LIFETIME_S, CONFIG, LEASE_S, serve, suspe
 from support.virtual_swarm import VirtualSwarm
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_notified", [True, False])
 def test_a_resumed_node_does_not_allocate_from_blocks_that_peers_took_over(is_notified: bool) -> None:
     swarm = VirtualSwarm(3, CONFIG)

@@ -53,6 +53,7 @@ def after_a_power_cut(off_s, **settings):
     return lan, clients
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("restarts", [False, True])
 def test_a_server_with_a_corrupt_store_neither_allocates_nor_refuses_until_its_partner_has_booted(restarts):
     lan, clients = after_a_power_cut(10)
@@ -96,6 +97,7 @@ def test_a_first_server_serves_although_its_named_partner_is_not_installed(end):
     assert len(lan.arrive(5)) == 5
 
 
+@pytest.mark.slow
 def test_a_server_whose_frames_are_lost_leaves_all_clients_to_the_partner_that_has_declared_it_down():
     lan = FaultyLan(peer_down_after_s=300)
     clients = lan.arrive(10, at=0)
@@ -133,6 +135,7 @@ def test_a_server_that_was_replaced_unheard_allows_for_the_leases_of_its_dead_pa
     assert len(lan.arrive(5, at=0)) == 5
 
 
+@pytest.mark.slow
 def test_that_wait_outlasts_the_return_of_the_partner_with_an_empty_disk():
     lan = FaultyLan(peer_down_after_s=300)
     lan.arrive(5)
@@ -180,6 +183,7 @@ def test_a_host_whose_infinite_reservation_is_in_use_gets_an_ordinary_lease():
     assert lan.boot(900) == LEASE_S
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("servers", [2, 3])
 def test_servers_that_hand_over_before_they_get_a_new_disk_wait_for_nothing(servers):
     lan = FaultyLan(servers)
@@ -249,6 +253,7 @@ def test_hosts_that_are_reserved_in_the_share_of_a_dead_partner_get_other_addres
     assert lan.held != hosts
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("restarts", [False, True])
 @pytest.mark.parametrize("verdict", [FaultyLan.declare_down, FaultyLan.retire])
 def test_a_verdict_on_a_stopped_partner_withholds_nothing_that_it_has_handed_over(verdict, restarts):

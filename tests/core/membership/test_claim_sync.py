@@ -35,6 +35,7 @@ def packets(swarm: VirtualSwarm) -> int:
     return sum(node.statistics()["mcast.send_pkg"] for node in swarm.nodes)
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("loss", [0.0, 0.1])
 def test_a_node_whose_link_returns_knows_all_owners_within_seconds(loss: float) -> None:
     swarm = VirtualSwarm(10, CONFIG, seed=3)

@@ -181,6 +181,7 @@ def hello_times(swarm: HelloRecorder, seconds: int) -> list[int]:
     return [int(at - began_at) // 10 * 10 for at, *_ in swarm.hellos if at >= began_at]
 
 
+@pytest.mark.slow
 def test_hellos_to_an_unresponsive_peer_back_off() -> None:
     """A partition may have dropped the HELLOs, so no peer is classified as classic permanently."""
     asked = hello_times(settled(), 3 * 3600)
@@ -246,6 +247,7 @@ def test_an_unidentified_peer_gets_one_unicast_hello_before_counting_as_classic(
     assert all(peer.hello_count >= HELLO_ATTEMPTS for peer in swarm.nodes[0]._peers)
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("peers", [12, 24])
 def test_many_classic_peers_get_their_unicast_hellos_in_turn(peers: int) -> None:
     swarm = HelloRecorder(1)

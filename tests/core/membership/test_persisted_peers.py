@@ -188,6 +188,7 @@ def test_a_stored_peer_stays_active_for_at_most_one_claim_lifetime() -> None:
     assert not node._peers.is_active(peer, 1000.0 + CLAIM_LIFETIME_S + 10)
 
 
+@pytest.mark.slow
 def test_the_number_of_persisted_peers_is_bounded() -> None:
     node, effects = started(), list[tuple[float, f.Effect]]()
     for number in range(3 * MAX_ROWS):

@@ -69,6 +69,7 @@ SPLITS = {
 }
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("split", SPLITS)
 def test_both_servers_name_the_other_and_the_cause_until_it_is_repaired(split):
     settings, cut, causes = SPLITS[split]
@@ -176,6 +177,7 @@ def test_one_client_that_names_the_server_of_its_last_network_is_no_sign():
     assert stays_quiet(lan)
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize(
     "settings",
     [

@@ -48,6 +48,7 @@ def mesh_without_its_last_node(config, nodes, seed=0):
     return swarm
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("block_size", [1, 4])
 @pytest.mark.parametrize(("config", "silent_s"), [(ROUTER, 10), (ON_BATMAN, 25), (ON_BATMAN, 280)])
 def test_a_node_whose_link_carries_nothing_at_first_leases_no_address_in_use(config, silent_s, block_size) -> None:
@@ -62,6 +63,7 @@ def test_a_node_whose_link_carries_nothing_at_first_leases_no_address_in_use(con
     assert address not in held
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("nodes", [3, 8])
 def test_a_node_that_hears_only_unicasts_at_first_learns_the_mesh_once_multicasts_pass(nodes) -> None:
     """batman-adv's bridge loop avoidance drops multicasts for up to 30 s, but passes a forwarded renewal."""
@@ -106,6 +108,7 @@ def test_neighbours_that_start_together_wait_for_the_routes_to_the_others(silent
     assert 25 <= first_offer(swarm, 0, 40)[0] < 33
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("seed", range(8))
 def test_a_client_that_roams_keeps_its_address_at_a_round_trip_of_500_ms(seed) -> None:
     swarm = VirtualSwarm(6, ROUTER, seed=seed)

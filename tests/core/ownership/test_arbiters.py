@@ -138,6 +138,7 @@ def test_blocks_of_a_silent_arbiter_are_skipped_temporarily(waiting):
     assert index in choice.choose(POOL.block_count, swarm.now), "the arbiter may be back"
 
 
+@pytest.mark.slow
 def test_clients_get_addresses_in_time_after_a_node_crashed():
     swarm = idle_swarm(10, replace(CONFIG, spare_leases=4))
     swarm.stopped.add(9)
@@ -304,6 +305,7 @@ def test_claims_are_relayed_to_older_versions_even_by_non_arbiters():
 # -- arbiters disabled ---------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_without_arbiters_both_sides_of_a_partition_claim_the_same_blocks():
     double = []
     for without in (frozenset(), frozenset({Safeguard.ARBITERS})):

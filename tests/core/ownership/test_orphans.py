@@ -350,6 +350,7 @@ def exhaust_pool(swarm: VirtualSwarm, seconds: int) -> None:
         swarm.run_for(1)
 
 
+@pytest.mark.slow
 def test_blocks_adopted_on_both_sides_of_a_partition_are_used_after_it_heals() -> None:
     swarm = partitioned_survivors(leases=True)
     swarm.run_for(100)
@@ -364,6 +365,7 @@ def test_blocks_adopted_on_both_sides_of_a_partition_are_used_after_it_heals() -
     assert leased == set(range(SMALL.block_count))
 
 
+@pytest.mark.slow
 def test_a_silent_nodes_spare_block_stays_closed_beyond_its_short_claim() -> None:
     """The owner may be alive across a partition and allocating from the block."""
     swarm = partitioned_survivors(leases=False)
@@ -479,6 +481,7 @@ def test_the_hold_on_an_adopted_block_ends_without_demand() -> None:
     assert adopter.statistics()["ddhcp.blocks.held"] == 0
 
 
+@pytest.mark.slow
 def test_the_blocks_of_a_silent_owner_are_inquired_together():
     """One packet per block would be too slow for an owner with thousands."""
     pool = Pool(0x0A000000, 16, 16)

@@ -86,6 +86,7 @@ def test_one_nodes_demand_does_not_empty_the_pool_at_once() -> None:
     assert own_blocks(swarm) > 90, "claiming continues at the limited rate"
 
 
+@pytest.mark.slow
 def test_blocks_are_claimed_ahead_of_steady_demand() -> None:
     """Clients use more than one block per tentative timeout, yet few wait after the first rounds."""
     config = NodeConfig(Pool(0x0A000000, 16, 16), tentative_timeout_s=3, learning_phase=False, lease_time_s=3600)

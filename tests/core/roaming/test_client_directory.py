@@ -127,6 +127,7 @@ def test_clients_are_found_after_a_rolling_restart_of_their_registrars():
         assert offered(swarm, 1, client) == address
 
 
+@pytest.mark.slow
 def test_clients_are_found_after_a_new_node_becomes_their_first_registrar():
     all_seven = settled(7)
     first = next(client for client in range(1, 1000) if registrars(all_seven, client)[0] == 6)

@@ -246,6 +246,7 @@ def test_a_replica_offers_the_current_address_after_the_owner_crashed() -> None:
 # -- RELEASE and DECLINE -------------------------------------------------------------------------
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize(("kind", "state"), [(c.RELEASE, "released"), (c.DECLINE, "declined")])
 def test_release_and_decline_reach_the_owner_despite_packet_loss(kind: int, state: str) -> None:
     for seed in range(10):

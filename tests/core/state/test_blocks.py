@@ -58,6 +58,7 @@ def test_free_blocks_behave_like_a_set(steps: list[tuple[bool, int]], rng: rando
         assert set(drawn) <= model
 
 
+@pytest.mark.slow
 @settings(max_examples=200)
 @given(st.lists(st.tuples(st.integers(0, 7), st.sampled_from(list(BlockEvent))), max_size=60))
 def test_table_counters_match_the_block_states(steps: list[tuple[int, BlockEvent]]) -> None:

@@ -36,6 +36,7 @@ def test_rescheduled_and_cancelled_timers_do_not_fire(steps: list[tuple[str, int
         assert (len(timers), {key for key in range(6) if key in timers}) == (len(expected), set(expected))
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("latest", [1e9, math.inf], ids=["far", "never"])
 def test_rescheduling_uses_bounded_memory(latest: float) -> None:
     timers = Timers[str]()

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from ddhcp.core import Pool
 from ddhcp.core.policy import Conflicts, Limits, Policy, Probe
 from ddhcp.dhcp import constants as c
@@ -53,6 +55,7 @@ def test_i25_unused_offers_are_reclaimed_when_the_pool_is_exhausted() -> None:
     assert segment.count("dhcp.offers_recycled") > 0
 
 
+@pytest.mark.slow
 def test_500_phones_at_once_are_all_served() -> None:
     """W11: the limits allow a boot storm. Each client retransmits every 4 s."""
     segment = Segment(pool=Pool(address("10.0.0.0"), 20, 32))

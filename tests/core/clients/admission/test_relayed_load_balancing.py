@@ -75,11 +75,13 @@ def assert_split(results, servers=BOTH):
         assert sum(offers == [number] for offers, _ in results) > len(results) / len(servers) / 2
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("servers", [2, 3])
 def test_each_relayed_client_gets_one_offer_at_once(servers):
     assert_split(Sites(servers).boot(48, range(servers)), range(servers))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("pause_s", [0, 120], ids=["in a row", "between heartbeats"])
 def test_a_relay_that_forwards_to_one_server_delays_few_clients(pause_s):
     sites, results = Sites(), []
@@ -99,6 +101,7 @@ def test_the_split_resumes_when_the_relay_forwards_to_both_again():
     assert_split(sites.boot(24))
 
 
+@pytest.mark.slow
 def test_the_split_resumes_as_soon_as_a_client_selects_the_partner():
     sites = Sites()
     sites.boot(16, [0])
@@ -106,6 +109,7 @@ def test_the_split_resumes_as_soon_as_a_client_selects_the_partner():
     assert_split(sites.boot(24))
 
 
+@pytest.mark.slow
 def test_a_dead_partner_delays_few_clients_and_gets_its_share_when_it_returns():
     sites = Sites()
     sites.stopped.add(1)
@@ -124,6 +128,7 @@ def test_a_partner_that_has_shut_down_delays_no_client():
     assert not waits(sites.boot(16))
 
 
+@pytest.mark.slow
 def test_a_partner_is_not_awaited_in_a_subnet_that_it_does_not_serve():
     sites = Sites()
     sites.nodes[1] = Node(replace(CONFIG, policy=Policy(subnets=(HALL_SUBNET,))), sites.rng)
@@ -133,6 +138,7 @@ def test_a_partner_is_not_awaited_in_a_subnet_that_it_does_not_serve():
     assert_split(sites.boot(24))
 
 
+@pytest.mark.slow
 def test_a_partner_that_answers_every_client_delays_none():
     """An earlier release never defers a relayed client, and neither does a server that has given up on this one."""
     sites = Sites()
@@ -142,6 +148,7 @@ def test_a_partner_that_answers_every_client_delays_none():
     assert {tuple(offers) for offers, _ in results} == {(1,), (1, 0)}
 
 
+@pytest.mark.slow
 def test_a_relayed_selection_does_not_put_the_partner_on_the_local_link():
     sites = Sites()
     sites.boot(1, [0], relay=0)

@@ -25,6 +25,7 @@ def segment_with(*reservations: Reservation) -> Segment:
     return segment
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize(
     ("host", "stages"),
     [

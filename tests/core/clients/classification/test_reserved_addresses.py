@@ -62,6 +62,7 @@ def reserved(**fields: object) -> Segment:
     return segment
 
 
+@pytest.mark.slow
 def test_hosts_that_were_off_for_long_are_answered_at_once() -> None:
     """Blocks with reservations are not released while idle."""
     hosts = {client: address(f"10.0.0.{40 * client}") for client in (1, 3, 5)}

@@ -89,6 +89,7 @@ def test_no_client_meets_a_probe_that_it_would_take_for_a_conflict(gap_s):
             assert not any(at - 10 < offered < at + BROADCAST_DELAY_S for offered in wire.offered_at[probe.address])
 
 
+@pytest.mark.first_case_quick
 @pytest.mark.parametrize("per_s", [2, 12, 300])
 def test_the_configured_rate_holds_and_every_offered_address_is_still_probed(per_s):
     wire = Wire(vlans=3, probes_per_s=per_s)
@@ -235,6 +236,7 @@ def test_a_link_without_a_network_of_its_own_is_not_probed_again_while_idle():
 # -- behind a relay ------------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_relayed_clients_soon_stop_waiting_and_an_idle_subnet_is_not_pinged():
     wire = Wire()
     wire.arrive(range(1, 10), 1, RELAY)
