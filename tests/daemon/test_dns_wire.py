@@ -27,6 +27,7 @@ from ddhcp.daemon.names.answers.responder import NEGATIVE_TTL_S, TTL_S, respond
 from ddhcp.daemon.names.answers.udp import BATCH, MAX_QUERY_BYTES
 from ddhcp.daemon.names.table import Name
 from support.dns_queries import QUERY, TIMEOUT_S, ZONES, ask, listen, make_zones, values
+from support.prerequisites import IPV6
 
 ADDRESSES = [ip_address(each) for each in ("10.0.0.10", "10.0.0.11", "10.0.1.0", "2001:db8::1")]
 LABELS = ["pc", "lamp", "x" * 63]
@@ -159,7 +160,10 @@ def test_answers_need_only_the_standard_library() -> None:
     subprocess.run([sys.executable, "-S", "-c", program], cwd=Path(ddhcp.__file__).parents[1], check=True)
 
 
-@pytest.mark.parametrize(("host", "asked"), [("0.0.0.0", ["127.0.0.1", "127.0.0.7"]), ("::", ["::1"])])
+@pytest.mark.parametrize(
+    ("host", "asked"),
+    [("0.0.0.0", ["127.0.0.1", "127.0.0.7"]), pytest.param("::", ["::1"], marks=pytest.mark.needs(IPV6))],
+)
 def test_in_a_batch_each_client_hears_from_the_address_that_it_asked(host: str, asked: list[str]) -> None:
     server, port = listen(host)
     family = socket.AF_INET6 if ":" in host else socket.AF_INET

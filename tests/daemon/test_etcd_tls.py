@@ -13,6 +13,8 @@ import pytest
 from ddhcp.daemon.registry import EtcdError, factory
 from ddhcp.settings import Settings, combine, parse
 
+pytestmark = pytest.mark.needs("openssl")
+
 # As most guides make them: without the key usage that RFC 5280 demands of a CA.
 CERTIFICATES = """
 new='-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes'

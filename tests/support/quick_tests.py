@@ -38,7 +38,7 @@ def _run_all(jobs: str, netns_jobs: str, *arguments: str) -> int:
     if prerequisites.lack(prerequisites.NAMESPACES):
         return _pytest(jobs, "not slow", *arguments)
     first = _pytest(jobs, "not slow and not netns", *arguments)
-    if first not in (pytest.ExitCode.OK, pytest.ExitCode.NO_TESTS_COLLECTED):
+    if first not in (pytest.ExitCode.OK, pytest.ExitCode.TESTS_FAILED, pytest.ExitCode.NO_TESTS_COLLECTED):
         return first
     # A process with threads, as pytest's workers are, cannot enter a user namespace by itself.
     if not kernel.has_capabilities():
@@ -46,7 +46,7 @@ def _run_all(jobs: str, netns_jobs: str, *arguments: str) -> int:
         kernel.become_root_in_user_namespace()
     # Importing schemathesis takes each worker longer than most of these tests.
     second = _pytest(netns_jobs, "not slow and netns", "-p", "no:schemathesis", *arguments)
-    return first if second == pytest.ExitCode.NO_TESTS_COLLECTED else second
+    return max({first, second} - {pytest.ExitCode.NO_TESTS_COLLECTED}, default=first)
 
 
 def _pytest(jobs: str, marks: str, *arguments: str) -> int:
