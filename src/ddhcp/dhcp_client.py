@@ -137,7 +137,8 @@ class LeaseClient(Generic[Source]):
     def drop(self) -> None:
         """Give up the client's address, remembering it as the preferred one."""
         if self.address:
-            self.old_address, self.address = self.address, 0
+            self.old_address = self.address
+            self.address = 0
             self.lease_ends_at = -math.inf
 
     def _start_over(self, at: float) -> None:
@@ -211,7 +212,8 @@ class LeaseClient(Generic[Source]):
 
     def receive(self, message: Message, now: float, source: Source) -> None:
         """Handle a server's reply, ignoring it if the current state does not expect it."""
-        kind, state = message.message_type, self.state
+        kind = message.message_type
+        state = self.state
         if kind == c.OFFER:
             if state is ClientState.SELECTING and self.is_awaited(message.xid):
                 self._handle_offer(message, now, source)
@@ -238,11 +240,13 @@ class LeaseClient(Generic[Source]):
         if address != self.address:
             self.drop()
         starts_at = self._asked_at if self.counts_from_request else now
-        self.address, self.lease_ends_at = address, starts_at + lease_s
+        self.address = address
+        self.lease_ends_at = starts_at + lease_s
         self.server_id = message.server_identifier or self.server_id
         self._t1_at = starts_at + (message.t1_s or lease_s * 0.5)
         self._t2_at = starts_at + (message.t2_s or lease_s * 0.875)
-        was, self.state = self.state, ClientState.BOUND
+        was = self.state
+        self.state = ClientState.BOUND
         self.wake_at(self._t1_at)
         self.bound(was, now, source)
 

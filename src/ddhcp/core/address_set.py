@@ -25,7 +25,8 @@ def merge_spans(spans: Iterable[Span]) -> tuple[Span, ...]:
             merged.append((first, last))
             end = last
         elif last > end:
-            merged[-1], end = (merged[-1][0], last), last
+            merged[-1] = (merged[-1][0], last)
+            end = last
     return tuple(merged)
 
 

@@ -57,7 +57,8 @@ class LocalHosts:
 
 def _local_hosts(hosts: Iterable[Reservation]) -> LocalHosts:
     found = {host.address: host.fingerprint() for host in hosts if host.address is not None and not host.is_shared}
-    addresses, checksums = sorted(found), [0]
+    addresses = sorted(found)
+    checksums = [0]
     for address in addresses:
         checksums.append(checksums[-1] ^ zlib.crc32(found[address]))
     return LocalHosts(addresses, b"".join([found[address] for address in addresses]), checksums)
@@ -122,8 +123,10 @@ class HostTable:
 
         Both must be shared reservations without rivals. The indices are copied, but only these are looked at.
         """
-        by_identifier, by_address = self.by_identifier.copy(), self.by_address.copy()
-        addresses, edges = self.addresses.copy(), self.edges.copy()
+        by_identifier = self.by_identifier.copy()
+        by_address = self.by_address.copy()
+        addresses = self.addresses.copy()
+        edges = self.edges.copy()
         for host in removed:
             for key in identifier_keys(host):
                 require(len(by_identifier.pop(key)) == 1, "a reservation that is removed alone has no rival")

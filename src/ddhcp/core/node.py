@@ -116,7 +116,8 @@ class Node:
         """Process one event and return the effects to perform, in order."""
         if self._has_stopped:
             return []  # the final announcement would not cover a lease granted now
-        self._is_deadline_known, self._handled_at = False, now
+        self._is_deadline_known = False
+        self._handled_at = now
         self._ownership.catch_up(now)
         if self._context.authenticator.has_key:
             self._context.authenticator.catch_up(now)
@@ -184,7 +185,8 @@ class Node:
     # --- startup and shutdown ---------------------------------------------------------------------
 
     def _on_start(self, event: e.Start, now: float) -> None:
-        components, context = self._components, self._context
+        components = self._components
+        context = self._context
         context.started_at = now
         event = with_wide_slots(event, context.pool, context.effects)
         replicated = [context.pool.first_address(each.index) for each in event.replica_sets]
@@ -262,7 +264,8 @@ class Node:
 
     def _on_server_link_down(self, event: e.ServerLinkDown, now: float) -> None:
         self._components.identity.on_link_down()
-        self._context.has_carrier, self._context.link_up = False, self._context.has_partner
+        self._context.has_carrier = False
+        self._context.link_up = self._context.has_partner
         self._components.detector.set_links(self._components.policies.all_links(), now)
 
     def _on_send_failed(self, event: e.SendFailed, now: float) -> None:
@@ -270,8 +273,10 @@ class Node:
             self._ownership.send_failed(event.left, now)
 
     def _on_store_health(self, event: e.StoreHealth, now: float) -> None:
-        components, context = self._components, self._context
-        was_muted, context.can_commit = context.is_muted, event.is_writable
+        components = self._components
+        context = self._context
+        was_muted = context.is_muted
+        context.can_commit = event.is_writable
         if was_muted and not context.is_muted:
             components.join_swarm(now)
             components.absences.on_absence(Cause.STORE_REPAIRED, now)
@@ -297,7 +302,8 @@ class Node:
         self._components.supervisor.end_waits(now)
 
     def _on_registry_answered(self, event: e.RegistryAnswered, now: float) -> None:
-        components, nodes = self._components, self._context.nodes
+        components = self._components
+        nodes = self._context.nodes
         # After a restart, a running claim shows that the registration has lasted.
         is_claiming = any(block.expires_at > now for block in components.table.ours.values())
         has_lapsed = components.claims.member_s(now) <= 0 and not is_claiming
@@ -436,7 +442,8 @@ class Node:
 
     def view(self) -> NodeView:
         """Return the node's id and its pool and block claim settings."""
-        config, pool = self._context.config, self.subnets.pool
+        config = self._context.config
+        pool = self.subnets.pool
         return NodeView(
             node_id=self._context.node_id,
             prefix=pool.prefix,
@@ -530,7 +537,8 @@ class Node:
 
     def statistics(self) -> dict[str, int]:
         """Return all counters and gauges by name, using the names of ddhcpd where it has them."""
-        components, totals = self._components, self.inspect.totals()
+        components = self._components
+        totals = self.inspect.totals()
         return self._context.statistics() | {
             "ddhcp.blocks.free": totals.blocks[BlockState.FREE],
             "ddhcp.blocks.tentative": totals.blocks[BlockState.TENTATIVE] - totals.orphans,

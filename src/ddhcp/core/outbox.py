@@ -155,7 +155,8 @@ class Outbox:
 
     def node_was_reset(self) -> None:
         """Count block claim multicasts from zero, as the node does. No effect may be waiting."""
-        self._claims_done, self._after_claim = 0, {}
+        self._claims_done = 0
+        self._after_claim = {}
 
     def _send_or_wait(self, effect: SendDhcp | SendDhcp6 | SendUnicast | SendMulticast, now: float) -> bool:
         """Send a datagram or defer it until the lease store commit; return whether it was deferred."""
@@ -195,8 +196,10 @@ class Outbox:
         if not self._rows and not self._waiting:
             return None
         self._queued += len(self._waiting)
-        rows, waiting = self._rows, self._waiting
-        self._rows, self._waiting = [], []
+        rows = self._rows
+        waiting = self._waiting
+        self._rows = []
+        self._waiting = []
         return rows, waiting
 
     def saved(self, rows: Iterable[StoreEffect]) -> None:

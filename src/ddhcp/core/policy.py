@@ -272,7 +272,8 @@ class Policy:
 
     def differs_only_in_plain_hosts(self, other: Policy) -> bool:
         """Return whether the policies are equal but for shared reservations that are :attr:`~Reservation.is_plain`."""
-        ours, theirs = self.hosts, other.hosts
+        ours = self.hosts
+        theirs = other.hosts
         names = [each.name for each in fields(self) if each.compare and each.name != "reservations"]
         is_rest_equal = all(getattr(self, name) == getattr(other, name) for name in names)
         return is_rest_equal and ours.special == theirs.special and ours.local.fingerprints == theirs.local.fingerprints
@@ -304,7 +305,8 @@ class Policy:
         for number, host in enumerate(self.reservations if may_be_unservable else ()):
             if host.address is None:
                 continue
-            network, reason = network_at(host.address) if links is not None else None, ""
+            network = network_at(host.address) if links is not None else None
+            reason = ""
             if not is_host_address(host.address) or (network is None and links is not None):
                 reason = "is in no subnet; correct it or add a [[subnet]]"
             elif network is not None and host.address in (network.prefix, network.last):
@@ -319,12 +321,14 @@ class Policy:
                 yield table, number, f"{who}range {addresses} is in no subnet or network of a client interface"
             elif network != network_at(addresses.last):
                 yield table, number, f"{who}range {addresses} is not inside one subnet"
-        end, owner = -1, 0
+        end = -1
+        owner = 0
         for table, number, who, addresses in sorted(ranges, key=lambda each: each[3].first):
             if addresses.first <= end and owner != number:
                 yield table, number, f"{who}range {addresses} overlaps a range of class {self.classes[owner].name}"
             if addresses.last > end:
-                end, owner = addresses.last, number
+                end = addresses.last
+                owner = number
 
     def _unservable_subnets(self) -> Iterator[tuple[str, int, str]]:
         outer: Subnet | None = None

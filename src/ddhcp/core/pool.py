@@ -30,7 +30,9 @@ class PoolError(ValueError):
 
 def dotted(address: int) -> str:
     """Return the address as a dotted quad, e.g. ``dotted(0x0A000001) == "10.0.0.1"``."""
-    first, second, third = _DOTTED[address >> 24 & 255], _DOTTED[address >> 16 & 255], _DOTTED[address >> 8 & 255]
+    first = _DOTTED[address >> 24 & 255]
+    second = _DOTTED[address >> 16 & 255]
+    third = _DOTTED[address >> 8 & 255]
     return f"{first}{second}{third}{_OCTETS[address & 255]}"
 
 
@@ -74,7 +76,8 @@ class Pool:
             raise PoolError(f"{dotted(self.prefix)}/{self.prefix_len} has no addresses that a host may use")
         if self.block_size > addresses:
             raise PoolError(f"a block of {self.block_size} addresses is larger than the pool of {addresses}")
-        home, mask = AddressSet([(self.prefix, self.prefix + addresses - 1)]), self.block_size - 1
+        home = AddressSet([(self.prefix, self.prefix + addresses - 1)])
+        mask = self.block_size - 1
         blocks = merge_spans({(first & ~mask, last | mask) for first, last in self.more})
         more = tuple(gap for first, last in blocks for gap in home.gaps(first, last))
         total = addresses + sum(last - first + 1 for first, last in more)
@@ -119,7 +122,8 @@ class Pool:
         """Return the indices of the blocks that the address ranges touch, ascending."""
         found: list[Span] = []
         for first, last in spans:
-            low, high = self.index_of(Address(first)), self.index_of(Address(last))
+            low = self.index_of(Address(first))
+            high = self.index_of(Address(last))
             found += [(low, high)] if low <= high else [(low, self.index_limit - 1), (0, high)]
         return [range(low, high + 1) for low, high in merge_spans(found)]
 

@@ -243,7 +243,8 @@ class Components(State):
 
         # clients: classification and subnet selection, replies
         exchanges = Exchanges(self, orphans)
-        replies, replies4 = ReplySender(self, forwarding), Replies4(self, policies)
+        replies = ReplySender(self, forwarding)
+        replies4 = Replies4(self, policies)
 
         # clients: admission
         rate_limits = RateLimits(self)
@@ -357,7 +358,8 @@ class Components(State):
 
     def join_swarm(self, now: float) -> None:
         """Count the server link as up: greet the peers, announce this node's blocks and listen for failures."""
-        self.context.link_up, self.context.link_up_at = True, now
+        self.context.link_up = True
+        self.context.link_up_at = now
         self.discovery.discover_peers(now)
         self.ownership.link_up(now)
         self.detector.set_links(self.policies.all_links(), now)
@@ -400,8 +402,10 @@ class Components(State):
         """Deliver internal events to the higher layers, including those that this causes."""
         context = self.context
         while context.internal_events:
-            batch, context.internal_events = context.internal_events, []
-            are_addresses_free, settled = False, list[BlockIndex]()
+            batch = context.internal_events
+            context.internal_events = []
+            are_addresses_free = False
+            settled = list[BlockIndex]()
             for event in batch:
                 if isinstance(event, AddressesFree):
                     are_addresses_free = True

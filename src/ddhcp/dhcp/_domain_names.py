@@ -165,7 +165,8 @@ def encode_fqdn_reply(fqdn: Fqdn, *, updates_a: bool = False, updates_ptr: bool 
         flags |= FQDN_NO_UPDATES
     if updates_a != fqdn.wants_server_updates:
         flags |= FQDN_OVERRIDE
-    labels, is_complete = list(fqdn.labels), fqdn.is_complete
+    labels = list(fqdn.labels)
+    is_complete = fqdn.is_complete
     if labels and not is_complete and domain:
         suffix = decode_names(encode_name(domain))[0]
         if (

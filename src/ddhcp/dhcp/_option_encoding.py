@@ -163,7 +163,8 @@ def _encode_route(value: object) -> bytes:
     if len(words) != 2:
         raise ValueError(f"{value!r} is not a prefix and a gateway")
     prefix, _, length = words[0].partition("/")
-    address, prefix_len = int.from_bytes(_encode_address(prefix), "big"), as_number(length, 0, 32)
+    address = int.from_bytes(_encode_address(prefix), "big")
+    prefix_len = as_number(length, 0, 32)
     if address & ((1 << 32 - prefix_len) - 1):
         raise ValueError(f"{words[0]} has bits set beyond its length")
     return encode_route(address, prefix_len, _encode_address(words[1]))

@@ -30,13 +30,18 @@ _BOOTREPLY_AT: Final = c.BOOTREPLY << 24  # in the word of op, htype, hlen and h
 _OPENINGS: Final = [
     c.MAGIC_COOKIE + bytes((c.OPT_MESSAGE_TYPE, 1, kind, c.OPT_SERVER_ID, 4)) for kind in range(c.LEASEACTIVE + 1)
 ]
-_SNAME_AT, _FILE_AT, _COOKIE_AT = 44, 108, 236  # offsets in the header
+# offsets in the header
+_SNAME_AT = 44
+_FILE_AT = 108
+_COOKIE_AT = 236
 _LEASE_TIME: Final = bytes((c.OPT_LEASE_TIME, 4))
 _T1: Final = bytes((c.OPT_T1, 4))
 _T2: Final = bytes((c.OPT_T2, 4))
 _U32_OPTION: Final = struct.Struct("!BBI")
 _OVERLOAD: Final = struct.Struct("!BBB")
-_FILE, _SNAME = 1, 2  # the fields by their values in option 52
+# the fields by their values in option 52
+_FILE = 1
+_SNAME = 2
 _END: Final = b"\xff"
 
 # Sent first to a client without a parameter request list.
@@ -350,7 +355,8 @@ def _fit_with_overload(
             area.put(code, encoded)
     if omitted is not None:
         omitted += left_out
-    sname, file = head[_SNAME_AT:_FILE_AT], head[_FILE_AT:_COOKIE_AT]
+    sname = head[_SNAME_AT:_FILE_AT]
+    file = head[_FILE_AT:_COOKIE_AT]
     used = 0
     if in_file.parts:
         used |= _FILE
@@ -359,6 +365,7 @@ def _fit_with_overload(
         used |= _SNAME
         sname = (in_sname.content(wanted) + _END).ljust(c.SNAME_SIZE, b"\0")
     overload = _OVERLOAD.pack(c.OPT_OVERLOAD, 1, used) if used else b""
-    before, after = head[:_SNAME_AT], head[_COOKIE_AT:]
+    before = head[:_SNAME_AT]
+    after = head[_COOKIE_AT:]
     packet = b"".join((before, sname, file, after, in_options.content(wanted), overload, tail, _END))
     return packet.ljust(MIN_REPLY, b"\0")

@@ -38,7 +38,9 @@ def parse_request(data: bytes, *, leasequery: bool = False) -> Message:
     kind = message.message_type
     if kind not in _REQUEST_TYPES and not (leasequery and kind == c.LEASEQUERY):
         raise DecodeError(_type_drop_reason(message, kind))
-    htype, hlen, chaddr = message.htype, message.hlen, message.chaddr
+    htype = message.htype
+    hlen = message.hlen
+    chaddr = message.chaddr
     if hlen != c.ETHERNET_ADDRESS_SIZE or htype != c.HTYPE_ETHERNET:
         _check_hardware(message)
     elif chaddr[0] & 1:
@@ -68,7 +70,8 @@ def _type_drop_reason(message: Message, kind: int) -> str:
 
 def _check_hardware(message: Message) -> None:
     """Validate a hardware address other than 6-byte Ethernet. An empty one is treated like all zeros."""
-    htype, hlen = message.htype, message.hlen
+    htype = message.htype
+    hlen = message.hlen
     if hlen > c.CHADDR_SIZE:
         raise DecodeError("hlen")
     if hlen and (htype == 0 or htype == c.HTYPE_ETHERNET or (htype == c.HTYPE_IEEE802 and message.chaddr[0] & 1)):

@@ -25,7 +25,8 @@ def format_option(code: int, data: bytes) -> str:
 
 def option_text(code: int, value: bytes) -> str:
     """Format an option value so that :func:`encode_option` restores the same bytes."""
-    text, hexadecimal = format_option(code, value), value.hex(":")
+    text = format_option(code, value)
+    hexadecimal = value.hex(":")
     if text == hexadecimal and len(value) > _NUMBER_SIZE and value.isascii() and value.decode().isprintable():
         text = f"text:{value.decode()}"
     try:

@@ -11,7 +11,10 @@ from ._wire import pack_option
 from .constants import UEFI_ENTERPRISE
 
 MAX_OPTION = 4096  # bytes in a value; a reply above 1232 bytes already needs fragments on some paths
-NTP_ADDRESS, NTP_MULTICAST, NTP_NAME = 1, 2, 3  # the sub-options of option 56 (RFC 5908 4)
+# the sub-options of option 56 (RFC 5908 4)
+NTP_ADDRESS = 1
+NTP_MULTICAST = 2
+NTP_NAME = 3
 
 
 def encode_option(option: int | str, value: object) -> bytes:

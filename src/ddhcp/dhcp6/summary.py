@@ -14,7 +14,9 @@ _MAX_OPTIONS: Final = 64  # looked at in all levels together
 
 def summarise(data: bytes) -> tuple[int, bytes]:
     """Return the type and DUID of the innermost message. The DUID is b"" if it cannot be found."""
-    kind, at, size = 0, 0, len(data)
+    kind = 0
+    at = 0
+    size = len(data)
     is_at_message = True
     for _ in range(_MAX_OPTIONS):
         if is_at_message and at < size:
@@ -22,7 +24,8 @@ def summarise(data: bytes) -> tuple[int, bytes]:
             at += _RELAY_HEADER if kind == RELAY_FORWARD else _CLIENT_HEADER
         if at + 4 > size:
             break
-        code, length = data[at] << 8 | data[at + 1], data[at + 2] << 8 | data[at + 3]
+        code = data[at] << 8 | data[at + 1]
+        length = data[at + 2] << 8 | data[at + 3]
         at += 4
         if code == OPT_CLIENT_ID and kind != RELAY_FORWARD:
             return kind, data[at : at + length]
@@ -35,7 +38,8 @@ def summarise(data: bytes) -> tuple[int, bytes]:
 def link_addresses(data: bytes) -> list[int]:
     """Return the link-address of each Relay-forward around a message, outermost first."""
     found: list[int] = []
-    at, size = 0, len(data)
+    at = 0
+    size = len(data)
     while at + _RELAY_HEADER <= size and data[at] == RELAY_FORWARD and len(found) < MAX_RELAYS:
         found.append(int.from_bytes(data[at + 2 : at + 18], "big"))
         at += _RELAY_HEADER

@@ -44,7 +44,8 @@ class Classes:
         ``labels``: the imported server's class names. ``declared``: matches the hosts with a reservation in any subnet.
         ``taken``: the names of other classes.
         """
-        self._declared, self._host_tags = declared, host_tags
+        self._declared = declared
+        self._host_tags = host_tags
         self._labels = {declared: "declared hosts"} | {self.simplify(x): name for x, name in labels.items()}
         self._names: dict[Condition, str] = {KNOWN: policy.KNOWN}
         self._taken = {policy.KNOWN, *taken}
@@ -105,7 +106,8 @@ class Classes:
             criteria.setdefault("none-of", []).append(self.name_of(negate(part)))
             return
         groups = _by_field(operands(part, "or"))
-        table, values = criteria, list[object]()
+        table = criteria
+        values = list[object]()
         if len(groups) > 1:
             key = "any-of"
         elif comparisons := [each for each in groups[0] if isinstance(each, Atom) and _is_comparison(each)]:

@@ -37,7 +37,9 @@ class _Interfaces(Generic[S]):
         self, model: ImportModel, host_network: HostNetwork, subnets: list[S], wanted: Sequence[str], *,
         given: _Family[S], here: list[str],
     ) -> None:  # fmt: skip
-        self._model, self._host_network, self._here = model, host_network, here
+        self._model = model
+        self._host_network = host_network
+        self._here = here
         self._given: _Family[S] = given
         self._members: dict[str, list[S]] = {}
         for subnet in given.subnets:
@@ -61,7 +63,8 @@ class _Interfaces(Generic[S]):
         return next(filter(None, names), subnet.interface)
 
     def _choose(self, attached: dict[S, str]) -> list[str]:
-        given, here = self._given, self._here
+        given = self._given
+        here = self._here
         listed: list[str] = [name for name in here if _matches(name, given.interfaces)]
         names = [name for name in attached.values() if name]
         if set(names) & set(listed):  # else the files are from a machine with other interface names
@@ -139,7 +142,8 @@ class ClientInterfaces6(_Interfaces[Subnet6]):
 
         Without a list, ddhcp accepts any relay agent whose link-address is in the part.
         """
-        members, name = self._members[subnet.link], self._interface_of(subnet)
+        members = self._members[subnet.link]
+        name = self._interface_of(subnet)
         relays = [*(relay for each in members for relay in each.relays), *(each.network for each in members)]
         table: Table = {"relays": list(dict.fromkeys(map(str, relays)))} if relays != [part] else {}
         if subnet.interface_ids:

@@ -27,7 +27,9 @@ class Test(enum.Enum):
     UNSUPPORTED = enum.auto()  # an expression that ddhcp cannot evaluate
 
 
-MAC, CIRCUIT_ID, REMOTE_ID = "mac-prefix", "circuit-id", "remote-id"
+MAC = "mac-prefix"
+CIRCUIT_ID = "circuit-id"
+REMOTE_ID = "remote-id"
 _PORTS = {"82.1": CIRCUIT_ID, "82.2": REMOTE_ID}
 
 
@@ -88,7 +90,9 @@ class Compound:
 Condition = Atom | Compound
 ALWAYS: Condition = Compound("and", ())
 NEVER: Condition = Compound("or", ())
-KNOWN, DECLARED, UNSUPPORTED = Atom(Test.KNOWN), Atom(Test.DECLARED), Atom(Test.UNSUPPORTED)
+KNOWN = Atom(Test.KNOWN)
+DECLARED = Atom(Test.DECLARED)
+UNSUPPORTED = Atom(Test.UNSUPPORTED)
 
 
 def constant(holds: bool) -> Condition:

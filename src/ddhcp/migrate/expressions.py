@@ -229,7 +229,8 @@ class _Parser:
     def _kea_option(self, keyword: str) -> Value:
         """Read what follows the keyword of option[43].option[1].hex, relay4[1].hex or vendor[4491].exists."""
         outer = {"relay4": RELAY_AGENT, **_VENDOR_IDENTIFYING}.get(keyword)
-        steps, suffix = [str(outer)] if outer else [], ".option"
+        steps = [str(outer)] if outer else []
+        suffix = ".option"
         while suffix == ".option":
             self._next("[")
             steps.append(self._next().lower())
@@ -237,7 +238,8 @@ class _Parser:
             suffix = self._next()
         if steps[1:] in (["*"], ["0"]) and keyword in _VENDOR_IDENTIFYING and suffix == ".exists":  # any enterprise
             del steps[1]
-        code, inner = self._dialect.option_code(steps[0]), steps[1:]
+        code = self._dialect.option_code(steps[0])
+        inner = steps[1:]
         if suffix not in (".hex", ".text", ".exists") or not all(step.isdecimal() for step in inner):
             raise ValueError("ddhcp cannot test this sub-option")
         found = Field(suboption_field(int(code), *map(int, inner)) if inner else code)
@@ -342,7 +344,9 @@ def _field_equals(field: Field, given: bytes, *, is_kea: bool) -> Condition:
         data = _unformatted(field, given.decode("latin-1"), field.separator.decode("latin-1"))
     if data is None or (field.length is not None and len(data) > field.length):
         return NEVER
-    name, start, is_prefix = field.name, field.start, len(data) == field.length
+    name = field.name
+    start = field.start
+    is_prefix = len(data) == field.length
     if name == _HARDWARE:
         if not start and data[:1] != _ETHERNET:
             return NEVER
@@ -379,7 +383,8 @@ def _matches(field: Value, pattern: bytes) -> Condition:
         is_whole = isinstance(field, Field) and field == Field(field.name) and field.name not in (MAC, _HARDWARE)
         if parts is None or not isinstance(field, Field) or not is_whole:
             raise ValueError(_UNSUPPORTED)
-        at_start, at_end = parts[1] and not parts[2], parts[5] and not parts[4]
+        at_start = parts[1] and not parts[2]
+        at_end = parts[5] and not parts[4]
         tests = (Test.EQUALS, Test.STARTS) if at_start else (Test.ENDS, Test.CONTAINS)
         found.append(Atom(tests[not at_end], field.name, parts[3]))
     return any_of(found)

@@ -56,7 +56,8 @@ _SIGNATURES = (
     ),
 )
 # Any long text has a line that could be dhcpd's or dnsmasq's, so a share of its lines has to look like theirs.
-_MIN_ISC_SHARE, _MIN_DNSMASQ_SHARE = 0.25, 0.5
+_MIN_ISC_SHARE = 0.25
+_MIN_DNSMASQ_SHARE = 0.5
 _ISC_LINE = re.compile(r".*[;{},]\s*(\#.*)?")
 _DNSMASQ_LINE = re.compile(r"(--)?[a-z][a-z0-9-]*\s*(=.*|\#.*)?", re.ASCII)
 _DNSMASQ_SERVICE = re.compile(r"^[ \t]*(--)?dhcp-(range|host|option)[ \t]*=", _LINES)

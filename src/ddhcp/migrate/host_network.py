@@ -97,7 +97,9 @@ class HostNetwork:
 
 def local_host_network() -> HostNetwork:
     """Inspect the interfaces of this machine."""
-    found, missing_roles, mtus = [], {}, {}
+    found = []
+    missing_roles = {}
+    mtus = {}
     surroundings = {}
     for _, name in socket.if_nameindex():
         with contextlib.suppress(OSError):

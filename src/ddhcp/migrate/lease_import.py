@@ -48,7 +48,9 @@ def import_leases(
     Returns the counts of IPv4 and of IPv6.
     Raises :class:`~ddhcp.console.errors.StartError` if a daemon has the store open, OSError or sqlite3.Error.
     """
-    counts, now, to_boot = (LeaseCounts(), LeaseCounts()), boot_time(), wall_minus_boot()
+    counts = (LeaseCounts(), LeaseCounts())
+    now = boot_time()
+    to_boot = wall_minus_boot()
     families = (
         (_row(lease, config, *_state(lease, now, to_boot)) for lease in leases),
         (_row6(lease, config, *_state(lease, now, to_boot)) for lease in leases6),

@@ -35,7 +35,9 @@ from .reader_dispatch import read_all
 from .result import Result
 from .writer import Output, Overrides, write
 
-SERVICE_DIRECTORY, SERVICE_STORES = Path("/etc/ddhcp"), Path("/var/lib/ddhcp")  # of the unit ddhcp@NAME
+# of the unit ddhcp@NAME
+SERVICE_DIRECTORY = Path("/etc/ddhcp")
+SERVICE_STORES = Path("/var/lib/ddhcp")
 _EXAMPLES = """\
 examples:
   ddhcp-import /etc/dnsmasq.conf /var/lib/misc/dnsmasq.leases
@@ -140,7 +142,8 @@ def main(arguments: Sequence[str] | None = None) -> int:
 def _run(given: argparse.Namespace, progress: output.Progress) -> int:
     files = list(map(Path, given.files))
     captures = list(filter(is_capture, files))
-    host_network, model = _host_network(given), ImportModel(progress=progress.update)
+    host_network = _host_network(given)
+    model = ImportModel(progress=progress.update)
     model.dhcp6.is_wanted = not isinstance(given.network, IPv4Network)
     has_settings = read_all([each for each in files if each not in captures], model, host_network, time.time())
     found = len(model.leases) + len(model.dhcp6.leases)

@@ -16,7 +16,9 @@ from .model import ImportModel, Subnet
 from .report import Location, Severity
 from .toml_values import Table
 
-_DIRECTORY, _OPENWRT_DIRECTORY = "/run/ddhcp/names", "/tmp/hosts"  # both exist before dnsmasq starts at boot
+# both exist before dnsmasq starts at boot
+_DIRECTORY = "/run/ddhcp/names"
+_OPENWRT_DIRECTORY = "/tmp/hosts"
 _DOMAIN_OPTION = "domain-name"
 
 

@@ -161,7 +161,9 @@ class Levels(ABC, Generic[S]):
 
     def _extract_global_settings(self) -> Profile:
         """Move options and lease times that most subnets share to the global level, and return the global settings."""
-        profiles, global_settings, local = list(self.subnets.values()), Profile(), self._local_keys()
+        profiles = list(self.subnets.values())
+        global_settings = Profile()
+        local = self._local_keys()
         for key in [key for key in profiles[0] if key not in local and all(key in each for each in profiles)]:
             value, count = Counter(each[key] for each in profiles).most_common(1)[0]
             if count > len(profiles) // 2 and not any(isinstance(each[key], IncompleteAddresses) for each in profiles):
@@ -195,7 +197,8 @@ class Levels4(Levels[Subnet]):
         return evaluate(self._model, subnet, host)
 
     def _check(self, parameters: Parameters, subnet: Subnet) -> None:
-        note, location = self._model.note, subnet.location
+        note = self._model.note
+        location = subnet.location
         if any(isinstance(value, IncompleteAddresses) for each in parameters.values() for _, value in each):
             cause = (
                 "dnsmasq named itself (or the relay agent) as router, DNS server or boot server, and that address is "

@@ -33,11 +33,28 @@ _NAMES = {
     "pxe-client-id": 97, "cablelabs-client-conf": 122, "vivco": 124, "vivso": 125, "loader-reboottime": 211,
     "server-ip-address": 255,
 }  # fmt: skip
-SUBNET_MASK, ROUTERS, DNS_SERVERS, HOST_NAME, DOMAIN_NAME, BROADCAST_ADDRESS = 1, 3, 6, 12, 15, 28
-LEASE_TIME, SERVER_ID, PARAMETER_LIST, RENEWAL_TIME, REBINDING_TIME = 51, 54, 55, 58, 59
+SUBNET_MASK = 1
+ROUTERS = 3
+DNS_SERVERS = 6
+HOST_NAME = 12
+DOMAIN_NAME = 15
+BROADCAST_ADDRESS = 28
+LEASE_TIME = 51
+SERVER_ID = 54
+PARAMETER_LIST = 55
+RENEWAL_TIME = 58
+REBINDING_TIME = 59
 ARCHITECTURE = 93
-VENDOR_CLASS, CLIENT_ID, TFTP_SERVER_NAME, BOOT_FILE_NAME, USER_CLASS, RELAY_AGENT = 60, 61, 66, 67, 77, 82
-DOMAIN_SEARCH, SIP_SERVERS, ROUTES, MICROSOFT_ROUTES = 119, 120, 121, 249
+VENDOR_CLASS = 60
+CLIENT_ID = 61
+TFTP_SERVER_NAME = 66
+BOOT_FILE_NAME = 67
+USER_CLASS = 77
+RELAY_AGENT = 82
+DOMAIN_SEARCH = 119
+SIP_SERVERS = 120
+ROUTES = 121
+MICROSOFT_ROUTES = 249
 MAX_BYTES = 1024  # maximum option length, as in ddhcp's configuration
 _SWITCHES = {"1": "true", "0": "false", "on": "true", "off": "false", "yes": "true", "no": "false"}
 NUMBERS = frozenset((Kind.U8, Kind.U16, Kind.U32, Kind.I32))
@@ -45,7 +62,8 @@ LISTS = frozenset(
     (Kind.ADDRESSES, Kind.PAIRS, Kind.U8S, Kind.U16S, Kind.DOMAINS, Kind.ROUTES, Kind.SUBOPTIONS, Kind.VENDOR)
 )
 RAW = frozenset((Kind.BYTES, Kind.SIP_SERVERS, Kind.SUBOPTIONS, Kind.VENDOR))  # opaque to the other servers
-VENDOR_SPECIFIC, VENDOR_IDENTIFYING = 43, 125
+VENDOR_SPECIFIC = 43
+VENDOR_IDENTIFYING = 125
 _PAIRS = re.compile(r"[0-9a-fA-F]{2}(?::[0-9a-fA-F]{2})*")
 _WIDTH = re.compile(r"int(?:eger)?\s*(8|16|32)$")
 
@@ -112,7 +130,8 @@ def _routes_of_bytes(octets: list[int]) -> list[str]:
 def encode_typed(kind: str, value: str) -> bytes:
     """Encode a value of a declared type, such as "uint16" or "unsigned integer 16". Raises ValueError."""
     if (width := _WIDTH.search(kind)) is not None:
-        number, bits = int(value, 16 if value.lower().startswith("0x") else 10), int(width[1])
+        number = int(value, 16 if value.lower().startswith("0x") else 10)
+        bits = int(width[1])
         if not -1 << bits - 1 <= number < 1 << bits:
             raise ValueError(f"the value does not fit {bits} bits")
         return number.to_bytes(bits // 8, "big", signed=number < 0)

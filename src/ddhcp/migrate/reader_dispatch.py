@@ -62,7 +62,8 @@ class _Readers:
         """Expand a directory, and add the files that the imported DHCP server's start script reads as well."""
         if given.is_dir():
             return _without_backups(given)
-        directory, defaults = given.with_name("dnsmasq.d"), given.parent / "default" / "dnsmasq"
+        directory = given.with_name("dnsmasq.d")
+        defaults = given.parent / "default" / "dnsmasq"
         if given.name == "dnsmasq.conf" and defaults.is_file():
             self._formats.add(Format.DNSMASQ)
             if debian.read(self._files.read(defaults) or "", str(defaults), self._dnsmasq):
@@ -84,7 +85,8 @@ class _Readers:
         if _is_implied_table(path):
             self._implied_tables.append(path)
             return
-        text, name = None if path.resolve() in self._files.skipped else self._files.read(path), str(path)
+        text = None if path.resolve() in self._files.skipped else self._files.read(path)
+        name = str(path)
         if text is None or (path.name == "README" and not is_named):  # Debian puts one into dnsmasq.d
             return
         kind = detect(text, name)
@@ -116,7 +118,9 @@ class _Readers:
                     self._model.note(Location(name), "", cause, Severity.SERVICE)
 
     def _read_leases(self, kind: Format, text: str, path: Path) -> None:
-        model, name, now = self._model, str(path), self._now
+        model = self._model
+        name = str(path)
+        now = self._now
         self._lease_files.append(path)
         match kind:
             case Format.DNSMASQ_LEASES:
@@ -134,7 +138,8 @@ class _Readers:
                 kea_leases.read(text, name, model, now)
 
     def finish(self) -> None:
-        model, formats = self._model, self._formats
+        model = self._model
+        formats = self._formats
         model.servers += (server for kind, server in _SERVERS.items() if kind in formats)
         if sum(bool(formats & family) for family in _FAMILIES) > 1:
             raise ImportFailed(f"the files configure {' and '.join(model.servers)}; import one server at a time")

@@ -36,7 +36,8 @@ class Result:
 
     def document(self) -> dict[str, object]:
         """Return the result for ``--json``. ``ddhcp init --from`` reads it too."""
-        model, policy = self.model, self.config.policy
+        model = self.model
+        policy = self.config.policy
         leases, leases6 = map(asdict, self.counts) if self.counts is not None else (None, None)
         return {
             "servers": list(dict.fromkeys(model.servers)),
@@ -65,7 +66,8 @@ class Result:
 
     def lines(self) -> Iterator[str]:
         """Yield the result for people."""
-        model, policy = self.model, self.config.policy
+        model = self.model
+        policy = self.config.policy
         if self.is_converted or self.comparison is not None:
             subnets = counted(len(policy.subnets) + len(self._subnets6()), "subnet")
             yield f"{self.output}: {subnets}, {counted(len(policy.reservations), 'reservation')}"

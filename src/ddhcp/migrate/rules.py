@@ -15,8 +15,13 @@ MAX_COMBINATIONS = 2048  # of the conditions that one derived value depends on
 INFINITE_S = 0xFFFFFFFF  # RFC 2131 3.3
 
 # Parameters that are not options. Readers may use further keys, which their ``derive`` function consumes.
-TIMES, DENY, BROADCAST, DNS_DOMAIN = "times", "deny", "broadcast", "domain"
-NEXT_SERVER, BOOT_FILE, SERVER_NAME = "next-server", "boot-file", "server-name"
+TIMES = "times"
+DENY = "deny"
+BROADCAST = "broadcast"
+DNS_DOMAIN = "domain"
+NEXT_SERVER = "next-server"
+BOOT_FILE = "boot-file"
+SERVER_NAME = "server-name"
 
 
 class Suboption(NamedTuple):

@@ -14,9 +14,11 @@ _ASSIGNMENT = re.compile(
 def variables(text: str, name: str) -> dict[str, tuple[Location, str]]:
     """Return the location and value of each variable's last assignment, without running the script."""
     found: dict[str, tuple[Location, str]] = {}
-    line, counted = 1, 0
+    line = 1
+    counted = 0
     for each in _ASSIGNMENT.finditer(text):
-        line, counted = line + text.count("\n", counted, each.start()), each.start()
+        line = line + text.count("\n", counted, each.start())
+        counted = each.start()
         earlier = found[each[1]][1] if each[1] in found else ""
         value = (each[2] or each[3] or each[4] or "").replace("\\\n", "")
         value = value.replace(f"${{{each[1]}}}", f"${each[1]}").replace(f"${each[1]}", earlier, 1)

@@ -107,7 +107,8 @@ def option_value(code: int, data: bytes) -> object:
 
 
 def _typed(code: int, data: bytes) -> object:
-    kind, text = kind_of(code), unambiguous(format_option(code, data), data)
+    kind = kind_of(code)
+    text = unambiguous(format_option(code, data), data)
     if kind in LISTS:
         return text.split(", ")
     if kind in NUMBERS:
@@ -125,7 +126,8 @@ def _is_text(data: bytes) -> bool:
 
 def match_value(comparison: Atom) -> object:
     """Format a comparison as a value, perhaps with wildcards, for a criterion of a client class."""
-    data, test = comparison.value, comparison.test
+    data = comparison.value
+    test = comparison.test
     raw = "hex:" + ":".join([*[ANY_BYTE] * comparison.offset, *data.hex(":").split()])
     if test is not Test.EQUALS or comparison.offset or isinstance(comparison.field, str):
         text = data.decode() if _is_text(data) and not comparison.offset else raw

@@ -78,7 +78,8 @@ def is_servable(network: IPv4Network) -> bool:
 def _check_pools(subnet: Subnet, model: ImportModel) -> None:
     taken: list[Range] = []
     for pool in subnet.pools:
-        given, pool.ranges = pool.ranges, []
+        given = pool.ranges
+        pool.ranges = []
         condition = all_of(subnet.guard, pool.condition)
         pool.condition = any_of(assume(condition, UNSUPPORTED, holds) for holds in (True, False))
         for first, last in given:
@@ -174,7 +175,8 @@ def validate_identifiers(host: Host, link: str, claimed: set[tuple[str, object, 
 
 def _merge_by_address(hosts: list[Host], model: ImportModel) -> list[Host]:
     """Merge hosts that share an address, such as the wired and wireless interfaces of a laptop."""
-    kept, owners = [], dict[IPv4Address, Host]()
+    kept = []
+    owners = dict[IPv4Address, Host]()
     for host in hosts:
         owner = owners.setdefault(host.address, host) if host.address else host
         if owner is host:

@@ -64,7 +64,8 @@ def _interface_settings(links: ClientInterfaces, links6: ClientInterfaces6, over
 
 def write(model: ImportModel, host_network: HostNetwork, overrides: Overrides) -> Output:
     """Build ``ddhcp.toml``, adding to the import notes. Raises :class:`ImportFailed`."""
-    subnets, subnets6 = select_subnets(model, overrides.network), ipv6.select_subnets(model, overrides.network)
+    subnets = select_subnets(model, overrides.network)
+    subnets6 = ipv6.select_subnets(model, overrides.network)
     if not subnets and not subnets6:
         raise nothing_to_serve(model, overrides.network)
     links = ClientInterfaces(model, host_network, subnets, overrides.client_interfaces)
@@ -74,7 +75,8 @@ def write(model: ImportModel, host_network: HostNetwork, overrides: Overrides) -
     except ValueError as error:
         raise ImportFailed(f"{error}; simplify the classes, or import fewer subnets with --network") from None
     top = _interface_settings(links, links6, overrides)
-    options, options6 = global_settings.pop("options", {}), global_settings.pop("options6", {})
+    options = global_settings.pop("options", {})
+    options6 = global_settings.pop("options6", {})
     model.advise(overrides.network if subnets6 else overrides.network or _ALL_IPV4)
     model.next_steps |= model.dhcp6.next_steps if subnets6 else {}
     name_resolution.add_steps(model, subnets, entries["subnet"], options)
@@ -157,7 +159,9 @@ class _Builder:
         self, model: ImportModel, subnets: list[Subnet], hosts: dict[Host, list[Subnet]], *, is_dual_stack: bool
     ) -> None:
         self._is_dual_stack = is_dual_stack
-        self._model, self._subnets, self._hosts = model, subnets, hosts
+        self._model = model
+        self._subnets = subnets
+        self._hosts = hosts
         self._levels = levels = Levels4(model, subnets, hosts)
         self._has_one_link = len({subnet.link for subnet in subnets}) == 1
         elsewhere = [x for x in model.hosts if x.address and not (self._has_one_link and x in hosts)]

@@ -19,9 +19,13 @@ from ..swarm import MAX_CLAIMS_PER_PACKET
 HEADROOM = 1.25  # addresses beyond the expected peak, so that a busy day does not fill the pool
 LOST_NODES_SHARE = 0.1  # fraction of nodes assumed to have failed with their blocks still claimed
 WASTE_SHARE = 0.25  # acceptable unused addresses in partly filled blocks, relative to those leased
-MIN_BLOCK_BITS, MAX_BLOCK_BITS = 2, 7
+MIN_BLOCK_BITS = 2
+MAX_BLOCK_BITS = 7
 BUSIEST_FACTOR = 4  # default load of the busiest node, relative to the average
-CLAIM_BYTES, HEADER_BYTES, OVERHEAD_BYTES = 7, 16, 62  # a claim; our header; Ethernet, IPv6 and UDP
+# a claim; our header; Ethernet, IPv6 and UDP
+CLAIM_BYTES = 7
+HEADER_BYTES = 16
+OVERHEAD_BYTES = 62
 DEFAULT_PRIVATE = ipaddress.IPv4Network("10.0.0.0/8")
 
 

@@ -29,7 +29,8 @@ class Histogram:
 
     def cumulative(self) -> list[tuple[float, int]]:
         """Return (upper bound, cumulative count) per histogram bucket; the last bound is infinity."""
-        total, rows = 0, []
+        total = 0
+        rows = []
         for bound, number in zip((*self.bounds, float("inf")), self.counts, strict=True):
             total += number
             rows.append((bound, total))

@@ -189,7 +189,8 @@ def _write_row(db: sqlite3.Connection, effect: StoreEffect, keys: BlockKeys, to_
         _insert(db, "claim", keys.key(claim.index), claim.owner_id, claim.owner, claim.closed_until + to_wall)
     elif isinstance(effect, SavePeer):
         peer = effect.peer
-        until, name = peer.known_until + to_wall, peer.name.encode(errors="replace")
+        until = peer.known_until + to_wall
+        name = peer.name.encode(errors="replace")
         _insert(
             db, "peer", peer.address, peer.node_id, until, name, peer.partner_address, peer.is_down, peer.locator,
             peer.capabilities, peer.silent_s, peer.sequence, peer.has_resigned,

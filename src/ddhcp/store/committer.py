@@ -35,7 +35,10 @@ class Batch:
     is_recreated: bool
 
     def __init__(self) -> None:
-        self.rows, self.waiting, self.error, self.is_recreated = {}, [], None, False
+        self.rows = {}
+        self.waiting = []
+        self.error = None
+        self.is_recreated = False
 
 
 class Committer:
@@ -139,10 +142,12 @@ class Committer:
         if result.is_retry or self._in_flight is None:
             batch = Batch()
         else:
-            batch, self._in_flight = self._in_flight, None
+            batch = self._in_flight
+            self._in_flight = None
         if self._unwritten:
             batch.rows = self._unwritten | batch.rows
-        batch.error, batch.is_recreated = result.error, result.is_recreated
+        batch.error = result.error
+        batch.is_recreated = result.is_recreated
         self._unwritten = {} if batch.error is None else batch.rows
         if batch.error is None and batch.rows:
             self.durations.observe(result.seconds)

@@ -148,7 +148,8 @@ class SqliteStore:
         self._is_preallocated = self._is_marked = False
         self._contents = StoreContents()
         # Timestamps in the file are boot time plus this offset. _is_clock_saved: it is recorded for this boot.
-        self._wall_minus_boot, self._is_clock_saved = wall_minus_boot, is_clock_saved
+        self._wall_minus_boot = wall_minus_boot
+        self._is_clock_saved = is_clock_saved
 
     def hand_over(self) -> Handover:
         """Close the database file so that the store writer can open it. This process keeps the lock."""
@@ -166,7 +167,8 @@ class SqliteStore:
 
     def load(self) -> StoreContents:
         """Return the lease store contents at opening time."""
-        contents, self._contents = self._contents, StoreContents()
+        contents = self._contents
+        self._contents = StoreContents()
         return contents
 
     def reread(self) -> StoreContents:
@@ -202,7 +204,8 @@ class SqliteStore:
             if isinstance(error, _CorruptError):
                 raise OSError(f"{error}; the file is now {self._rename_corrupt_file()}") from None
             raise
-        is_new, self._is_recreated = self._is_recreated, False
+        is_new = self._is_recreated
+        self._is_recreated = False
         return is_new
 
     def close(self) -> None:
@@ -366,7 +369,8 @@ class SqliteStore:
         clock = read_clock(db)
         this_boot = boot_id()
         if clock is not None and this_boot and clock[0] == this_boot:
-            self._wall_minus_boot, self._is_clock_saved = float(clock[1]), True
+            self._wall_minus_boot = float(clock[1])
+            self._is_clock_saved = True
             return
         self._wall_minus_boot = wall_minus_boot()
         now = boot_time() + self._wall_minus_boot

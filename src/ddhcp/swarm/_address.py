@@ -33,8 +33,10 @@ def read_address(
     used, or else little-endian.
     """
     shift = 32 - prefix_len
-    little, big = Address(int.from_bytes(field, "little")), Address(int.from_bytes(field, "big"))
-    little_fits, big_fits = little >> shift == prefix >> shift, big >> shift == prefix >> shift
+    little = Address(int.from_bytes(field, "little"))
+    big = Address(int.from_bytes(field, "big"))
+    little_fits = little >> shift == prefix >> shift
+    big_fits = big >> shift == prefix >> shift
     if little_fits and big_fits:
         order = known or _LITTLE
         return (little if order is _LITTLE else big), order, False

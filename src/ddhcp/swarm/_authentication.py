@@ -124,7 +124,8 @@ class Sealer:
         key = self._by_id.get(key_id)
         if key is None:
             raise DecodeError("unknown-key")
-        head, inner = data[:_TAG_AT], data[_INNER_AT:]
+        head = data[:_TAG_AT]
+        inner = data[_INNER_AT:]
         if not compare_digest(tag, _tag(key, source, destination, head, inner)):
             raise DecodeError("bad-seal")
         if inner[0] == c.SEALED:

@@ -66,12 +66,17 @@ DECODE_CACHE_SIZE: Final = 64  # cached multicast messages, of at most 1.4 kB ea
 _ADDRESS_SIZE = 16
 
 # Field types.
-_SOFTWARE, _IDENTITY = 1, 3
+_SOFTWARE = 1
+_IDENTITY = 3
 _CLIENT, _CLAIM, _PLAN, _BLOCKS, _NEAR, _SERVED = range(6, 12)
 
-_BLOCK_SECTION, _HIGH_HALVES = 32, 33
+_BLOCK_SECTION = 32
+_HIGH_HALVES = 33
 _LEDGER_PAGE: Final = 34
-_NAME, _MEMO, _WANTED, _SUBNETS = 13, 14, 15, 16
+_NAME = 13
+_MEMO = 14
+_WANTED = 15
+_SUBNETS = 16
 
 # Flags, by command.
 _IS_WIDE: Final = 128  # any
@@ -109,7 +114,8 @@ def write_extension(message: ExtensionMessage) -> tuple[int, int, bytes]:
     except struct.error:  # a slot does not fit into its field
         narrow, high_halves = split(message)
         command, flags, fixed, fields = write(narrow)
-        flags, fields = flags | _IS_WIDE, [*fields, (_HIGH_HALVES, high_halves)]
+        flags = flags | _IS_WIDE
+        fields = [*fields, (_HIGH_HALVES, high_halves)]
     parts = [_HEAD.pack(VERSION, flags), fixed]
     count = 0
     for kind, value in fields:
@@ -260,8 +266,10 @@ def _read_hello(flags: int, fixed: tuple[int, int, int, bytes], fields: Fields) 
     plan = next(all_fields(fields, _PLAN), b"")[:PLAN_SIZE]
     if plan and len(plan) != PLAN_SIZE:
         raise DecodeError("extension-malformed")
-    wants_answer, is_leaving = bool(flags & _WANTS_ANSWER), bool(flags & _IS_LEAVING)
-    owns_nothing, are_owned = bool(flags & _OWNS_NOTHING), bool(flags & _ARE_OWNED)
+    wants_answer = bool(flags & _WANTS_ANSWER)
+    is_leaving = bool(flags & _IS_LEAVING)
+    owns_nothing = bool(flags & _OWNS_NOTHING)
+    are_owned = bool(flags & _ARE_OWNED)
     named = next(all_fields(fields, _BLOCKS), b"")
     blocks = struct.unpack(f"!{len(named) // _INDEX.size}I", named)
     software = _read_text(fields, _SOFTWARE, MAX_SOFTWARE_BYTES)

@@ -21,12 +21,23 @@ from ._fields import (
     read_fields,
 )
 
-_LEASE, _SECTION, _PROGRESS = 2, 4, 5  # field types
+# field types
+_LEASE = 2
+_SECTION = 4
+_PROGRESS = 5
 _INDEX: Final = struct.Struct("!I")
 _NOTHING: Final = struct.Struct("")
 _IS_GIFT = 1  # HANDOVER: the block becomes the receiver's
-_RESET, _MORE, _DROP, _YOURS, _LOST = 1, 2, 4, 8, 16  # a section of REPLICATE
-_UNKNOWN, _REFUSED, _PROLONGED = 1, 2, 4  # a block in REPLICATE-ACK
+# a section of REPLICATE
+_RESET = 1
+_MORE = 2
+_DROP = 4
+_YOURS = 8
+_LOST = 16
+# a block in REPLICATE-ACK
+_UNKNOWN = 1
+_REFUSED = 2
+_PROLONGED = 4
 _HANDOVER: Final = struct.Struct("!IHBB")
 _BLOCK: Final = struct.Struct("!IIIB")
 _LEASE_HEAD: Final = struct.Struct("!IBIII16s")
@@ -135,7 +146,8 @@ def record_size(record: LeaseRecord) -> int:
 
 def _write_lease(lease: LeaseRecord) -> bytes:
     head = _LEASE_HEAD.pack(lease.address, lease.state, lease.remaining_s, lease.age_s, lease.kept_s, lease.chaddr)
-    identity, hostname = lease.identity, lease.hostname
+    identity = lease.identity
+    hostname = lease.hostname
     if not identity or len(identity) > MAX_IDENTITY_BYTES or len(hostname) > MAX_HOSTNAME_BYTES:
         raise ValueError("an identity or host name is too long for a message")
     return b"".join((head, _SIZE.pack(len(identity)), identity, bytes((len(hostname),)), hostname))

@@ -190,7 +190,10 @@ def read_block_section(value: bytes) -> BlockSection:
     if member_count > MAX_MEMBERS or any(member[2] > _LAST_MEMBER_STATE for member in members):
         raise DecodeError("extension-malformed")
     section = BlockSection(first, epoch, founder, members, flags)
-    section.claim_s, section.asks, section.answers, section.digest = claim_s, asks, answers, digest
+    section.claim_s = claim_s
+    section.asks = asks
+    section.answers = answers
+    section.digest = digest
     position: int = _SECTION_SIZE + member_count * _MEMBER_SIZE
     for _ in range(count):
         record = _read_record(value, position)

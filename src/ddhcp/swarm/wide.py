@@ -74,11 +74,17 @@ def _renumber_section(section: BlockSection, first: Address) -> BlockSection:
     copy.claim_s, copy.asks, copy.answers, copy.digest = section.claim_s, section.asks, section.answers, section.digest
     for each in section.records:
         record = AddressRecord(Address(first & HIGH_HALF | each.address & LOW_HALF), each.generation, each.allocator)
-        record.state, record.flags, record.fqdn_flags = each.state, each.flags, each.fqdn_flags
-        record.remaining_s, record.term_s = each.remaining_s, each.term_s
-        record.age_s, record.granted_ago_ms = each.age_s, each.granted_ago_ms
+        record.state = each.state
+        record.flags = each.flags
+        record.fqdn_flags = each.fqdn_flags
+        record.remaining_s = each.remaining_s
+        record.term_s = each.term_s
+        record.age_s = each.age_s
+        record.granted_ago_ms = each.granted_ago_ms
         record.chaddr, record.identity = each.chaddr, each.identity
-        record.hostname, record.relay_info, record.stamp = each.hostname, each.relay_info, each.stamp
+        record.hostname = each.hostname
+        record.relay_info = each.relay_info
+        record.stamp = each.stamp
         copy.records.append(record)
     return copy
 

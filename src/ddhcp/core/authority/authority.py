@@ -71,7 +71,8 @@ class Authority(Component):
         if replicas.is_settling(now):
             return states.SETTLING
         # Durability and Rank: the partner ends leases without this node, which would renew them and cannot tell it so.
-        context, standing = self._context, self._standing.state
+        context = self._context
+        standing = self._standing.state
         if standing is DEMOTED and (context.is_muted or self._can_clients_turn_to_partner(index, now)):
             return states.LEFT_TO_PARTNER
 
@@ -138,7 +139,9 @@ class Authority(Component):
 
     def ends_at(self, index: BlockIndex, now: float) -> float:
         """Return when a block's state ends by time alone, infinity if only a message or a command ends it."""
-        state, replicas, block = self.state(index, now), self._replica_sets.get(index), self._table.get(index)
+        state = self.state(index, now)
+        replicas = self._replica_sets.get(index)
+        block = self._table.get(index)
         if replicas is None:
             return math.inf
         if state is states.SETTLING:
@@ -165,11 +168,14 @@ class Authority(Component):
 
     def believes(self, address: Address, now: float) -> bool:
         """Return whether to renew an address for its user, although this node may not allocate it (Belief)."""
-        leases, index = self._leases, self._context.pool.index_of(address)
-        state, holder = self.state(index, now), leases.binding(address)
+        leases = self._leases
+        index = self._context.pool.index_of(address)
+        state = self.state(index, now)
+        holder = leases.binding(address)
         if not state.is_serving or self.is_held(index) or not self.may_believe(address):
             return False
-        replicas, allocator = self._replica_sets.at(address), leases.allocator(address)
+        replicas = self._replica_sets.at(address)
+        allocator = leases.allocator(address)
         # A partner claims a block, and dies while this node joins. No member is left that could tell more.
         is_left_joining = replicas.members[SELF].lost_at is None and all(x.is_unreachable for x in replicas.peers)
         if not replicas.has_active(SELF) and not is_left_joining:
@@ -192,7 +198,8 @@ class Authority(Component):
 
     def _may_be_superseded(self, ended: Lease, replicas: ReplicaSet, now: float) -> bool:
         """Return whether a partner may have renewed an ended binding, or freed and reassigned its address, unheard."""
-        was_absent, partners = not self._standing.state.is_confirmed, self._partners
+        was_absent = not self._standing.state.is_confirmed
+        partners = self._partners
         if keys.is_former_host(ended.identity):
             return partners.believes(None, now)
         if not ended.ending.has_agreed:

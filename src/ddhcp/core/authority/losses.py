@@ -91,7 +91,8 @@ class Losses(Component):
     def _has_copies(self, row: Row) -> bool:
         """Return whether the running servers know all that a lost partner has replicated. Its replicas are partners."""
         peer = self._peers.get(row.node)
-        others, missing = [], []
+        others = []
+        missing = []
         for other in self._peers.partners.values():
             # A server that has joined since was no replica, and one with a new store has lost its copy.
             stores = [x for x in self._ledger.of(other.address) if x.identifier in row.witnesses]
@@ -284,7 +285,8 @@ class Losses(Component):
 
     def _agree(self) -> None:
         """Begin to use this node's terms once every partner has stored them. One that is down may return."""
-        ledger, terms = self._ledger, self._ledger.own.terms.seconds
+        ledger = self._ledger
+        terms = self._ledger.own.terms.seconds
         partners = [peer for peer in self._peers.partners.values() if peer.address not in self._peers.retired]
         if not ledger.agreed or ledger.agreed == terms or all(peer.known_terms == terms for peer in partners):
             ledger.is_unsaved = ledger.is_unsaved or ledger.agreed != terms
@@ -316,7 +318,8 @@ class Losses(Component):
 
     def _review_stand_ins(self) -> None:
         """Keep a row for each member that this node knows only from the replica sets, as beside version 0.6."""
-        ledger, sets = self._ledger, self._replica_sets
+        ledger = self._ledger
+        sets = self._replica_sets
         for node, lost_at in sets.unmet_members().items():
             if not ledger.of(node) and node not in self._peers.retired and len(ledger.rows) < MAX_ROWS:
                 ledger.add(Row(row_id(node), node)).is_stand_in = True

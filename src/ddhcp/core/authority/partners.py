@@ -171,7 +171,8 @@ class Partners(Component):
 
     def cannot_have(self, peer: Peer, lease: Lease, replicas: ReplicaSet) -> bool:
         """Return whether a member was out of reach for the whole of a binding, so that its end needs no agreement."""
-        reuse, allocator = self.state(peer).reuse, self._leases.allocator(lease.address)
+        reuse = self.state(peer).reuse
+        allocator = self._leases.allocator(lease.address)
         if not peer.is_unreachable or lease.since is None:
             return False
         if not peer.partner_address:  # a newcomer has sent its predecessor nothing, and the witness must agree too
@@ -271,7 +272,8 @@ class Partners(Component):
 
     def on_handover(self, peer: Peer) -> None:
         """Count a partner as stopped."""
-        peer.has_handed_over, peer.back_at = True, math.inf
+        peer.has_handed_over = True
+        peer.back_at = math.inf
         self._context.internal_events.append(PeerChanged(peer))
 
     def on_return(self, peer: Peer) -> None:
@@ -307,7 +309,8 @@ class Partners(Component):
 
     def on_acknowledged(self, peer: Peer) -> None:
         """Forget a peer's beacons, because the server link works in both directions."""
-        peer.beacon_at, peer.beacon_rank = -math.inf, None
+        peer.beacon_at = -math.inf
+        peer.beacon_rank = None
         peer.deaf_since = peer.idle_since = math.inf
         peer.takeover_told_at = -math.inf
 
@@ -326,10 +329,12 @@ class Partners(Component):
         if not self._note_service(peer, rank or TOGETHER, flags, now):
             return False
         if not peer.has_beacon(self._context.config.heartbeat_s, now):
-            peer.beacons_since, peer.deaf_since = now, math.inf
+            peer.beacons_since = now
+            peer.deaf_since = math.inf
         elif flags & HEARS_NO_PARTNER:  # it still believes this node's clients
             peer.beacons_since = now
-        peer.beacon_at, peer.beacon_rank = now, rank
+        peer.beacon_at = now
+        peer.beacon_rank = rank
         if now >= peer.stopped_at + LATE_S:
             peer.back_at = min(peer.back_at, now)
         peer.deaf_since = min(peer.deaf_since, now) if flags & HEARS_NO_PARTNER else math.inf
@@ -377,7 +382,8 @@ class Partners(Component):
 
     def _protect(self, peer: Peer, now: float) -> None:
         """Allow for the renewals of a running partner that was declared down, whose leases this node would end."""
-        config, lease_s = self._context.config, with_margin_s(self._context.longest_term_s)
+        config = self._context.config
+        lease_s = with_margin_s(self._context.longest_term_s)
         unnoticed_until = now + MISSED_BEACONS * config.heartbeat_s
         if not self._losses.allows_for_service(peer, unnoticed_until) and self.rank(peer) >= AFTER_DECLARATION:
             until = unnoticed_until + min(lease_s / PROTECTION_STEPS, config.lead_time_s)

@@ -150,13 +150,15 @@ class Standing(Component):
         self.state = state
 
     def _doubt(self, now: float) -> None:
-        self.unconfirmed_at, self.informed_by = now, set()
+        self.unconfirmed_at = now
+        self.informed_by = set()
 
     # --- the store --------------------------------------------------------------------------------
 
     def restore(self, node: StoredNode) -> None:
         """Load what the store knows about this node's last run."""
-        self._alive_at, self._has_handed_over = node.alive_at, node.has_resigned
+        self._alive_at = node.alive_at
+        self._has_handed_over = node.has_resigned
         self._forgotten_until = node.forgotten_until
 
     def note_alive(self, now: float) -> None:

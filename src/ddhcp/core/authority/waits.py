@@ -144,7 +144,8 @@ class Waits(Component):
 
     def _for_members(self, replicas: ReplicaSet, *, lacks_copy: bool, lease: Lease | None = None) -> Wait:
         """Return the hold for the losses that a replica set records, and for the partners that served without it."""
-        ledger, index = self._ledger, replicas.index
+        ledger = self._ledger
+        index = replicas.index
         waits = []
         for member in replicas.members.values():
             if member.lost_at is not None and not member.is_cleared:
@@ -182,7 +183,8 @@ class Waits(Component):
 
     def for_own_share(self, index: BlockIndex, now: float) -> Wait:
         """Return the wait for a block that this node may have claimed and forgotten, or a partner in its place."""
-        context, ledger = self._context, self._ledger
+        context = self._context
+        ledger = self._ledger
         has_partner = context.has_partner or any(row.node != SELF for row in ledger.rows.values())
         is_in_mesh = not has_partner and now >= context.absence.loss_noticed_at + RECOGNISES_WITHIN_S
         rows = [row for row in ledger.rows.values() if row.has_our_share and not is_in_mesh]
@@ -202,7 +204,8 @@ class Waits(Component):
 
     def for_share(self, node: NodeIdentity, index: BlockIndex) -> Wait:
         """Return the wait for a block that a server may have claimed unheard; endless unless that server is lost."""
-        peer, rows = self._peers.get(node), self._ledger.of(node)
+        peer = self._peers.get(node)
+        rows = self._ledger.of(node)
         wait = self._for_rows(rows, index)
         if peer is None or (rows and self._replica_sets.is_unmet(node)):
             return wait
@@ -305,7 +308,8 @@ class Waits(Component):
         """Return whether a member is lost and can have granted a binding, after its release if there is one."""
         if member.lost_at is None or member.is_cleared:
             return False
-        peer, ending = self._peers.get(member.node), lease.ending
+        peer = self._peers.get(member.node)
+        ending = lease.ending
         if peer is not None and self._partners.cannot_have(peer, lease, replicas):
             return False
         if not ending.is_early or not self._context.has_clock_run_since(ending.released_at):

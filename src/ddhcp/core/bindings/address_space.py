@@ -52,7 +52,8 @@ class AddressSpace(Component):
     def replan(self, networks: tuple[Network, ...]) -> bool:
         """Rebuild the address plan for these link networks. Returns whether the address ranges changed."""
         context = self._context
-        prepared, self._prepared = self._prepared, None
+        prepared = self._prepared
+        self._prepared = None
         if prepared is None or not prepared.is_for(context.pool, context.config, networks):
             prepared = _Prepared(context.pool, context.config, networks)
         context.pool = prepared.plan.pool

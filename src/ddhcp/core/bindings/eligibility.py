@@ -185,7 +185,8 @@ class Eligibility(Component):
         self, client: Applicant, holder: Lease, is_own: bool, request_type: RequestType, now: float
     ) -> Refusal | None:
         """Step 3. An address that is bound goes to its holder alone."""
-        leases, address = self._leases, holder.address
+        leases = self._leases
+        address = holder.address
         if not is_own and request_type in CLAIMS_A_LEASE and not self._standing.state.is_confirmed:
             return Refusal.UNKNOWN_CLIENT  # the partner may have ended that binding
         if holder.state is DECLINED:
@@ -251,7 +252,8 @@ class Eligibility(Component):
         may_be_leased: bool,
     ) -> Refusal | None:
         """Step 4. An unbound address goes to a client that may have one more."""
-        peer, is_reserved = client.peer, self._leases.plan.reservation(address) is not None
+        peer = client.peer
+        is_reserved = self._leases.plan.reservation(address) is not None
         if peer is not None and (refusal := self._check_peer(client, peer, is_own or is_reserved, request_type)):
             return refusal
         if request_type is not OFFER and self._granting.has_max_identities(client.chaddr, client.scope):
@@ -386,7 +388,8 @@ class Eligibility(Component):
 
     def _is_same_host(self, client: Applicant, holder: Lease) -> bool:
         """Return whether a reserved address is bound to the client's host, under another identity or interface."""
-        reservation, peer = client.reservation, client.peer
+        reservation = client.reservation
+        peer = client.peer
         if reservation is None or (peer is not None and not applies_policy(peer)):
             return False
         # An address is reserved and leased to its host; a peer that lacks the reservation forwards the REQUEST of the

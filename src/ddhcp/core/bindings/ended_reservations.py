@@ -35,7 +35,8 @@ class EndedReservations(Component):
 
     def on_ended(self, reserved_at: Mapping[Address, float], now: float) -> None:
         """React to an edit that has taken addresses from their hosts. ``reserved_at``: when each was reserved."""
-        plan, missing = self._leases.plan, self._missing_partners()
+        plan = self._leases.plan
+        missing = self._missing_partners()
         has_partner = not all(peer.is_down for peer in self._peers.partners.values())
         for address in filter(plan.is_in_ranges, reserved_at) if self._context.has_partner else ():
             index = self._context.pool.index_of(address)
@@ -110,7 +111,8 @@ class EndedReservations(Component):
 
     def _keep_for_host(self, address: Address, allocator: NodeIdentity | None, now: float) -> None:
         """Record an ended binding of the former host, which only a missing partner can know."""
-        plan, kind = self._leases.plan, 0
+        plan = self._leases.plan
+        kind = 0
         if address >= FIRST_SLOT and (slot := plan.binding6(address, b"")) is not None:
             kind = keys.IA_NA if slot.length == BITS else keys.IA_PD
         key = keys.for_former_host(address, kind)

@@ -139,7 +139,8 @@ class ExpiryAgreement(Component):
 
     def on_client_returned(self, lease: Lease, until: float, now: float) -> None:
         """Let an ended binding run again, because it runs ``until`` then at a member. An agreement stays in force."""
-        was_proposed, lease.ending = lease.ending.is_proposed, lease.ending.superseded()
+        was_proposed = lease.ending.is_proposed
+        lease.ending = lease.ending.superseded()
         if lease.state is KEPT and not lease.ending.has_agreed and until > now + ROUNDING_S:
             # The margin must not become lease time, or replicas would prolong each other's records for ever.
             until = max(until, lease.expires_at - margin_s(lease))

@@ -112,7 +112,8 @@ class GrantOrder(Component):
 
     def _will_all_tell(self, sender: NodeIdentity, lease: Lease) -> bool:
         """Return whether each third member can show its own grants, so that the sender's copy does not count."""
-        replicas, released_at = self._replica_sets.at(lease.address), lease.ending.released_at
+        replicas = self._replica_sets.at(lease.address)
+        released_at = lease.ending.released_at
         for member in replicas.members.values():
             is_lost = member.lost_at is not None and member.lost_at >= released_at and not member.is_cleared
             if is_lost and member.node not in (SELF, sender):

@@ -90,7 +90,8 @@ class Granting(Component):
 
         Before it replies, the caller checks :meth:`must_wait`.
         """
-        holder, index = self._leases.at(address), self._context.pool.index_of(address)
+        holder = self._leases.at(address)
+        index = self._context.pool.index_of(address)
         is_first = begins_binding(client, holder)
         self._lease_times.prolong_claim(client, index, now)
         if is_first:
@@ -102,10 +103,12 @@ class Granting(Component):
         require(self._authority.state(index, now).is_serving, "a lease is granted only in a served block")
 
         key = client.key if holder is None else key_to_keep(holder, client.key, client.chaddr)
-        step, other = _step(holder, key, client.chaddr, length), self._leases.other_binding(address, key)
+        step = _step(holder, key, client.chaddr, length)
+        other = self._leases.other_binding(address, key)
         lease = self._enter(client, address, key, holder, length, now)
         if is_first:
-            lease.since, lease.place = now, SELF
+            lease.since = now
+            lease.place = SELF
             self._partners.note_bound(now)
         self._record(lease, client, length.seconds, step, now)
         if not step and index not in self._table.ours:
@@ -126,7 +129,8 @@ class Granting(Component):
         self, client: Applicant, address: Address, key: bytes, holder: Lease | None, length: Length, now: float
     ) -> Lease:
         """Write a grant into the lease table."""
-        expires_at, is_described = now + length.seconds, False
+        expires_at = now + length.seconds
+        is_described = False
         if holder is not None and not has_hardware(holder, client.chaddr):
             self._publisher.report_end(holder)  # hooks know a client by its MAC address
         elif holder is not None:
@@ -156,7 +160,8 @@ class Granting(Component):
     def _record(self, lease: Lease, client: Applicant, granted_s: int, step: int, now: float) -> None:
         """Store and replicate a granted lease. ``step``: the increase of its record's version, 0 for a renewal."""
         at = SELF if client.peer is None else client.peer.address
-        address, has_moved = lease.address, lease.place != at
+        address = lease.address
+        has_moved = lease.place != at
         if has_moved:
             self._publisher.report_location(lease, at, now)
         slack_s = self._context.config.renewal_slack_s
@@ -191,9 +196,11 @@ class Granting(Component):
         """Store and replicate who the client of a running lease is, and where, without prolonging the lease."""
         if lease.ipv6 != ipv6 and self._authority.node_for(lease.address, now) == SELF:
             if lease.identity != key:  # a peer grants a reserved slot knowing only the digest
-                granted_s, renewed_at = lease.granted_s, lease.renewed_at
+                granted_s = lease.granted_s
+                renewed_at = lease.renewed_at
                 self._leases.bind(lease.address, key, lease.chaddr, LEASED, lease.expires_at, lease.hostname)
-                lease.granted_s, lease.renewed_at = granted_s, renewed_at
+                lease.granted_s = granted_s
+                lease.renewed_at = renewed_at
             lease.describe(b"", b"", ipv6, -1, 0)
             self._publisher.publish(lease.address, REAFFIRM, now)
 

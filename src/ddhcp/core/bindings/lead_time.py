@@ -47,11 +47,13 @@ class AckGate(Component):
 
     def wait(self, address: Address, length: Length, at: NodeIdentity, reply: Reply, now: float) -> None:
         """Reply to a request through node ``at`` once the pending binding is replicated, or after ``WAIT_S``."""
-        generation, waiting = self._leases.generation(address), self._waiting.get(address)
+        generation = self._leases.generation(address)
+        waiting = self._waiting.get(address)
         if waiting is None or waiting.generation != generation:
             until = now + WAIT_S if waiting is None else waiting.until
             waiting = self._waiting[address] = _Waiting(generation, length, until)
-        waiting.length, waiting.replies[at] = length, reply
+        waiting.length = length
+        waiting.replies[at] = reply
         if len(self._waiting) > MAX_WAITING:
             self._reply(address, now)
 
@@ -71,7 +73,8 @@ class AckGate(Component):
                     self._on_replicated(lease, event.member, now)
 
     def _on_replicated(self, lease: Lease, member: NodeIdentity, now: float) -> None:
-        waiting, wanted = self._waiting.get(lease.address), self._context.config.replicas_before_ack
+        waiting = self._waiting.get(lease.address)
+        wanted = self._context.config.replicas_before_ack
         if waiting is not None and wanted > 1:
             waiting.stored_at = tuple({*waiting.stored_at, member})
             if len(waiting.stored_at) < min(wanted, self._reachable(lease.address)):
@@ -82,10 +85,12 @@ class AckGate(Component):
         self._publisher.save(lease.address)  # after the reply, which need not wait for this commit
 
     def _reply(self, address: Address, now: float) -> None:
-        waiting, lease = self._waiting.pop(address), self._leases.binding(address)
+        waiting = self._waiting.pop(address)
+        lease = self._leases.binding(address)
         if lease is None or lease.state is not LEASED or self._leases.generation(address) != waiting.generation:
             return
-        length, bound_s = waiting.length, waiting.length.seconds
+        length = waiting.length
+        bound_s = waiting.length.seconds
         if lease.is_pending:
             self._context.count("swarm.acks_unreplicated")
             lease.is_pending = not waiting.stored_at

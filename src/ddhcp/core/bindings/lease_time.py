@@ -73,7 +73,8 @@ class Length:
     def limit(self, seconds: float, reason: str) -> None:
         """Shorten the lease to ``seconds`` if it is longer."""
         if seconds < self.seconds:
-            self.seconds, self.reason = int(seconds), reason
+            self.seconds = int(seconds)
+            self.reason = reason
 
 
 def begins_binding(client: Applicant, holder: Lease | None) -> bool:
@@ -123,7 +124,8 @@ class LeaseTimes(Component):
         if purpose is TO_FORWARD:
             return length
 
-        holder, index = self._leases.at(address), self._context.pool.index_of(address)
+        holder = self._leases.at(address)
+        index = self._context.pool.index_of(address)
         if self.is_on_trial(client, address, holder, now):
             length.limit(FIRST_LEASE_S, FEW_ADDRESSES)
         if length.seconds > LONGEST_GRANT_S and self._is_beside_older_nodes(index, now):
@@ -153,7 +155,8 @@ class LeaseTimes(Component):
     # --- the limits -------------------------------------------------------------------------------
 
     def _wanted(self, client: Applicant) -> Length:
-        wanted_s, context = client.lease_time_s(), self._context
+        wanted_s = client.lease_time_s()
+        context = self._context
         if client.peer is None:
             return Length(wanted_s, CONFIGURED if wanted_s == client.lease_s else REQUESTED)
         # A ddhcp peer has applied the client's policy, which may exceed the default lease time.
@@ -263,7 +266,8 @@ class LeaseTimes(Component):
 
     def prolong_claim(self, client: Applicant, index: BlockIndex, now: float) -> None:
         """Announce a block of this node anew if its claim does not cover the lease that a client wants."""
-        lease_s, block = self._wanted(client).seconds, self._table.ours.get(index)
+        lease_s = self._wanted(client).seconds
+        block = self._table.ours.get(index)
         if block is not None:
             self._announcer.prolong(block, self._claim_needed_s(index, lease_s, now), now)
 

@@ -165,7 +165,8 @@ class RecordMerger(Component):
         self._publisher.save(record.address)
 
     def _adopt_free(self, record: AddressRecord, now: float) -> None:
-        leases, is_ours = self._leases, record.allocator == self._context.address
+        leases = self._leases
+        is_ours = record.allocator == self._context.address
         lease = leases.at(record.address)
         if lease is not None and lease.state is OFFERED and (is_ours or leases.plan.reservation(record.address)):
             return
@@ -202,7 +203,8 @@ class RecordMerger(Component):
         lease.is_pending = False
         if same is None:
             is_dated = record.age_s > 0 and not record.flags & wire.IS_AGE_OF_GRANT
-            lease.since, lease.place = now - record.age_s if is_dated else None, sender
+            lease.since = now - record.age_s if is_dated else None
+            lease.place = sender
         self._copy_details(lease, record, sender, now)
         if state is LEASED:
             lease.cover(record.remaining_s, self._slack_s(record))
@@ -211,7 +213,8 @@ class RecordMerger(Component):
 
     def _on_renewed(self, lease: Lease, record: AddressRecord, sender: NodeIdentity, now: float) -> None:
         """Update a lease's expiry from a replica at which it is active."""
-        expires_at, was_running = now + record.remaining_s, lease.state is LEASED
+        expires_at = now + record.remaining_s
+        was_running = lease.state is LEASED
         granted_at = now - record.granted_ago_ms / 1000
         # A client releases while the sender is off; the sender returns with the lease, which it has not granted since.
         if self._release_stands(lease, record, sender, now):

@@ -102,7 +102,8 @@ class Publisher(Component):
         is_ours = lease.granted_at > -math.inf or self._leases.is_own(self._context.pool.index_of(lease.address))
         if lease.state is LEASED and is_ours:
             client = lease_fields(lease, self._leases.plan)
-            address, mac = str(client["address"]), str(client["mac"])
+            address = str(client["address"])
+            mac = str(client["mac"])
             is_ipv4 = lease.address < FIRST_SLOT
             call = ("release", address, mac) if is_ipv4 else ("release6", address, mac, str(client["duid"]))
             self._context.effects.append(RunHook(call))
@@ -111,7 +112,9 @@ class Publisher(Component):
 
     def report_location(self, lease: Lease, at: NodeIdentity, now: float) -> None:
         """Record which node serves a client (b"" for this one), and log if the client has roamed."""
-        before, lease.place, lease.moved_at = lease.place, at, now
+        before = lease.place
+        lease.place = at
+        lease.moved_at = now
         if (at or before) in self._peers.partners or not self._leases.is_own(
             self._context.pool.index_of(lease.address)
         ):

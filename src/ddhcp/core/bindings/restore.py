@@ -94,11 +94,13 @@ class Restorer(Component):
         if row.relay_info and row.ipv6 is None:  # a program may have assigned a slot's encoded binding to it
             lease.relay_info, lease.ipv6 = read_relay_field(row.address, row.identity, row.relay_info)
         lease.is_pending, lease.ending = row.is_pending, stored_ending(row.released_at, row.has_agreed, now)
-        lease.stamp, lease.peer_stamps = row.stamp, row.peer_stamps
+        lease.stamp = row.stamp
+        lease.peer_stamps = row.peer_stamps
         if row.stamp == NO_STAMP:
             self._order.stamp(lease)
         if lease.state is LEASED:
-            lease.expires_at, lease.granted_s = row.latest_end(now), row.granted_s
+            lease.expires_at = row.latest_end(now)
+            lease.granted_s = row.granted_s
             # The first grant after a clean stop must wait for a commit, which records that this process has run.
             if row.held_until > lease.expires_at:
                 lease.held_until = row.held_until
@@ -112,7 +114,8 @@ class Restorer(Component):
 
     def change_identity(self, former: NodeIdentity, now: float, *, is_running: bool) -> None:
         """Rejoin the replica sets as a new member. The ``former`` identity keeps its addresses, and is down or runs."""
-        sets, leases = self._replica_sets, self._leases
+        sets = self._replica_sets
+        leases = self._leases
         for replicas in sets.all():
             if not replicas.peers and not is_running:
                 continue

@@ -101,7 +101,9 @@ class Termination(Component):
 
         The quarantine lasts at least until any lease of the address ends.
         """
-        lease, client, until = self._leases.at(address), keys.NO_CHADDR, now
+        lease = self._leases.at(address)
+        client = keys.NO_CHADDR
+        until = now
         if self._authority.node_for(address, now) != SELF:  # transferred since the probe, or offered on belief
             if lease is not None and lease.state is OFFERED:
                 self._leases.withdraw_offer(lease)
@@ -163,7 +165,8 @@ class Termination(Component):
         self._leases.extend_quarantine(address, until)
 
     def _is_quarantine_full(self) -> bool:
-        leases, scopes = self._leases, self._leases.plan.scope_numbers
+        leases = self._leases
+        scopes = self._leases.plan.scope_numbers
         stored = leases.offered_count + sum(
             leases.free_in_scope(scope) + leases.used_in_scope(scope) for scope in scopes
         )
@@ -171,7 +174,8 @@ class Termination(Component):
 
     def deadline(self) -> float:
         """Return when :meth:`run` must next expire offers and bindings, infinity if never."""
-        at, expiry = self._agreement.deadline(), self._leases.next_expiry_at()
+        at = self._agreement.deadline()
+        expiry = self._leases.next_expiry_at()
         return at if expiry is None else min(at, expiry)
 
     def run(self, now: float) -> None:

@@ -53,10 +53,8 @@ class UnclaimedBlocks(Component):
             return False
         if self._learning.is_running and self._standing.state.is_confirmed:
             return False
-        block, partner = (
-            self._table.get(index),
-            self._peers.partners.get(self._authority.owner_address(index) or NO_PEER),
-        )
+        block = self._table.get(index)
+        partner = self._peers.partners.get(self._authority.owner_address(index) or NO_PEER)
         is_unclaimed = block is None or (
             block.state in (BlockState.TENTATIVE, BlockState.CLAIMING) and not block.orphan_until
         )

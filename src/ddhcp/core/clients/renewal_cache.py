@@ -52,8 +52,11 @@ class CachedRenewal:
 
     def learn(self, policy: ClientPolicy, address: Address, lease_s: int, payload: bytes) -> None:
         """Store the ACK ``payload`` as the template for later renewals."""
-        self.policy, self.address, self.lease_s = policy, address, lease_s
-        self.answer, self.notices = ReplyTemplate(payload), None
+        self.policy = policy
+        self.address = address
+        self.lease_s = lease_s
+        self.answer = ReplyTemplate(payload)
+        self.notices = None
 
     def parse(self, data: bytes) -> Message:
         """Return the cached message with the xid and secs of the datagram ``data``."""

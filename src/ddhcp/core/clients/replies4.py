@@ -63,7 +63,9 @@ class Exchange4(Exchange):
         self.request = request
         self.source = source
         self.renewal: CachedRenewal | None = None
-        self.in_use, self.relay, self.is_unicast = request.ciaddr, request.giaddr, is_unicast
+        self.in_use = request.ciaddr
+        self.relay = request.giaddr
+        self.is_unicast = is_unicast
         self.requested = request.requested_address
         self.relay_info = replies.policies.trusted_relay_info(request)
 
@@ -103,8 +105,10 @@ class Exchange4(Exchange):
         if policy is self.policy:
             return self
         current = Exchange4(self._replies, self.request, policy, self.key, self.source, self.is_unicast)
-        current.is_discover, current.is_selecting = self.is_discover, self.is_selecting
-        current.requested, current.repeater = self.requested, self.repeater
+        current.is_discover = self.is_discover
+        current.is_selecting = self.is_selecting
+        current.requested = self.requested
+        current.repeater = self.repeater
         return current
 
     def log_fields(self, address: Address) -> dict[str, object]:
@@ -233,7 +237,8 @@ class Replies4(Component):
         *,
         is_rapid: bool,
     ) -> bytes:
-        request, policy = exchange.request, exchange.policy
+        request = exchange.request
+        policy = exchange.policy
         sent = request.options
         # Clients that NUL-terminate their strings expect the same from the server.
         options = policy.options_with_nul if sent.get(c.OPT_HOSTNAME, b"").endswith(b"\0") else policy.options
@@ -243,7 +248,8 @@ class Replies4(Component):
         fqdn_policy = self._context.config.fqdn_policy
         if c.OPT_FQDN in sent or has_selected or is_rapid or _asks_for_name(request, fqdn_policy):
             answers = _answers(request, policy, fqdn_policy, is_rapid=is_rapid, has_selected=has_selected)
-            given, forced = {**options, **answers}, options.forced
+            given = {**options, **answers}
+            forced = options.forced
         omitted: list[int] = []
         payload = build_reply(
             request, kind, server_identifier=server_id(request, policy), your_address=address, lease_time_s=lease_s,
@@ -276,7 +282,8 @@ class Replies4(Component):
 
 def timers_s(policy: ClientPolicy | None, lease_s: int, jitter_s: float) -> tuple[int, int]:
     """Return T1 and T2 of a lease; both are 0 if they are omitted, and the client uses its defaults."""
-    t1_s, t2_s = int(lease_s * 0.5 - jitter_s), int(lease_s * 0.875 - jitter_s)
+    t1_s = int(lease_s * 0.5 - jitter_s)
+    t2_s = int(lease_s * 0.875 - jitter_s)
     if policy is not None and (policy.t1_s or policy.t2_s):
         is_shortened = lease_s < policy.lease_s
         t1_s, t2_s = configured_timers(policy.t1_s, policy.t2_s, lease_s, t1_s, t2_s, is_shortened=is_shortened)
@@ -304,7 +311,8 @@ def configured_timers(
 
 def _grant_notices(exchange: Exchange4, address: Address, lease_s: int) -> tuple[RunHook, Log]:
     """Return the hook call and the log line for a granted lease."""
-    mac, text = mac_text(exchange.chaddr), dotted(address)
+    mac = mac_text(exchange.chaddr)
+    text = dotted(address)
     fields: dict[str, object] = {"address": text, "mac": mac, "seconds": lease_s, "link": exchange.link}
     if exchange.request.giaddr:
         fields.update(_relayed(exchange.request))

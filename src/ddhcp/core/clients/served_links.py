@@ -103,7 +103,8 @@ class ServedLinks(Component):
         self._follow_networks()
         self._policies.refresh()
         self._reserve_own()
-        plan, on_links = self._leases.plan, self._policies.subnets.on_links
+        plan = self._leases.plan
+        on_links = self._policies.subnets.on_links
         scopes = {scope: network for network in chain(*on_links.values()) for scope in plan.scopes_of(network)}
         self._demand.is_at_home = (plan.ipv4_scopes == 1 and plan.size_of(HOME_SCOPE) > 0) or HOME_SCOPE in scopes
         self._subnets_here = tuple(sorted(scope for scope in scopes if scope and plan.size_of(scope)))
@@ -117,7 +118,8 @@ class ServedLinks(Component):
 
     def _is_only_router(self, name: str, scope: ScopeNumber) -> bool:
         """Return whether a link's only addresses in a scope's subnet are those that its clients use as routers."""
-        link, network = self._policies.links[name], self._leases.plan.network_of(scope)
+        link = self._policies.links[name]
+        network = self._leases.plan.network_of(scope)
         own = {address for address, _ in link.addresses if address in network}
         routers = addresses_in(self._policies.subnet_options(link, scope).get(c.OPT_ROUTER, b""))
         return bool(own) and own.issubset(routers)

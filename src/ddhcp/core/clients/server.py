@@ -199,7 +199,8 @@ class Server(Component):
             if not self._admission.admit_selection(exchange, now):
                 self._requests.on_other_server_chosen(exchange)
                 return
-            exchange.is_selecting, exchange.requested = True, exchange.requested or exchange.in_use or None
+            exchange.is_selecting = True
+            exchange.requested = exchange.requested or exchange.in_use or None
             exchange.in_use = request.ciaddr = NO_ADDRESS  # must be zero in this state, but some clients fill it in
         elif exchange.in_use and not self._needs_write(exchange.in_use, now):
             exchange.renewal = CachedRenewal(request, exchange.key)

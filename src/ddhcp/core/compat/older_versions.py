@@ -112,7 +112,8 @@ def implied_subnets(message: Hello, pool: Pool) -> tuple[AddressSet, AddressSet]
 
 def note_plan_digests(peer: Peer, ours: bytes, theirs: bytes) -> bool:
     """Record two nodes' configuration digests. Returns whether they reveal a new mismatch with an older peer."""
-    before, peer.plans = peer.plans, (ours, theirs)
+    before = peer.plans
+    peer.plans = (ours, theirs)
     return not peer.can(CAN_SUBNETS) and theirs not in (b"", ours) and peer.plans != before
 
 

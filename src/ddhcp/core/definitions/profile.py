@@ -69,14 +69,17 @@ class Profile:
             seconds = getattr(self, name)
             if seconds is not None and not 1 <= seconds <= MAX_LEASE_S:
                 raise ConfigError(f"{name.removesuffix('_s').replace('_', ' ')} {seconds} s is not a lease time")
-        low, default, high = self.min_lease_s, self.lease_time_s, self.max_lease_s
+        low = self.min_lease_s
+        default = self.lease_time_s
+        high = self.max_lease_s
         if low is not None and high is not None and low > high:
             raise ConfigError(f"min-lease-time {low} s is longer than max-lease-time {high} s")
         if default is not None and low is not None and default < low:
             raise ConfigError(f"lease time {default} s is shorter than min-lease-time {low} s")
         if default is not None and high is not None and default > high:
             raise ConfigError(f"lease time {default} s is longer than max-lease-time {high} s")
-        t1_s, t2_s = self.renewal_time_s, self.rebinding_time_s
+        t1_s = self.renewal_time_s
+        t2_s = self.rebinding_time_s
         if t1_s is not None and t2_s is not None and t1_s >= t2_s:
             raise ConfigError(f"renewal time {t1_s} s is not shorter than rebinding time {t2_s} s")
         if self.boot_file is not None and len(self.boot_file) > _BOOT_FILE_MAX:

@@ -200,7 +200,8 @@ class SlotPlan:
 
     def _place(self, wanted: list[Run]) -> None:
         """Add runs, each without the slots of earlier ones: a class's range takes its addresses from the subnet's."""
-        runs, firsts = self._runs, self._firsts
+        runs = self._runs
+        firsts = self._firsts
         for run in wanted:
             near = runs[max(0, bisect_right(firsts, run.first) - 1) : bisect_right(firsts, run.last)]
             self.collisions += [(x, run) for x in near if x.last >= run.first and not x.agrees_with(run)]

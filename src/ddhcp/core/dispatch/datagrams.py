@@ -47,7 +47,10 @@ class PeerDispatcher(Component):
         else:
             context.counters["direct.recv_pkg"] += 1
             context.counters["direct.recv_byte"] += len(event.data)
-        data, locator, is_multicast, transport = event.data, event.source, event.multicast, context.transport
+        data = event.data
+        locator = event.source
+        is_multicast = event.multicast
+        transport = context.transport
         if is_enveloped(data):
             try:
                 data, source, flags = open_envelope(data)
@@ -56,7 +59,8 @@ class PeerDispatcher(Component):
                 return
             is_multicast = bool(flags & FOR_ALL)
         else:
-            source, flags = transport.sender(data, locator) if transport.routes else NodeIdentity(locator), 0
+            source = transport.sender(data, locator) if transport.routes else NodeIdentity(locator)
+            flags = 0
         if transport.is_routed(locator) and context.authenticator.has_key and not is_sealed(data):
             context.count("swarm.drop.unsealed")  # anybody can send from beyond the link
             return

@@ -91,7 +91,8 @@ class ExtensionDispatcher:
 
     def _on_hello(self, message: Hello, peer: Peer, now: float, *, is_multicast: bool) -> None:
         """Pass a HELLO message to all components that track peers or consent to claims."""
-        components, blocks = self._components, message.blocks
+        components = self._components
+        blocks = message.blocks
         described = _description(peer)
         is_answer = bool(blocks) and not message.wants_answer
         if is_answer and components.channels.may_be_unaware_of_loss(peer, message.incarnation):
@@ -118,7 +119,8 @@ class ExtensionDispatcher:
             components.supervisor.on_candidate(peer, now)
 
     def _on_subnets(self, message: Subnets, peer: Peer, now: float) -> None:
-        components, described = self._components, _description(peer)
+        components = self._components
+        described = _description(peer)
         if message.usage:
             components.usage.on_report(message, peer)
         components.subnet_exchange.on_message(message, peer, now)

@@ -57,8 +57,10 @@ class Absences(Component):
 
     def on_absence(self, cause: Cause, now: float, absent_s: float = 0.0) -> None:
         """Stop allocating until the records are compared, and stop renewing too if this node was probably replaced."""
-        context, sets = self._context, self._replica_sets
-        absence, is_unregistered = context.absence, cause is Cause.UNREGISTERED
+        context = self._context
+        sets = self._replica_sets
+        absence = context.absence
+        is_unregistered = cause is Cause.UNREGISTERED
         absence.ended_at = now
         clock_stopped_s = absent_s if cause is Cause.CLOCK_STOP else 0.0
         if not context.config.has_registry:
@@ -91,7 +93,8 @@ class Absences(Component):
 
     def on_start(self, event: Start, now: float) -> None:
         """Doubt the tables after a start. A damaged store is evidence that leases were forgotten."""
-        standing, absent_s = self._standing, self._standing.absent_s(now)
+        standing = self._standing
+        absent_s = self._standing.absent_s(now)
         if event.node is None and not event.leases:
             self._empty_until = now + GRACE_S
         if event.is_damaged or (standing.has_forgotten(now) and absent_s == math.inf):
@@ -151,7 +154,9 @@ class Absences(Component):
 
     def _doubt(self, cause: Cause, absent_s: float, now: float) -> None:
         """Wait if a partner can have taken this node's free addresses during the absence, or it may be a clone."""
-        context, standing, partners = self._context, self._standing, self._live_partners()
+        context = self._context
+        standing = self._standing
+        partners = self._live_partners()
         if cause is Cause.CLOCK_STOP:  # after a mere step of the clock, a dead partner's clients must not wait
             partners = [peer for peer in partners if not peer.is_unreachable]
         is_back_from_stop = cause is Cause.START and standing.is_back_from_stop
@@ -190,7 +195,8 @@ class Absences(Component):
 
     def _is_outranked(self, now: float) -> bool:
         """Return whether a partner that runs serves without this node."""
-        context, partners = self._context, self._partners
+        context = self._context
+        partners = self._partners
         if context.is_muted:
             return any(partners.is_heard(peer, now) for peer in self._live_partners())
         # A beacon may be older than the synchronisation with a reachable partner.
@@ -201,7 +207,8 @@ class Absences(Component):
         )
 
     def _review_unconfirmed(self, now: float) -> None:
-        standing, live = self._standing, self._live_partners()
+        standing = self._standing
+        live = self._live_partners()
         compared = [peer for peer in live if self._channels.has_compared(peer, standing.unconfirmed_at)]
         missing = [peer for peer in live if peer not in compared]
         if standing.note_synchronised([peer.address for peer in compared]):

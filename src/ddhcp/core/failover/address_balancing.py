@@ -55,7 +55,8 @@ class AddressBalancer(Component):
 
     def return_unneeded(self, replicas: ReplicaSet, now: float) -> None:
         """Pass on the free addresses that another replica set member can use and this node cannot."""
-        leases, index = self._leases, replicas.index
+        leases = self._leases
+        index = replicas.index
         if not leases.is_open(index):
             return
         block = self._table.get(index)
@@ -70,7 +71,8 @@ class AddressBalancer(Component):
             # A partner keeps its share while its client link is down, since it may be the survivor when that returns.
             served = self._context.ever_served if is_standby else self._context.served_addresses
             for address in leases.unbound_at(index, SELF):
-                here, there = address in served or self._stands_by_for(peer, address), peer.serves(address)
+                here = address in served or self._stands_by_for(peer, address)
+                there = peer.serves(address)
                 if there > here or (collects and there == here):
                     self._publisher.transfer(address, peer.address, now)
 
@@ -107,7 +109,8 @@ class AddressBalancer(Component):
         changed = self._leases.changed_scopes
         if now >= self._retry_at:
             changed |= self._retry
-            self._retry, self._retry_at = {}, math.inf
+            self._retry = {}
+            self._retry_at = math.inf
         self._not_before = now + INTERVAL_S
         partners = [peer for peer in self._peers.partners.values() if not peer.is_unreachable and not peer.is_stopping]
         for scope in list(changed)[:SCOPES_AT_ONCE]:
@@ -153,7 +156,8 @@ class AddressBalancer(Component):
                 self._retry_later(scope, now)
 
     def _retry_later(self, scope: ScopeNumber, now: float) -> None:
-        self._retry[scope], self._retry_at = None, min(self._retry_at, now + RETRY_S)
+        self._retry[scope] = None
+        self._retry_at = min(self._retry_at, now + RETRY_S)
 
     def _is_ready(self, peer: Peer, now: float) -> bool:
         return all(self._can_allocate(x, peer, now) for x in self._replica_sets.shared_with(peer.address))

@@ -57,7 +57,8 @@ class AddressTakeover(Component):
         A server is replaced; the survivor dies before the old one is declared down; the new one would have no address.
         A member that was down may have lost its addresses to a missing one, unless that has stopped.
         """
-        own, missing = replicas.members[SELF], [x for x in replicas.peers if x.address in replicas.uncompared]
+        own = replicas.members[SELF]
+        missing = [x for x in replicas.peers if x.address in replicas.uncompared]
         is_known = own.lost_at is None or (own.is_cleared and all(map(self._partners.is_stopped, missing)))
         if not is_known or replicas.syncing_since is not None:
             return False
@@ -82,7 +83,8 @@ class AddressTakeover(Component):
 
     def inherit(self, replicas: ReplicaSet, now: float) -> float:
         """Take the free addresses of former replica set members if this node is the oldest. Returns when to recheck."""
-        sets, index = self._replica_sets, replicas.index
+        sets = self._replica_sets
+        index = replicas.index
         former = [node for node in self._leases.allocators(index) if not replicas.has_live(node)]
         former = [node for node in former if not self._partners.keeps_addresses(node)]
         if not former or not replicas.epoch or replicas.uncompared or self._waits.awaits_partner():

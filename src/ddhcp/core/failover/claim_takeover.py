@@ -41,7 +41,8 @@ class ClaimTakeover(Component):
 
     def abandoned_at(self, replicas: ReplicaSet, now: float) -> float:
         """Return from when this node need not store a block: no replica announces it, and no lease in it runs."""
-        leases, index = self._leases, replicas.index
+        leases = self._leases
+        index = replicas.index
         block = self._table.get(index)
         if replicas.syncing_since is not None or index in self._table.ours or index in self._table.claiming:
             return math.inf
@@ -68,7 +69,8 @@ class ClaimTakeover(Component):
 
     def review(self, replicas: ReplicaSet, now: float) -> float:
         """Take over a block's claim if this node is its first reachable replica. Returns when to recheck."""
-        context, index = self._context, replicas.index
+        context = self._context
+        index = replicas.index
         block = self._table.get(index)
         is_able = context.link_up and context.can_commit and not context.stopping and context.has(Safeguard.GUARDIAN)
         if not is_able or replicas.syncing_since is not None:
@@ -118,7 +120,8 @@ class ClaimTakeover(Component):
         return math.inf
 
     def _log(self, block: Block, now: float, *, has_failed: bool) -> None:
-        context, leases = self._context, self._leases.usage(block.index)[1]
+        context = self._context
+        leases = self._leases.usage(block.index)[1]
         if has_failed:
             context.count("swarm.blocks_adopted")
             context.log(logging.WARNING, "block-adopted", block=block.index, leases=leases, held_seconds=0)
@@ -129,7 +132,8 @@ class ClaimTakeover(Component):
     def flush(self, now: float) -> None:
         """Announce the claims on address blocks that were taken over, in as few packets as possible."""
         if self._unannounced:
-            taken, self._unannounced = self._unannounced, []
+            taken = self._unannounced
+            self._unannounced = []
             self._announcer.announce(taken, now)
             if self._may_be_contested or self._context.has_partner:  # a mesh is spared the repetition at a reboot
                 self._announcer.refresh_soon(now)

@@ -45,14 +45,17 @@ class FirstContact(Component):
 
     def admits_client(self, now: float) -> bool:
         """Note a client's message. Returns False if the caller must :meth:`hold` it."""
-        context, absence = self._context, self._context.absence
-        heard_at, absence.client_heard_at = absence.client_heard_at, now
+        context = self._context
+        absence = self._context.absence
+        heard_at = absence.client_heard_at
+        absence.client_heard_at = now
         if now - heard_at > context.config.lead_time_s and context.link_up:  # no takeover is quicker
             self._look(now, is_first=heard_at == -math.inf)
         return self._until == math.inf
 
     def _look(self, now: float, *, is_first: bool) -> None:
-        partners, heartbeat_s = self._peers.partners.values(), self._context.config.heartbeat_s
+        partners = self._peers.partners.values()
+        heartbeat_s = self._context.config.heartbeat_s
         self._was_alone = is_first and not self._peers and self._ownership.has_learned
         # An unknown partner holds the client back too, and must still be the first to answer.
         are_silent = bool(partners) and all(peer.is_silent_everywhere(heartbeat_s, now) for peer in partners)
@@ -78,8 +81,10 @@ class FirstContact(Component):
         if now < self._until:
             return
         if self._was_alone and self._peers:
-            self._was_alone, self._until = False, now + LISTENED_S
+            self._was_alone = False
+            self._until = now + LISTENED_S
             self._ownership.link_up(now)
             return
         self._context.internal_events += self._held
-        self._held, self._until = [], math.inf
+        self._held = []
+        self._until = math.inf

@@ -64,13 +64,18 @@ class OwnIdentity(Component):
 
     def on_link_up(self, mac: bytes, address: bytes, now: float) -> None:
         """Handle this node's present address on the server link."""
-        context, transport = self._context, self._context.transport
-        is_first, has_changed = not self._mac or transport.is_checking, address != transport.local
-        self._mac, transport.local = mac, address
+        context = self._context
+        transport = self._context.transport
+        is_first = not self._mac or transport.is_checking
+        has_changed = address != transport.local
+        self._mac = mac
+        transport.local = address
         if context.address == UNKNOWN_ADDRESS:
             context.identify(mac, NodeIdentity(address))
         elif is_first and (has_changed or transport.is_checking) and not context.config.has_registry:
-            transport.is_checking, self._checks_left, self._check_at = True, CHECKS, now
+            transport.is_checking = True
+            self._checks_left = CHECKS
+            self._check_at = now
             for replicas in self._replica_sets.all():
                 self._replica_sets.close(replicas.index)
             return
@@ -82,8 +87,10 @@ class OwnIdentity(Component):
 
     def _settle(self, now: float, *, has_changed: bool, may_be_clone: bool = False) -> None:
         """Keep the identity if the swarm can tell it from the address, and begin to use it."""
-        context, transport = self._context, self._context.transport
-        transport.is_checking, self._check_at = False, math.inf
+        context = self._context
+        transport = self._context.transport
+        transport.is_checking = False
+        self._check_at = math.inf
         known = [x for x in self._peers if not x.is_down and (x.is_ddhcp or x.is_pinned or x.awaited_until > now)]
         is_unknown = not known and not self._peers.partners and not transport.contacts
         if transport.has_moved and (
@@ -104,7 +111,8 @@ class OwnIdentity(Component):
 
     def _follow_address(self, now: float) -> None:
         """Become the node at this address. To the peers, the former identity is a member that is down."""
-        context, former = self._context, self._context.address
+        context = self._context
+        former = self._context.address
         context.identify(self._mac, NodeIdentity(context.transport.local))
         self._restorer.change_identity(former, now, is_running=False)
         self._ledger.begin_row(context.incarnation, now)
@@ -157,7 +165,8 @@ class OwnIdentity(Component):
             if all(peer.is_unreachable for peer in self._peers.partners.values()) and self._peers.partners:
                 self._ask_all(now)
         elif self._checks_left:
-            self._checks_left, self._check_at = self._checks_left - 1, now + CHECK_GAP_S
+            self._checks_left = self._checks_left - 1
+            self._check_at = now + CHECK_GAP_S
             self._ask_all(now)
         else:
             self._settle(now, has_changed=True, may_be_clone=True)
@@ -207,8 +216,11 @@ class OwnIdentity(Component):
 
     def _become_replica(self, original: bytes, now: float) -> None:
         """Take a new identity, and leave the former one's blocks and free addresses to the process that keeps it."""
-        context, transport, rng = self._context, self._context.transport, self._context.rng
-        former, former_id = context.address, context.node_id
+        context = self._context
+        transport = self._context.transport
+        rng = self._context.rng
+        former = context.address
+        former_id = context.node_id
         local = NodeIdentity(transport.local)
         is_usable = transport.has_moved and self._peers.get(local) is None
         mac = self._mac if self._mac != former_id[:6] else b"\x02" + rng.randbytes(5)
@@ -220,7 +232,8 @@ class OwnIdentity(Component):
         self._peer_claims.cede_all(former, former_id, now)
         self._channels.restart_all(now)
         context.effects.append(self._data_loss.row())
-        transport.is_checking, self._check_at = False, math.inf
+        transport.is_checking = False
+        self._check_at = math.inf
         context.internal_events.append(IdentitySettled())
 
     def _check(self, now: float, addressee: bytes = NO_INCARNATION, *, must_yield: bool = False) -> CloneCheck:

@@ -71,7 +71,8 @@ class PrefixHalves(Component):
         partner = next(iter(self._peers))
         if not halves_prefix_blocks(partner):
             return
-        pair, plan = [self._context.address, partner.address], self._leases.plan
+        pair = [self._context.address, partner.address]
+        plan = self._leases.plan
         for index in self._table.free.sample(self._context.rng, MAX_CANDIDATES, plan.blocks_of(scope)):
             if not self._arbitration.is_blocked_by(partner, index, now):
                 continue
@@ -92,7 +93,8 @@ class PrefixHalves(Component):
 
         A missing partner may have retired the others unheard, or may never have met them.
         """
-        partners, block = list(self._peers.partners.values()), self._table.get(index)
+        partners = list(self._peers.partners.values())
+        block = self._table.get(index)
         if len(partners) == 1 or all(peer.is_unreachable for peer in partners):
             return partners
         return [x for x in partners if x.is_unreachable and block is not None and x.failed_at <= block.claimed_since]

@@ -93,7 +93,8 @@ class RosterExchange(Component):
 
     def retire(self, node: NodeIdentity, at: float, now: float) -> None:
         """Declare a node down, and remove it once none of its leases can be unknown."""
-        retired, peer = self._peers.retired, self._peers.get(node)
+        retired = self._peers.retired
+        peer = self._peers.get(node)
         retired[node] = at
         self._ledger.needs_review = True
         if len(retired) > MAX_RETIRED:
@@ -110,7 +111,8 @@ class RosterExchange(Component):
 
     def _remove_retired(self, now: float) -> bool:
         """Remove the retired peers that nothing depends on. Returns whether others remain."""
-        remain, sets = False, self._replica_sets
+        remain = False
+        sets = self._replica_sets
         for node in self._peers.retired:
             peer = self._peers.get(node)
             if peer is None:
@@ -146,7 +148,8 @@ class RosterExchange(Component):
             if beacon.node == context.address:
                 self._partners.on_beacon_copy(sender, beacon.rank, beacon.flags, now)
         for entry in message.entries:
-            peer, at = self._peers.get(entry.node), now - entry.age_s
+            peer = self._peers.get(entry.node)
+            at = now - entry.age_s
             if entry.node == context.address and entry.verdict == IS_RETIRED:
                 self._partners.on_retired_by(sender, now)
             if entry.node == context.address or entry.node in self._peers.retired:

@@ -110,7 +110,8 @@ class Transport:
         """Record that an authenticated message of a peer came from ``locator``. Returns whether the peer has moved."""
         route = self.routes.get(node)
         if route is not None and route.locator == locator:
-            route.heard_at, route.node_id = now, node_id
+            route.heard_at = now
+            route.node_id = node_id
             return False
         is_routed = self.is_routed(locator)
         if route is None and (len(self.routes) >= MAX_PEERS or (is_routed and len(self.routed()) >= MAX_ROUTED)):
@@ -121,7 +122,8 @@ class Transport:
                 return False
         if route is not None and (is_routed == self.is_routed(route.locator) or is_routed):
             self.node_at.pop(route.locator, None)
-        self.routes[node], self.node_at[locator] = Route(locator, node_id, now), node
+        self.routes[node] = Route(locator, node_id, now)
+        self.node_at[locator] = node
         return True
 
     def forget(self, node: NodeIdentity) -> None:

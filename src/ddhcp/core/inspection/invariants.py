@@ -10,7 +10,9 @@ from ..wiring import Components
 
 def check_invariants(components: Components, now: float) -> None:
     """Raise ``InvariantError`` unless the tables agree with each other. ``now``: the time of the latest event."""
-    table, leases, sets = components.table, components.leases, components.replica_sets
+    table = components.table
+    leases = components.leases
+    sets = components.replica_sets
     table.check_invariants()
     leases.check_invariants()
     sets.check_invariants()

@@ -41,7 +41,8 @@ def _is_lost(pool: PrefixPool, in_use: list[Prefix], retired: list[Prefix]) -> b
     """Return whether a pool was nearer to a former prefix; or, since a restart forgets those, is in another site."""
     if is_unique_local(pool.prefix.first):
         return False
-    now, before = _shared_bits(pool.prefix, in_use), _shared_bits(pool.prefix, retired)
+    now = _shared_bits(pool.prefix, in_use)
+    before = _shared_bits(pool.prefix, retired)
     if before > now and before >= min(SITE_LENGTH, pool.prefix.length):
         return True
     return bool(in_use) and now < SITE_LENGTH < pool.prefix.length

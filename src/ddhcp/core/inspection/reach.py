@@ -94,10 +94,14 @@ class ReachInspection(Component):
         return [*self._subnets4(), *self._subnets6()]
 
     def _subnets4(self) -> list[SubnetReach]:
-        plan, policy, selector = self._leases.plan, self._context.config.policy, self._components.policies.subnets
-        served, found = selector.served(), {}
+        plan = self._leases.plan
+        policy = self._context.config.policy
+        selector = self._components.policies.subnets
+        served = selector.served()
+        found = {}
         for scope in plan.subnet_scopes():
-            network, subnet = plan.network_of(scope), plan.subnet(scope)
+            network = plan.network_of(scope)
+            subnet = plan.subnet(scope)
             is_used = any(map(plan.size_of, plan.scopes_of(scope))) or policy.hosts.count(*network.span) > 0
             is_used = is_used and not self.is_abandoned(scope)
             found[scope] = SubnetReach(
@@ -114,11 +118,14 @@ class ReachInspection(Component):
         return list(found.values())
 
     def _subnets6(self) -> list[SubnetReach]:
-        plan, dhcp6 = self._leases.plan, self._components.dhcp6
-        slots, arrivals = plan.slots, self._decisions.arrivals6
+        plan = self._leases.plan
+        dhcp6 = self._components.dhcp6
+        slots = plan.slots
+        arrivals = self._decisions.arrivals6
         if slots is None or dhcp6 is None:
             return []
-        served, found = dhcp6.links.served(), []
+        served = dhcp6.links.served()
+        found = []
         reserved = {number: each[-1] for number, each in slots.reserved_by_subnet.items()}
         for number, subnet in enumerate(slots.subnets):
             scopes = [ScopeNumber(plan.ipv4_scopes + pool) for pool in slots.pools_of[number]]
@@ -168,7 +175,8 @@ class ReachInspection(Component):
             self._peers.partners
         ):
             return False
-        extents, arbitration = self._leases.plan.blocks_of(scope), self._components.arbitration
+        extents = self._leases.plan.blocks_of(scope)
+        arbitration = self._components.arbitration
         step = 1 + sum(map(len, extents)) // _SAMPLED_BLOCKS
         sample = [BlockIndex(index) for blocks in extents for index in blocks[::step]]
         unclaimed = (BlockState.FREE, BlockState.CLAIMING)
@@ -185,7 +193,8 @@ class ReachInspection(Component):
 
     def told(self, subnet: SubnetReach) -> Told:
         """Return the router and DNS servers of a served subnet, before classes and reservations apply."""
-        policies, dhcp6 = self._components.policies, self._components.dhcp6
+        policies = self._components.policies
+        dhcp6 = self._components.dhcp6
         if subnet.is_ipv6:  # routers advertise themselves, and often the DNS servers
             assert dhcp6 is not None
             link6 = dhcp6.links.links[next(iter(subnet.links or dhcp6.links.links))]
@@ -197,11 +206,13 @@ class ReachInspection(Component):
             )
         link = policies.links[next(iter(subnet.links or policies.links))]
         scope = ScopeNumber(subnet.number)
-        options, own = policies.subnet_options(link, scope), self._leases.plan.subnet(scope)
+        options = policies.subnet_options(link, scope)
+        own = self._leases.plan.subnet(scope)
         configured = policies.node_options if own is None else {**policies.node_options, **own.profile.options}
         lacking = [code for code in (c.OPT_ROUTER, c.OPT_DNS) if code not in options and configured.get(code) != b""]
         servers = [dotted(each) for each in addresses_in(options.get(c.OPT_DNS, b""))]
-        mask, inside = options.get(c.OPT_SUBNET_MASK, HOST_MASK), self._leases.plan.network_of(scope).prefix
+        mask = options.get(c.OPT_SUBNET_MASK, HOST_MASK)
+        inside = self._leases.plan.network_of(scope).prefix
         routers = addresses_in(options.get(c.OPT_ROUTER, b"")) if mask != HOST_MASK else ()
         stray = [dotted(each) for each in routers if (each ^ inside) & int.from_bytes(mask, "big")]
         near = [text for text in map(dotted, routers) if text not in stray]

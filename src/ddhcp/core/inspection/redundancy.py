@@ -43,16 +43,20 @@ class RedundancyInspection(Component):
 
     def view(self, name_of: Callable[[NodeIdentity], str], now: float) -> RedundancyView:
         """Return how well the stored leases are replicated. Takes time for each stored block."""
-        leases, context, channels = self._leases, self._context, self._components.channels
+        leases = self._leases
+        context = self._context
+        channels = self._components.channels
         unreplicated = leases6 = unreplicated6 = 0
         for replicas in self._replica_sets.all():
             leased = leases.usage(replicas.index)[1]
             leased6 = leased if context.pool.first_address(replicas.index) >= FIRST_SLOT else 0
             leases6 += leased6
             if self._lacks_replicas(replicas):
-                unreplicated, unreplicated6 = unreplicated + leased, unreplicated6 + leased6
+                unreplicated = unreplicated + leased
+                unreplicated6 = unreplicated6 + leased6
         waits = self.waits.all(now)
-        recovering_s, takeover_s = _longest_s(waits, OWN_FREE), _longest_s(waits, PARTNERS_FREE)
+        recovering_s = _longest_s(waits, OWN_FREE)
+        takeover_s = _longest_s(waits, PARTNERS_FREE)
         watched = [x.peer for x in channels.all() if channels.is_watched(x.peer)]
         peers = tuple(
             self._peer_view(peer, name_of(peer.address), takeover_s, now)
@@ -85,7 +89,8 @@ class RedundancyInspection(Component):
         return sum(not (x.is_unreachable or x.has_failed) and x.address not in lacking for x in replicas.peers) < wanted
 
     def _peer_view(self, peer: Peer, name: str, takeover_s: float, now: float) -> ReplicaPeerView:
-        context, phase = self._context, self._phase(peer, now)
+        context = self._context
+        phase = self._phase(peer, now)
         is_hearsay = peer.heard_at == peer.awaited_until == -math.inf and not peer.partner_address
         state = "unreachable" if peer.is_unreachable or peer.has_failed or is_hearsay else "up"
         if peer.is_down and phase != INTERRUPTED.name:

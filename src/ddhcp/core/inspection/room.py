@@ -33,7 +33,8 @@ class RoomInspection(Component):
 
     def ipv4(self, now: float) -> list[Room]:
         """Return the room in the served IPv4 subnets."""
-        plan, selector = self._leases.plan, self._components.policies.subnets
+        plan = self._leases.plan
+        selector = self._components.policies.subnets
         served = sorted(selector.served())
         for_all = {scope for scope in served if plan.size_of(scope) and not plan.scopes[scope].only}
         shared = [tuple([scope for scope in link if scope in for_all]) for link in selector.shared_links()]
@@ -42,7 +43,8 @@ class RoomInspection(Component):
 
     def ipv6(self, now: float) -> list[Room]:
         """Return the room in the served IPv6 subnets and prefix pools."""
-        plan, dhcp6 = self._leases.plan, self._components.dhcp6
+        plan = self._leases.plan
+        dhcp6 = self._components.dhcp6
         if plan.slots is None or dhcp6 is None:
             return []
         pools = {x: plan.slots.pools[x - plan.ipv4_scopes] for x in sorted(dhcp6.links.served()) if plan.size_of(x)}

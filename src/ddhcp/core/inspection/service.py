@@ -185,7 +185,8 @@ class ServiceInspection(Component):
 
     def _open_contest(self, contest: Contest, now: float) -> ContestedAddress | None:
         """Describe a contest, unless the lease table shows that a peer has ended it."""
-        holder, scope = self._leases.binding(contest.address), self._leases.plan.scope_at(contest.address)
+        holder = self._leases.binding(contest.address)
+        scope = self._leases.plan.scope_at(contest.address)
         if holder is None or holder.chaddr not in contest.clients or scope is None:
             return None
         chaddr = contest.clients[holder.chaddr == contest.clients[0]]

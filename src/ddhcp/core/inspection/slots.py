@@ -52,7 +52,8 @@ class SlotInspection(Component):
     @property
     def is_in_use(self) -> bool:
         """Whether this node has or had IPv6 subnets, or a peer has claimed slots."""
-        pool, table = self._context.pool, self._table
+        pool = self._context.pool
+        table = self._table
         dhcp6 = self._components.dhcp6
         if self.ipv4_pool is not pool or (dhcp6 is not None and dhcp6.registrations.by_slot):
             return True
@@ -75,7 +76,9 @@ class SlotInspection(Component):
 
     def totals(self) -> SlotTotals:
         """Count the blocks and leases of IPv6. Takes time for each known block, if there are any."""
-        found, leases, pool = SlotTotals([0] * len(BlockState)), self._leases, self._context.pool
+        found = SlotTotals([0] * len(BlockState))
+        leases = self._leases
+        pool = self._context.pool
         if not self.is_in_use:
             return found
         found.blocks[BlockState.FREE] = pool.block_count - self.ipv4_pool.block_count
@@ -106,7 +109,8 @@ class SlotInspection(Component):
 
     def registration(self, slot: Address) -> StoredLease | None:
         """Return the registration of a self-made address (RFC 9686), unless a client has a lease there."""
-        dhcp6, lease = self._components.dhcp6, self._leases.at(slot)
+        dhcp6 = self._components.dhcp6
+        lease = self._leases.at(slot)
         is_leased = lease is not None and lease.state in HELD
         return None if dhcp6 is None or is_leased else dhcp6.registrations.by_slot.get(slot)
 
@@ -159,7 +163,8 @@ class SlotInspection(Component):
         """Return the address or prefix that a slot stands for, by the configuration or else by its lease."""
         if slot < FIRST_SLOT:
             return None
-        plan, lease = self._leases.plan.slots, self._leases.at(slot)
+        plan = self._leases.plan.slots
+        lease = self._leases.at(slot)
         run = plan.run_at(slot) if plan is not None else None
         if run is not None:
             return Prefix(run.address_at(slot), run.length)

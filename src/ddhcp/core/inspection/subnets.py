@@ -80,7 +80,8 @@ class SubnetInspection(Component):
 
     def free_for(self, wanted_in: Address) -> dict[Network, int]:
         """Like :meth:`free_here`, by network: for the scope of ``wanted_in``, or else for each served subnet."""
-        leases, plan = self._leases, self._leases.plan
+        leases = self._leases
+        plan = self._leases.plan
         scope = plan.scope_at(wanted_in) if wanted_in else None
         if scope is not None:
             return {plan.network_of(scope): leases.free_in_scope(scope)} if plan.size_of(scope) else {}
@@ -95,11 +96,14 @@ class SubnetInspection(Component):
 
     def usage(self, now: float) -> list[SubnetUsage]:
         """Count the total, used and free addresses of each subnet."""
-        plan, served = self._leases.plan, self._policies.subnets.served()
+        plan = self._leases.plan
+        served = self._policies.subnets.served()
         found = []
         for number in plan.subnet_scopes():
             counts = [self._usage.count(scope, now) for scope in plan.scopes_of(number)]
-            size, used, free = sum(x[0] for x in counts), sum(x[1] for x in counts), sum(x[2] for x in counts)
+            size = sum(x[0] for x in counts)
+            used = sum(x[1] for x in counts)
+            free = sum(x[2] for x in counts)
             found.append(SubnetUsage(number, plan.network_of(number), size, used, free, number in served))
         return found
 
@@ -117,8 +121,11 @@ class SubnetInspection(Component):
         return next((self._view(each, 0) for each in self.usage(now) if each.network == network), None)
 
     def _view(self, usage: SubnetUsage, reservations: int) -> SubnetView:
-        context, plan, links = self._context, self._leases.plan, self._policies.links
-        subnet, address = plan.subnet(usage.scope), plan.address_in(usage.scope)
+        context = self._context
+        plan = self._leases.plan
+        links = self._policies.links
+        subnet = plan.subnet(usage.scope)
+        address = plan.address_in(usage.scope)
         interfaces = [name for name, scopes in self._policies.subnets.on_links.items() if usage.scope in scopes]
         link = links[interfaces[0]] if interfaces else next(iter(links.values()), None)
         options = self._policies.subnet_options(link, usage.scope)
@@ -140,7 +147,8 @@ class SubnetInspection(Component):
         )
 
     def _lease_time_s(self, scope: ScopeNumber) -> int:
-        subnet, context = self._leases.plan.subnet(scope), self._context
+        subnet = self._leases.plan.subnet(scope)
+        context = self._context
         own_s = subnet.profile.lease_time_s if subnet is not None else None
         return own_s or context.config.policy.everyone.lease_time_s or context.lease_time_s
 

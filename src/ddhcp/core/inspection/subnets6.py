@@ -58,10 +58,12 @@ class Subnet6Inspection(Component):
 
     def usage(self, now: float) -> list[list[PoolUsage]]:
         """Return, for each subnet of the policy, the use of its addresses and then of each prefix pool."""
-        plan, dhcp6 = self._leases.plan, self._components.dhcp6
+        plan = self._leases.plan
+        dhcp6 = self._components.dhcp6
         if plan.slots is None or dhcp6 is None:
             return []
-        served, found = dhcp6.links.served(), []
+        served = dhcp6.links.served()
+        found = []
         for subnet, numbers in zip(plan.slots.subnets, plan.slots.pools_of, strict=True):
             scopes = [ScopeNumber(plan.ipv4_scopes + number) for number in numbers]
             first = len(scopes) - len(subnet.prefix_pools)  # the address pools come first
@@ -73,19 +75,25 @@ class Subnet6Inspection(Component):
 
     def _count(self, prefix: Prefix, length: int, scopes: list[ScopeNumber], is_served: bool, now: float) -> PoolUsage:
         counts = [self._components.usage.count(scope, now) for scope in scopes]
-        size, used, free = sum(x[0] for x in counts), sum(x[1] for x in counts), sum(x[2] for x in counts)
+        size = sum(x[0] for x in counts)
+        used = sum(x[1] for x in counts)
+        free = sum(x[2] for x in counts)
         return PoolUsage(prefix, length, size, used, free, sum(map(self._leases.free_in_scope, scopes)), is_served)
 
     def views(self, now: float) -> list[Subnet6View]:
         """Describe each subnet but those of former prefixes, in the order of their addresses."""
-        context, plan, dhcp6 = self._context, self._leases.plan, self._components.dhcp6
-        slots, everyone = plan.slots, context.config.policy.everyone
+        context = self._context
+        plan = self._leases.plan
+        dhcp6 = self._components.dhcp6
+        slots = plan.slots
+        everyone = context.config.policy.everyone
         if slots is None or dhcp6 is None:
             return []
         reserved = Counter({number: len(each) for number, each in slots.reserved_by_subnet.items()})
         found = []
         for number, usage in enumerate(self.usage(now)):
-            subnet, scopes = slots.subnets[number], [plan.ipv4_scopes + pool for pool in slots.pools_of[number]]
+            subnet = slots.subnets[number]
+            scopes = [plan.ipv4_scopes + pool for pool in slots.pools_of[number]]
             if subnet.is_retired and not subnet.prefix_pools:
                 continue
             spans = [span for scope in scopes for span in plan.dynamic_spans(ScopeNumber(scope))]
@@ -106,7 +114,9 @@ class Subnet6Inspection(Component):
 
         A restart forgets former prefixes, so this asks whether anything still accounts for the address.
         """
-        policy, dhcp6, address = self._context.config.policy, self._components.dhcp6, lease.binding6.address
+        policy = self._context.config.policy
+        dhcp6 = self._components.dhcp6
+        address = lease.binding6.address
         if not policy.followed6 or dhcp6 is None:
             return False
         if policy.slots is not None and (subnet := policy.slots.source_of(address)) is not None:

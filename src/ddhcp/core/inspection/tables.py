@@ -110,9 +110,11 @@ class Inspection(Component):
 
     def name_of(self, address: NodeIdentity) -> str:
         """Return the name of the node at ``address``, or "". Duplicates get the end of the MAC or identity."""
-        own, peer = self._context.config.name, self._peers.get(address)
+        own = self._context.config.name
+        peer = self._peers.get(address)
         if address == self._context.address:
-            name, node_id = own, self._context.node_id
+            name = own
+            node_id = self._context.node_id
         else:
             name, node_id = (peer.name, peer.node_id) if peer is not None else ("", b"")
             if not name:
@@ -150,7 +152,9 @@ class Inspection(Component):
 
     def totals(self) -> Totals:
         """Return the node's address block, lease and peer counts."""
-        table, leases, ipv6 = self._table, self._leases, self.slots.totals()
+        table = self._table
+        leases = self._leases
+        ipv6 = self.slots.totals()
         counts = [count - slots for count, slots in zip(table.counts, ipv6.blocks, strict=True)]
         tentative = counts[BlockState.TENTATIVE] + counts[BlockState.ORPHAN]
         blocks = (
@@ -220,7 +224,8 @@ class Inspection(Component):
 
     def blocks(self, first: int, limit: int, now: float) -> tuple[list[BlockView], int | None]:
         """Return up to ``limit`` non-free address blocks from index ``first`` on, and the next index or None."""
-        known, end = self._table.known, self._context.pool.index_limit
+        known = self._table.known
+        end = self._context.pool.index_limit
         found, following = in_order(known.keys(), self.slots.ipv4_pool, first, end, MAX_BLOCKS_SCANNED)
         indices = list(found)
         if len(indices) > limit:
@@ -230,7 +235,8 @@ class Inspection(Component):
 
     def census(self, first: int, end: int, cell_size: int) -> Census:
         """Count the blocks from ``first`` to below ``end`` by owner and state, in groups of ``cell_size`` blocks."""
-        known, end = self._table.known, min(end, self._context.pool.index_limit)
+        known = self._table.known
+        end = min(end, self._context.pool.index_limit)
         indices, following = in_order(known.keys(), self.slots.ipv4_pool, first, end, MAX_BLOCKS_SCANNED)
         cells: dict[int, dict[tuple[NodeIdentity, int], int]] = {}
         node_ids: dict[NodeIdentity, bytes] = {}

@@ -57,8 +57,10 @@ class WaitInspection(Component):
 
     def at(self, address: Address, now: float) -> WaitView | None:
         """Return the wait that keeps new clients, or the host for which it is reserved, from an address."""
-        index, lease = self._context.pool.index_of(address), self._leases.binding(address)
-        replicas, wait = self._replica_sets.get(index), self._waits.for_partners(now)
+        index = self._context.pool.index_of(address)
+        lease = self._leases.binding(address)
+        replicas = self._replica_sets.get(index)
+        wait = self._waits.for_partners(now)
         if (lease is not None and not _is_over(lease, now)) or not self._is_subject(address, lease, now):
             return None
         if replicas is not None and lease is not None:
@@ -116,7 +118,8 @@ class WaitInspection(Component):
 
     def of_deciders(self, address: Address, now: float) -> dict[NodeIdentity, float]:
         """Return the partners that decide about an unbound address, and for how long they wait in its subnet."""
-        index, leases = self._context.pool.index_of(address), self._leases
+        index = self._context.pool.index_of(address)
+        leases = self._leases
         if leases.binding(address) is not None or not self._is_subject(address, None, now):
             return {}
         if leases.plan.reservation(address) is not None and self._waits.unmet_with_leases(index, now):

@@ -34,6 +34,7 @@ def read_holder(key: bytes, iaid: int = 0) -> Binding6:
     """Return the binding that a key names. Its address is 0 if the key is too short."""
     if len(key) < DUID_AT:
         return Binding6(iaid=iaid)
-    mac, address = key[:MAC_SIZE], int.from_bytes(key[MAC_SIZE : DUID_AT - 1], "big")
+    mac = key[:MAC_SIZE]
+    address = int.from_bytes(key[MAC_SIZE : DUID_AT - 1], "big")
     length = min(key[DUID_AT - 1], BITS)
     return Binding6(address, length, key[DUID_AT:], iaid, b"" if mac == _NO_MAC else mac)

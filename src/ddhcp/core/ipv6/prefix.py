@@ -20,11 +20,13 @@ def address_text(address: int) -> str:
     groups: list[str] = []
     zeros = most_zeros = zeros_end = 0
     for at in range(0, _SIZE, 2):
-        high, low = data[at], data[at + 1]
+        high = data[at]
+        low = data[at + 1]
         groups.append(_HEX[high] + _PADDED_HEX[low] if high else _HEX[low])
         zeros = 0 if high or low else zeros + 1
         if zeros > most_zeros:
-            most_zeros, zeros_end = zeros, len(groups)
+            most_zeros = zeros
+            zeros_end = len(groups)
     if most_zeros < 2:
         return ":".join(groups)
     return ":".join(groups[: zeros_end - most_zeros]) + "::" + ":".join(groups[zeros_end:])

@@ -77,10 +77,12 @@ def slot_of(address: int, length: int) -> Address:
 def slot_spans(first: int, last: int, length: int) -> list[tuple[int, int, int]]:
     """Return first slot, last slot and first address of each page's part of the prefixes from ``first`` to ``last``."""
     shift = BITS - length
-    low, high = first >> shift, last >> shift
+    low = first >> shift
+    high = last >> shift
     found = []
     for page in range(low >> PAGE_BITS, (high >> PAGE_BITS) + 1):
-        begin, end = max(low, page << PAGE_BITS), min(high, (page << PAGE_BITS) + PAGE_SIZE - 1)
+        begin = max(low, page << PAGE_BITS)
+        end = min(high, (page << PAGE_BITS) + PAGE_SIZE - 1)
         slot = page_slot(length, page) + begin % PAGE_SIZE
         found.append((slot, slot + end - begin, begin << shift))
     return found

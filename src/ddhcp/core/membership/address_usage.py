@@ -66,7 +66,9 @@ class AddressUsage(Component):
             self._reported_blocks.update(dict.fromkeys(self._caps, self._context.pool.block_count))
         plan = self._plan = self._leases.plan
         self._counted_at = now
-        self._remote, self._opaque, self._blocked = {}, {}, {}
+        self._remote = {}
+        self._opaque = {}
+        self._blocked = {}
         for address in filter(plan.is_dynamic, self._leases.blocked()):
             self._add(self._blocked, address, 1)
         self._cap_outdated_reports()
@@ -111,7 +113,8 @@ class AddressUsage(Component):
         return 0 if is_empty else self._context.pool.block_size
 
     def _count_opaque(self) -> None:
-        pool, claims = self._context.pool, self._table.claims_of
+        pool = self._context.pool
+        claims = self._table.claims_of
         silent = {node for node in claims if (peer := self._peers.get(node)) is None or not has_subnets(peer)}
         silent = {node for node in silent if not self._replica_sets.shared_with(node)}
         if self._plan.scope_count == 1:
@@ -168,12 +171,15 @@ class AddressUsage(Component):
         if now < self.deadline():
             return
         self._moves_due_at = math.inf
-        leases, is_full = self._leases, now >= self._full_at
+        leases = self._leases
+        is_full = now >= self._full_at
         scopes = filter(leases.own_in_scope, leases.plan.scope_numbers)
         counts = {leases.plan.address_in(scope): leases.own_in_scope(scope) for scope in scopes}
         usage = [(address, used) for address, used in counts.items() if is_full or self._sent.get(address) != used]
         usage += [(address, 0) for address in self._sent if address not in counts]
-        self._sent, self._sent_at, self._sent_version = counts, now, leases.usage_version
+        self._sent = counts
+        self._sent_at = now
+        self._sent_version = leases.usage_version
         if is_full:
             self._full_at = now + max(FULL_REPORT_S, FULL_REPORT_GAPS * REPORT_GAP_S * len(self._peers))
         if any(has_subnets(peer) for peer in self._peers):

@@ -167,7 +167,8 @@ class PeerDiscovery(Component):
         self.query(wanted)
         for address in wanted:
             del self._wanted[address]
-        self._query_at, self._queried_at = now + BATCH_S if self._wanted else math.inf, now
+        self._query_at = now + BATCH_S if self._wanted else math.inf
+        self._queried_at = now
 
     def _answer(self, now: float) -> None:
         if len(self._requesters) >= MULTICAST_THRESHOLD:
@@ -176,7 +177,8 @@ class PeerDiscovery(Component):
             for address in self._requesters:
                 self._context.send_extension(address, self._hello(wants_answer=False))
         self._requesters.clear()
-        self._answer_at, self._answered_at = math.inf, now
+        self._answer_at = math.inf
+        self._answered_at = now
 
     def _answer_later(self, peer: Peer, now: float) -> None:
         if len(self._requesters) < MULTICAST_THRESHOLD:  # enough to choose a multicast
@@ -216,7 +218,8 @@ class PeerDiscovery(Component):
         if is_new:
             peer.restarted_at = now if peer.is_ddhcp else -math.inf
             peer.joined_at = now if now > self._context.link_up_at + ANSWERED_WITHIN_S else -math.inf
-        peer.is_ddhcp, peer.awaited_until = True, -math.inf
+        peer.is_ddhcp = True
+        peer.awaited_until = -math.inf
         peer.capabilities = message.capabilities
         peer.incarnation = message.incarnation
         self._compare(message.plan, peer)

@@ -98,7 +98,8 @@ class FailureDetector(Component):
             self._set_partner(peer, shared[0])
 
     def _shares_relays(self, peer: Peer) -> bool:
-        context, theirs = self._context, peer.served
+        context = self._context
+        theirs = peer.served
         if theirs is None or not context.config.policy.has_relays:
             return False
         return any(theirs.overlaps(first, last) for first, last in context.served_addresses.spans)
@@ -135,7 +136,8 @@ class FailureDetector(Component):
         """Mark a peer as unreachable, because it has stopped or does not acknowledge replication messages."""
         peer.has_failed = True
         if not peer.is_unreachable:
-            peer.is_unreachable, peer.failed_at = True, now
+            peer.is_unreachable = True
+            peer.failed_at = now
             if not peer.has_left:
                 self._context.count("swarm.replicas_lost")
                 self._context.log(logging.WARNING, "peer-unreachable", **peer.log_fields())

@@ -90,7 +90,8 @@ class PersistedClaims(Component):
         """Write a batch of changed block claims of peers to the lease store when one is due."""
         if now < self._save_at:
             return
-        self._saved_at, self._save_at = now, math.inf
+        self._saved_at = now
+        self._save_at = math.inf
         self._save_some(MAX_ROWS_AT_ONCE)
         if self._stale:
             self._save_by(now)

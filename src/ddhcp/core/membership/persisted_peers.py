@@ -67,21 +67,25 @@ class PersistedPeers(Component):
         if peer is None:
             return
         peer.node_id = row.node_id  # replica sets are restored first, and know only the address
-        peer.capabilities, peer.sequence = row.capabilities, row.sequence
+        peer.capabilities = row.capabilities
+        peer.sequence = row.sequence
         if row.locator:
             self._context.transport.learn(row.address, row.node_id, row.locator, -math.inf)
         if row.silent_s:
-            peer.silent_since, peer.has_failed = now - row.silent_s, True
+            peer.silent_since = now - row.silent_s
+            peer.has_failed = True
         self._peers.set_name(peer, row.name)
         self._peers.set_partner(peer, row.partner_address)
         self._partners.restore(peer, row, now)
         is_stopped = self._partners.is_stopped(peer)
         if row.partner_address and (peer.is_down or is_stopped):
-            peer.is_unreachable, peer.has_left = True, is_stopped
+            peer.is_unreachable = True
+            peer.has_left = is_stopped
         is_routed = bool(row.locator) and self._context.transport.is_routed(row.locator)
         if not peer.is_down and (row.partner_address or is_routed):
             # The time of silence is not final yet: it grows once the routed peers are known, or by a reload.
-            peer.awaited_until, peer.awaited_since = now + self._silence_s, now
+            peer.awaited_until = now + self._silence_s
+            peer.awaited_since = now
         self._states[row.address] = self._state_of(peer)
 
     def changed(self, peer: Peer, now: float) -> None:
@@ -110,7 +114,8 @@ class PersistedPeers(Component):
         is_silence_due = now >= self._silence_saved_at + min(step_s, MAX_SILENCE_STEP_S)
         if is_silence_due:
             self._silence_saved_at = now
-        stored, self._sequences = self._sequences, {x.address: x.sequence for x in self._peers.partners.values()}
+        stored = self._sequences
+        self._sequences = {x.address: x.sequence for x in self._peers.partners.values()}
         for peer in self._peers.partners.values():
             is_silent = peer.has_failed and not peer.is_down
             if (is_silent and is_silence_due) or stored.get(peer.address, 0) != peer.sequence:
@@ -136,7 +141,9 @@ class PersistedPeers(Component):
         if self._peers.partners:
             self.save_partners(now, step_s=self._context.down_after_s(self._context.lease_time_s) / SILENCE_STEPS)
         if now >= self._save_new_at:
-            new, self._new, self._save_new_at = self._new, {}, math.inf
+            new = self._new
+            self._new = {}
+            self._save_new_at = math.inf
             for address in new:
                 if len(self._rows) >= MAX_ROWS:
                     self._context.count("swarm.peers_not_remembered")

@@ -128,9 +128,11 @@ class Placement(Component):
         found: list[range] = []
         if not self._has_common_index(first):
             return found
-        block_count, inside = self._context.pool.home_blocks, (1 << self._shift) - 1
+        block_count = self._context.pool.home_blocks
+        inside = (1 << self._shift) - 1
         for start, end in self._ring.arcs(self._shared_by):
-            begin, behind = (start + inside) >> self._shift, (end + inside) >> self._shift
+            begin = (start + inside) >> self._shift
+            behind = (end + inside) >> self._shift
             for around in (0, block_count):  # one arc wraps around
                 blocks = range(max(first, begin - around), min(last + 1, behind - around, block_count))
                 if blocks:

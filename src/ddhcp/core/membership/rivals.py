@@ -132,7 +132,8 @@ class Rivals(Component):
         elif self._peer(beacon_sender(event.data)) is None and not self._is_partner(event.source):
             server = self._server(event.source, event.link, event.destination, now)
             if server is not None and server.notice is None:  # it is shown once it answers a notice
-                server.sender, server.until = beacon_sender(event.data), max(server.until, now + NOTICE_LASTS_S)
+                server.sender = beacon_sender(event.data)
+                server.until = max(server.until, now + NOTICE_LASTS_S)
 
     def _on_notice(self, notice: Notice, event: DhcpReceived, now: float) -> None:
         peer = self._peer(notice.sender)
@@ -146,7 +147,8 @@ class Rivals(Component):
         if server.notice is None:
             self._foreign.forget(event.source)
         server.notice, server.sender, server.address = notice, notice.sender, notice.address
-        server.until, server.unanswered = now + NOTICE_LASTS_S, 0
+        server.until = now + NOTICE_LASTS_S
+        server.unanswered = 0
         server.shown_from = min(server.shown_from, now + ANSWER_S)
         if not notice.is_answer and now >= server.answered_at + ANSWER_S:
             server.answered_at = now
@@ -234,7 +236,9 @@ class Rivals(Component):
 
     def _advertise(self, now: float) -> None:
         """Multicast a HELLO. It shows a rival this node's key and software, and ends a split that was repaired."""
-        self._advertised_at, self._replies, self._has_met_rival = now, self._context.tally.sent, False
+        self._advertised_at = now
+        self._replies = self._context.tally.sent
+        self._has_met_rival = False
         self._discovery.advertise(now)
 
     def run(self, now: float) -> None:
@@ -284,7 +288,8 @@ class Rivals(Component):
                 server.until = now + SELECTION_LASTS_S
             # A client that has moved here may still name the server of its last network.
             if event.has_discovered or server.suspect not in (b"", event.chaddr):
-                server.address, server.shown_from = event.address, min(server.shown_from, now + ANSWER_S)
+                server.address = event.address
+                server.shown_from = min(server.shown_from, now + ANSWER_S)
             server.suspect = event.chaddr
 
     def _is_rival(self, address: int, server: _Server) -> bool:
@@ -297,7 +302,8 @@ class Rivals(Component):
         return server.notice is not None and not server.notice.hears_you and (peer.has_failed or peer.is_unreachable)
 
     def _send(self, address: int, server: _Server, *, is_answer: bool) -> None:
-        context, keys = self._context, self._context.config.keys
+        context = self._context
+        keys = self._context.config.keys
         notice = Notice(
             context.address, server.address, context.pool.block_size,
             keys.signing.key_id[:KEY_HINT_SIZE] if keys is not None else b"", keys is not None and not keys.is_mixed,
@@ -335,7 +341,8 @@ class Rivals(Component):
         )
 
     def _cause(self, address: int, server: _Server) -> str:
-        notice, keys = server.notice, self._context.config.keys
+        notice = server.notice
+        keys = self._context.config.keys
         is_on_link = any(address in network_of(link.address, link.prefix_len) for link in self._context.served)
         if notice is None:
             return "unknown" if is_on_link else "no-route"

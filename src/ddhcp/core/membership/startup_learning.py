@@ -97,7 +97,8 @@ class Learning(Component):
             return False  # classic and older nodes of another block size answer no request
         if self._peers:
             self._met_at = min(self._met_at, now - QUIET_S)
-        before, self._known = self._known, (len(self._peers), len(self._table.known))
+        before = self._known
+        self._known = (len(self._peers), len(self._table.known))
         if now < self._earliest_end():
             if now >= self._asked_at + POLL_S:
                 self._ask_all(now)
@@ -107,7 +108,8 @@ class Learning(Component):
         elif self._peers.are_all_ddhcp():
             return self._known == before
         elif now >= self._next_query_at():
-            self._queried, self._queried_at = [peer for peer in self._peers if not peer.is_ddhcp], now
+            self._queried = [peer for peer in self._peers if not peer.is_ddhcp]
+            self._queried_at = now
             self._discovery.query([peer.address for peer in self._queried])
         return False
 

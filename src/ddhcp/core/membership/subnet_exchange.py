@@ -70,11 +70,13 @@ class SubnetExchange(Component):
 
     def update(self, served: frozenset[int], now: float) -> bool:
         """Rebuild this node's subnet list and return whether it changed. ``served``: the subnets with clients."""
-        context, before = self._context, self._own
+        context = self._context
+        before = self._own
         source = (self._leases.plan, served, context.lease_time_s)
         if source == self._source:
             return False
-        self._source, prepared = source, self._prepared
+        self._source = source
+        prepared = self._prepared
         if prepared is not None and prepared[0] == source:
             own = self._own = prepared[1]
         else:
@@ -84,7 +86,8 @@ class SubnetExchange(Component):
         self._keep(own)
         if own.digest == context.subnets_digest:
             return False
-        context.subnets_digest, context.served_addresses = own.digest, own.served
+        context.subnets_digest = own.digest
+        context.served_addresses = own.served
         context.ever_served = AddressSet([*context.ever_served.spans, *own.served.spans])
         has_grown = any(before.pool.gaps(first, last) for first, last in set(own.pool.spans) - set(before.pool.spans))
         for peer in self._peers:
@@ -98,7 +101,8 @@ class SubnetExchange(Component):
         """Update a peer's subnets from its HELLO message, and request its subnet list if that is unknown."""
         if not has_subnets(peer):
             peer.pool, peer.served = implied_subnets(message, self._context.pool)
-            peer.subnets_digest, peer.differences = b"", ()
+            peer.subnets_digest = b""
+            peer.differences = ()
         if not has_subnets(peer) or peer.has_left:
             self._requests.pop(peer.address, None)
             self._peers.set_confirmed(peer, None)
@@ -146,7 +150,8 @@ class SubnetExchange(Component):
         self._lists = {digest: each for digest, each in self._lists.items() if digest in used}
 
     def _note_digest(self, peer: Peer, digest: bytes, now: float) -> None:
-        before, peer.subnets_digest = peer.subnets_digest, digest
+        before = peer.subnets_digest
+        peer.subnets_digest = digest
         if digest == before:
             return
         self._requests.pop(peer.address, None)
@@ -166,7 +171,8 @@ class SubnetExchange(Component):
             peer.served = None if self._context.authenticator.is_unauthenticated(peer.address) else theirs.served
             peer.differences = differences(self._own, theirs)
             peer.shorter_lease_s = NEVER if tells_terms(peer) else shorter_lease_s(self._own, theirs)
-            before, peer.compared = peer.compared, (self._own.settings, theirs.settings)
+            before = peer.compared
+            peer.compared = (self._own.settings, theirs.settings)
             if peer.differences and peer.compared != before:
                 self._context.count("swarm.plans_differ")
                 self._warn_at[peer.address] = now + WARN_AFTER_S
@@ -182,7 +188,8 @@ class SubnetExchange(Component):
         offset = _NO_PAGE if peer.subnets_digest in self._lists else len(request.entries)
         if self._context.link_up:
             self._context.send_extension(peer.address, Subnets(self._own.digest, peer.subnets_digest, True, offset))
-        request.due_at, request.wait_s = now + request.wait_s, min(MAX_RETRY_S, 2 * request.wait_s)
+        request.due_at = now + request.wait_s
+        request.wait_s = min(MAX_RETRY_S, 2 * request.wait_s)
         self._due_at = min(self._due_at, request.due_at)
 
     def differences(self, peer: Peer) -> tuple[str, ...]:
@@ -194,7 +201,8 @@ class SubnetExchange(Component):
 
     def delegates_other_lengths(self, peer: Peer, network: Prefix) -> bool:
         """Return whether both nodes delegate prefixes in an IPv6 subnet, but not of the same lengths."""
-        theirs, tag = self._lists.get(peer.subnets_digest), tag_of(network)
+        theirs = self._lists.get(peer.subnets_digest)
+        tag = tag_of(network)
         if theirs is None or tag not in theirs.ipv6 or tag not in self._own.ipv6:
             return False
         return theirs.ipv6[tag].size not in (0, self._own.ipv6[tag].size)

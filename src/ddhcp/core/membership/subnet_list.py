@@ -37,7 +37,8 @@ class SubnetList:
         self.settings = zlib.crc32(
             repr([(x.prefix, x.ranges, x.reservations, x.lease_time_s * x.is_configured) for x in entries]).encode()
         )
-        spans, mask = [(x, _span(x)) for x in entries if x.prefix < FIRST_SLOT or not x.is_configured], block_size - 1
+        spans = [(x, _span(x)) for x in entries if x.prefix < FIRST_SLOT or not x.is_configured]
+        mask = block_size - 1
         self.pool = AddressSet([(first & ~mask, last | mask) for _, (first, last) in spans])
         idle = AddressSet(
             [span for entry, span in spans if not (entry.is_served or entry.is_prefix or entry.prefix >= FIRST_SLOT)]
@@ -52,13 +53,15 @@ def summarise(plan: AddressPlan, policy: Policy, served: frozenset[int], lease_t
     """
     entries: dict[int, SubnetEntry] = {}
     for number in plan.subnet_scopes():
-        network, subnet = plan.network_of(number), plan.subnet(number)
+        network = plan.network_of(number)
+        subnet = plan.subnet(number)
         entry = entries[number] = SubnetEntry(network.prefix, network.prefix_len, number in served, not number)
         entry.is_configured = 0 < number <= len(policy.subnets)
         ranges = sorted(plan.configured_spans(scope) for scope in plan.scopes_of(number))
         entry.ranges = zlib.crc32(repr(ranges).encode())
         if spans := AddressSet([span for each in ranges for span in each]).spans:
-            entry.first, entry.last = spans[0][0], spans[-1][1]
+            entry.first = spans[0][0]
+            entry.last = spans[-1][1]
             entry.size = sum(last - first + 1 for first, last in spans)
         if entry.is_configured or entry.is_served:
             entry.lease_time_s = (subnet.profile.lease_time_s if subnet is not None else None) or lease_time_s
@@ -90,7 +93,8 @@ def _networks(plan: AddressPlan) -> dict[int, Network | Prefix | None]:
 
 def _ipv6_entries(plan: AddressPlan, served: frozenset[int], lease_time_s: int) -> list[SubnetEntry]:
     """List each IPv6 subnet under its tag, with a checksum of its delegated lengths as ``size``; then the slots."""
-    slots, mask = plan.slots, plan.pool.block_size - 1
+    slots = plan.slots
+    mask = plan.pool.block_size - 1
     if slots is None:
         return []
     entries = []
@@ -124,7 +128,8 @@ def differences(ours: SubnetList, theirs: SubnetList) -> tuple[str, ...]:
 
 def _ipv6_differences(ours: SubnetList, theirs: SubnetList) -> Iterator[str]:
     for tag, own in ours.ipv6.items():
-        other, name = theirs.ipv6.get(tag, own), ours.names[tag]
+        other = theirs.ipv6.get(tag, own)
+        name = ours.names[tag]
         if own.ranges != other.ranges:
             yield f"{name} has other ranges or prefix pools"
         if own.reservations != other.reservations:
@@ -134,7 +139,8 @@ def _ipv6_differences(ours: SubnetList, theirs: SubnetList) -> Iterator[str]:
 
 
 def _differences(ours: list[SubnetEntry], theirs: list[SubnetEntry]) -> Iterator[str]:
-    here, there = {_network(entry): entry for entry in ours}, {_network(entry): entry for entry in theirs}
+    here = {_network(entry): entry for entry in ours}
+    there = {_network(entry): entry for entry in theirs}
     for network, own in here.items():
         other = there.get(network)
         if other is None:

@@ -160,7 +160,8 @@ class BlockClaimer(Component):
 
     def _supply_of(self, scope: ScopeNumber) -> SpareAddresses:
         if self._plan is not self._leases.plan:  # scopes may have been renumbered
-            self._plan, self._supplies = self._leases.plan, {0: self.supply}
+            self._plan = self._leases.plan
+            self._supplies = {0: self.supply}
         supply = self._supplies.get(scope)
         if supply is None:
             supply = self._supplies[scope] = SpareAddresses(self._state, scope)
@@ -213,7 +214,9 @@ class BlockClaimer(Component):
 
     def _candidates(self, scope: ScopeNumber, count: int, now: float) -> Iterator[BlockIndex]:
         """Yield candidate address blocks to claim, the best first. Some are repeated, taken or outside the scope."""
-        table, rng, count = self._table, self._context.rng, min(count, MAX_CANDIDATES)
+        table = self._table
+        rng = self._context.rng
+        count = min(count, MAX_CANDIDATES)
         blocks = self._leases.plan.blocks_of(scope)
         if not self._context.has(Safeguard.BLOCK_CHOICE):  # as classic nodes do that start within one second
             yield from table.free.sample(random.Random(0), MAX_CANDIDATES, blocks)
@@ -246,7 +249,8 @@ class BlockClaimer(Component):
 
     def _expedite(self, now: float, *, is_burst: bool) -> None:
         """Speed up the pending claims of free blocks by shortening the interval between their inquiries."""
-        context, self._expedited_at = self._context, now
+        context = self._context
+        self._expedited_at = now
         # Between partners, shares and consent prevent double claims; the inquiries only back them up.
         is_lan = self.supply.is_lan() and context.assumes_partition
         # A classic node stays unknown until its next announcement, but has blocks only in the home prefix.

@@ -140,7 +140,8 @@ class Announcer(Component):
 
     def _announced_s(self, block: Block, now: float) -> int:
         """Return an address block's claim lifetime, capped by its etcd registry entry; 0 while that is unconfirmed."""
-        wanted_s, left_s = self.timeout_s(block), self._claims.left_s(block.index, now)
+        wanted_s = self.timeout_s(block)
+        left_s = self._claims.left_s(block.index, now)
         return wanted_s if left_s >= wanted_s else max(0, int(left_s / 2) * 2)  # an even lifetime signals leases
 
     def margin_s(self, block: Block, now: float) -> float:
@@ -199,7 +200,8 @@ class Announcer(Component):
             self._waits_until = now + SLOW_DISK_S
         number = self._context.durable_multicasts + 1 if waits else _AT_ONCE
         for block, timeout_s in announced:
-            until, is_unused = now + timeout_s, self._is_empty(block)
+            until = now + timeout_s
+            is_unused = self._is_empty(block)
             # For a block with leases, persist the previous expiry, since this announcement may fail.
             stored_until = until if is_unused or not block.is_saved else block.expires_at
             if not is_unused or not block.is_saved or block.expires_at > until:
@@ -207,11 +209,13 @@ class Announcer(Component):
             if is_unused or block.expires_at < until:
                 self._note_extension(_Extension(block, number, block.expires_at, now))
                 self._table.set_expiry(block, until)
-            block.timeout_s, block.is_saved = timeout_s, True
+            block.timeout_s = timeout_s
+            block.is_saved = True
         self._send([(block.index, timeout_s) for block, timeout_s in announced], now, durable=waits)
 
     def _note_extension(self, latest: _Extension) -> None:
-        index, since = latest.block.index, latest.sent_at - 2 * SLOW_DISK_S
+        index = latest.block.index
+        since = latest.sent_at - 2 * SLOW_DISK_S
         kept = [x for x in self._extensions.get(index, []) if x.block is latest.block and x.sent_at >= since]
         kept.append(latest)
         self._extensions[index] = kept
@@ -221,7 +225,8 @@ class Announcer(Component):
 
         Ownership changes are ``durable``. Refreshes are not, so that claims survive a failing disk.
         """
-        context, timeouts = self._context, dict(claims)
+        context = self._context
+        timeouts = dict(claims)
 
         def encode(indices: list[BlockIndex]) -> bytes:
             return context.codec.update_claim([(index, timeouts[index]) for index in indices])

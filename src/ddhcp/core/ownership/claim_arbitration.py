@@ -83,7 +83,8 @@ class ClaimArbitration(Component):
 
     def halves(self, scope: ScopeNumber) -> bool:
         """Return whether a scope has prefixes, of which a partner may take half unasked (``prefix_halves.py``)."""
-        plan, context = self._leases.plan, self._context
+        plan = self._leases.plan
+        context = self._context
         if plan.slots is None or scope < plan.ipv4_scopes or not (context.assumes_partition and context.is_replicated):
             return False
         return 0 < plan.slots.pools[scope - plan.ipv4_scopes].length < BITS

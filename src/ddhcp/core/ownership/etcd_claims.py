@@ -135,7 +135,9 @@ class EtcdClaims(Claims):
             return
         if self._is_in_flight:
             self._failed("no answer", now)
-        self._requested_at, self._is_in_flight, self._request_at = now, True, math.inf
+        self._requested_at = now
+        self._is_in_flight = True
+        self._request_at = math.inf
         ttl_s = max(full_timeout_s(self._context), min(MAX_REGISTERED_S, 2 * self._context.longest_term_s))
         self._ttl_s = math.ceil((ttl_s + RENEW_S) * (1 + 2 * DRIFT))
         self._send_request(tuple(self._wanted(now)[:MAX_CHANGES]))
@@ -168,7 +170,8 @@ class EtcdClaims(Claims):
 
         It may have lost a race for the announcement, or be this node before a restart.
         """
-        holder, replicas = self._holders.get(index), self._replica_sets.get(index)
+        holder = self._holders.get(index)
+        replicas = self._replica_sets.get(index)
         if holder is None or replicas is None or not replicas.epoch or replicas.syncing_since is not None:
             return None
         is_member = holder == self._context.address or replicas.has_live(holder)
@@ -190,7 +193,8 @@ class EtcdClaims(Claims):
             return False
         if self.failing_since is not None:
             self._context.log(logging.WARNING, "registry-back", seconds=int(now - self.failing_since))
-        self.failing_since, self.problem = None, ""
+        self.failing_since = None
+        self.problem = ""
         self._until = self._requested_at + event.ttl_s * (1 - DRIFT)
         self._registered = frozenset(event.standing)
         self._holders = {index: holder for index, _, holder in event.refused}
@@ -205,7 +209,8 @@ class EtcdClaims(Claims):
         return True
 
     def _failed(self, problem: str, now: float) -> None:
-        self.problem, self._request_at = problem, now + RETRY_S
+        self.problem = problem
+        self._request_at = now + RETRY_S
         self._context.has_node_list = False
         if self.failing_since is None:
             self.failing_since = now

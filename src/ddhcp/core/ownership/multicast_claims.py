@@ -47,7 +47,8 @@ class MulticastClaims(Claims):
 
     def take_failed(self) -> bool:
         """Return whether a claim was abandoned for lack of consent since the last call."""
-        has_failed, self._has_failed = self._has_failed, False
+        has_failed = self._has_failed
+        self._has_failed = False
         return has_failed
 
     def take_granted(self, now: float) -> list[Block]:

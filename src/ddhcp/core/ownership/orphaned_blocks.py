@@ -276,7 +276,8 @@ class Orphans(Component):
 
     def on_yielded(self, block: Block) -> None:
         """Keep an address block quarantined for its known leases after yielding it to another claimant."""
-        replicas, plan = self._replica_sets.get(block.index), self._leases.plan
+        replicas = self._replica_sets.get(block.index)
+        plan = self._leases.plan
         taken = [lease.address for lease in self._leases.in_block(block.index) if lease.state in TAKEN]
         if replicas is not None and not replicas.epoch and all(plan.reservation(x) is not None for x in taken):
             return  # never claimed, and reserved addresses need no claim; a quarantine would deny the winner consent
@@ -287,7 +288,8 @@ class Orphans(Component):
     def on_owned(self, block: Block, now: float) -> float:
         """End the adoption of a block that this node owns now. Returns until when its former leases can run, or 0."""
         self._adoptions.cancel(block.index)
-        until, block.orphan_until = block.orphan_until, 0.0
+        until = block.orphan_until
+        block.orphan_until = 0.0
         # The minimum is time for the clients that waited for the adoption.
         return max(until, now + self._context.config.tentative_timeout_s) if until else 0.0
 

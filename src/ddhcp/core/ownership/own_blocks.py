@@ -51,7 +51,8 @@ class OwnBlocks(Component):
 
     def own(self, block: Block, now: float) -> None:
         """Initialise an address block that this node has claimed, adopted, taken over or restored."""
-        former_id, former = block.owner_id, block.owner_address
+        former_id = block.owner_id
+        former = block.owner_address
         self._table.set_owner(block, self._context.node_id, self._context.address)
         block.timeout_s = 0
         block.expires_at = now  # the previous owner's claim does not carry over
@@ -183,7 +184,8 @@ class OwnBlocks(Component):
 
     def lose(self, block: Block, winner: Peer, now: float, *, was_owned: bool) -> None:
         """Stop announcing a block that another node has claimed. Its leases stay, to be merged with the winner's."""
-        context, replicas = self._context, self._replica_sets.get(block.index)
+        context = self._context
+        replicas = self._replica_sets.get(block.index)
         self._disown(block)
         if replicas is not None and replicas.is_represented_by(winner.address):
             return
@@ -229,7 +231,8 @@ class OwnBlocks(Component):
 
     def _may_release(self, index: BlockIndex) -> bool:
         """Return whether all addresses of an own block are certainly free, and this node's to allocate."""
-        leases, replicas = self._leases, self._replica_sets.get(index)
+        leases = self._leases
+        replicas = self._replica_sets.get(index)
         is_all_ours = leases.is_unused(index) and leases.allocators(index) == [SELF] and leases.is_open(index)
         if not is_all_ours or replicas is None or not replicas.is_connected():
             return False

@@ -305,7 +305,8 @@ class PeerClaims(Component):
 
     def _on_relayed_claim(self, claim: HeardClaim, now: float) -> None:
         """Accept a relayed claim of an unowned address block, or stop allocating in a disputed, restored own block."""
-        block, own_address = self._table.get(claim.index), self._context.address
+        block = self._table.get(claim.index)
+        own_address = self._context.address
         if block is not None and claim.owner == UNKNOWN_ADDRESS and self._orphans.is_adopting(block, now):
             pass  # consent is requested before anything is allocated from an adopted block
         elif block is not None and block.state is BlockState.OURS:

@@ -121,7 +121,8 @@ class RelayedClaims(Component):
 
         The time is rounded down, so that relaying a claim back and forth cannot extend it.
         """
-        is_orphan, is_its_own = block.state is BlockState.ORPHAN, block.owner_address == peer.address
+        is_orphan = block.state is BlockState.ORPHAN
+        is_its_own = block.owner_address == peer.address
         if is_orphan:
             until = block.orphan_until
         elif block.is_overdue and is_its_own:  # the owner is reachable, so only leases matter

@@ -62,7 +62,8 @@ class SpareAddresses(Component):
         expected = self._burst.expected(now)
         if expected > forecast and self.is_lan():
             forecast = expected
-        block_size, share = self._context.pool.block_size, int(FORECAST_SHARE * self._leases.plan.size_of(self._scope))
+        block_size = self._context.pool.block_size
+        share = int(FORECAST_SHARE * self._leases.plan.size_of(self._scope))
         most = min(max(share, block_size), MAX_CLAIMING * block_size)
         return self._context.config.spare_leases + waiting + min(most, forecast)
 

@@ -113,8 +113,11 @@ class Channel:
         # kept running, and would take the stored sequence as proof that its disk was rolled back (Lost disks).
         if not self.incarnation or has_handed_over:
             self._remembered = self.peer.sequence
-        self.former_incarnation, self.incarnation, self.restarted_at = self.incarnation, incarnation, now
-        self.seen, self.received = 0 if self._remembered else self.peer.sequence, 0
+        self.former_incarnation = self.incarnation
+        self.incarnation = incarnation
+        self.restarted_at = now
+        self.seen = 0 if self._remembered else self.peer.sequence
+        self.received = 0
         self.reported = 0
         self.has_named_store = False
         self.has_ledger = False
@@ -123,7 +126,9 @@ class Channel:
 
     def has_gone_back(self, message: Sync, now: float) -> bool:
         """Note a segment. Returns whether it lags further than a delay explains, as after the revert of a VM."""
-        bases, base = self._bases, message.base + message.is_stopping  # a process that stops never resumes
+        # a process that stops never resumes
+        bases = self._bases
+        base = message.base + message.is_stopping
         while len(bases) > 1 and bases[1][0] < now - TRANSIT_S:
             bases.popleft()
         if not bases or base > bases[-1][1]:

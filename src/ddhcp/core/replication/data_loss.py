@@ -55,7 +55,8 @@ class DataLoss(Component):
 
     def save_ledger(self, now: float) -> None:
         """Store the ledger if it has changed, unless this node is on its own or in a mesh."""
-        ledger, context = self._ledger, self._context
+        ledger = self._ledger
+        context = self._context
         if ledger.is_unsaved and (context.has_partner or any(row.node != SELF for row in ledger.rows.values())):
             known = [row.hosts_known_at for row in self._times.rows_with_leases(None, now) if row.is_partner]
             self._encoded_ledger = write_ledger(ledger, context.address, now, min(known, default=math.inf))
@@ -71,7 +72,8 @@ class DataLoss(Component):
         """Return the commit sequence number for a peer message that is sent after the next commit."""
         if self._has_written and now >= self._advanced_at + ADVANCE_EVERY_S:
             self._sequence = min(MAX_UINT32, self._sequence + 1)
-            self._has_written, self._advanced_at = False, now
+            self._has_written = False
+            self._advanced_at = now
             self._context.effects.append(self.row())
         return self._sequence
 
@@ -80,7 +82,8 @@ class DataLoss(Component):
         if seen <= self._started_with:
             return
         is_rolled_back = self._started_with > 0
-        self._started_with, self._sequence = seen, max(seen, self._sequence)
+        self._started_with = seen
+        self._sequence = max(seen, self._sequence)
         self._context.effects.append(self.row())
         self.recover(now, is_rolled_back=is_rolled_back)
 
@@ -98,7 +101,8 @@ class DataLoss(Component):
 
     def lost_leases_end_at(self, index: BlockIndex) -> float:
         """Return when the last lease of a block ends that this node can have granted and forgotten."""
-        ledger, lost_by = self._ledger, self.lost_by()
+        ledger = self._ledger
+        lost_by = self.lost_by()
         rows = sorted(ledger.lost_stores(SELF), key=Row.lost_at)
         ends = [self._times.leases_end_at(row, index, row.lost_at()) for row in rows]
         return max([*ends, self._times.leases_end_at(rows[-1] if rows else None, index, lost_by)])

@@ -316,11 +316,14 @@ class Channels(Component):
             self._replica_sets.join(replicas, channel.peer.address)
 
     def _on_acknowledged(self, channel: Channel, number: int, now: float) -> None:
-        peer, had_pages = channel.peer, bool(channel.sent_pages)
+        peer = channel.peer
+        had_pages = bool(channel.sent_pages)
         sections = channel.take_in_flight(number)
         if had_pages:
             self._exchange.on_acknowledged(channel)
-        channel.attempts, channel.sent_at, channel.acknowledged_at = 0, now, now
+        channel.attempts = 0
+        channel.sent_at = now
+        channel.acknowledged_at = now
         if sections:
             channel.note_acknowledged(now)
             self._context.internal_events.append(RecordsStored(peer.address, sections))
@@ -362,7 +365,8 @@ class Channels(Component):
     def _queue_renewals(self, channel: Channel) -> None:
         for address in channel.renewed:
             channel.update(self._context.pool.index_of(address)).addresses[address] = None
-        channel.renewed, channel.renewals_at = {}, math.inf
+        channel.renewed = {}
+        channel.renewals_at = math.inf
 
     def _send_updates(self, channel: Channel, now: float) -> None:
         while len(channel.in_flight) < WINDOW:
@@ -384,7 +388,8 @@ class Channels(Component):
 
     def _timeout_at(self, channel: Channel) -> float:
         """Return when to retransmit replication segments, or to probe an idle peer."""
-        peer, context = channel.peer, self._context
+        peer = channel.peer
+        context = self._context
         if not peer.is_unreachable and channel.in_flight:
             delay_s = RETRY_DELAYS_S[channel.attempts]
             if not channel.attempts and not context.stopping:
@@ -414,7 +419,8 @@ class Channels(Component):
             self._send(channel, channel.base + offset, channel.in_flight[offset], now)
 
     def _send(self, channel: Channel, number: int, sections: list[BlockSection], now: float) -> None:
-        context, address = self._context, channel.peer.address
+        context = self._context
+        address = channel.peer.address
         channel.owes_ack = False
         if context.has_carrier and not context.is_muted and not context.authenticator.is_unauthenticated(address):
             message = Sync(

@@ -86,12 +86,14 @@ class ReplicaSelector(Component):
         self._replica_sets.note_members_chosen(replicas, not is_spare)
         if is_spare:
             return math.inf
-        wanted, retry_at = self._wanted(replicas, now), math.inf
+        wanted = self._wanted(replicas, now)
+        retry_at = math.inf
         if replicas.refused and len(wanted) < self._context.config.replicas:
             retry_at = max(x.lost_at or 0.0 for x in replicas.members.values()) + INVITE_AGAIN_S
             if retry_at <= now:
                 self._replica_sets.reconsider_refusals(replicas)
-                wanted, retry_at = self._wanted(replicas, now), math.inf
+                wanted = self._wanted(replicas, now)
+                retry_at = math.inf
         if len(wanted) < self._context.config.replicas and self._invitation_failed_at(replicas, now) > -math.inf:
             retry_at = min(retry_at, now + RESTART_S)
         for peer in wanted:
@@ -106,7 +108,8 @@ class ReplicaSelector(Component):
 
     def _wanted(self, replicas: ReplicaSet, now: float) -> list[Peer]:
         """Return a block's ideal replica set: failover partners, present members, then the next on the hash ring."""
-        context, index = self._context, replicas.index
+        context = self._context
+        index = replicas.index
         count = context.config.replicas if context.is_replicated else 0
         if context.stopping and context.has(Safeguard.HANDOVER):
             count = max(count, 1)

@@ -43,7 +43,8 @@ class Encoder(Component):
         room = MAX_EXTENSION_TARGET - ENVELOPE_OVERHEAD
         while channel.updates:
             index = next(iter(channel.updates))
-            update, replicas = channel.updates[index], self._replica_sets.get(index)
+            update = channel.updates[index]
+            replicas = self._replica_sets.get(index)
             if update.gone_epoch is not None:
                 section = BlockSection(
                     self._context.pool.first_address(index), update.gone_epoch, NOBODY, [], wire.IS_GONE
@@ -99,7 +100,8 @@ class Encoder(Component):
         return segments
 
     def _head(self, replicas: ReplicaSet, now: float) -> BlockSection:
-        own, index = self._context.address, replicas.index
+        own = self._context.address
+        index = replicas.index
         members = [
             (x.node or own, x.rank, x.state, wire.NOT_LOST if x.lost_at is None else _whole(now - x.lost_at - 1))
             for x in replicas.members.values()
@@ -167,14 +169,16 @@ class Encoder(Component):
             replicas = self._replica_sets.at(address)
             if all(peer.address == to or self._partners.cannot_have(peer, lease, replicas) for peer in replicas.peers):
                 record.flags |= wire.IS_UNSHARED
-        record.remaining_s, record.term_s = _whole(lease.expires_at - now), lease.term_s
+        record.remaining_s = _whole(lease.expires_at - now)
+        record.term_s = lease.term_s
         record.age_s = 0 if lease.since is None else max(1, _whole(now - lease.since))
         if lease.state in HELD and (granted_at := self._estimate_grant(lease, now)) is not None:
             record.age_s = max(1, _whole(now - granted_at))
             record.flags |= wire.IS_AGE_OF_GRANT
         record.granted_ago_ms = _whole((now - max(lease.granted_at, self._context.started_at)) * 1000 - 1)
         relay_field = lease.relay_info if lease.ipv6 is None else lease.ipv6.encoded()
-        record.relay_info, record.fqdn_flags = relay_field[:_MAX_TEXT], lease.fqdn_flags
+        record.relay_info = relay_field[:_MAX_TEXT]
+        record.fqdn_flags = lease.fqdn_flags
         return record
 
     def _estimate_grant(self, lease: Lease, now: float) -> float | None:
@@ -192,7 +196,8 @@ class Encoder(Component):
 
     def digest(self, index: BlockIndex) -> int:
         """Return a checksum of a block's lease records. It leaves out expiry times, which differ from node to node."""
-        leases, parts = self._leases, []
+        leases = self._leases
+        parts = []
         for address in leases.recorded(index):
             lease = leases.binding(address)
             parts.append(((address & LOW_HALF) << 32 | leases.generation(address)).to_bytes(8, "big"))

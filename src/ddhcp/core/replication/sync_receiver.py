@@ -135,7 +135,8 @@ class SyncReceiver(Component):
         sets = self._replica_sets
         members = self._changed_members(replicas, section, now)
         if members and self._channels.has_room():
-            before, known = replicas.members[SELF], {peer.address for peer in replicas.peers}
+            before = replicas.members[SELF]
+            known = {peer.address for peer in replicas.peers}
             is_announced = replicas.is_announced(self._table.get(replicas.index))
             sets.merge(replicas, members)
             if before.lost_at is None or before.is_cleared:  # being declared down takes nothing from this node's store
@@ -158,7 +159,8 @@ class SyncReceiver(Component):
 
     def _join(self, index: BlockIndex, section: BlockSection, now: float, *, is_needed: bool) -> ReplicaSet | None:
         """Begin to store an address block's leases as a replica."""
-        sets, pool = self._replica_sets, self._context.pool
+        sets = self._replica_sets
+        pool = self._context.pool
         members = tuple(self._member(member, now) for member in section.members)
         own = next((member for member in members if member.node == SELF), None)
         is_relearning = self._data_loss.is_relearning(now)
@@ -172,7 +174,8 @@ class SyncReceiver(Component):
             self._context.count("swarm.drop.replica-refused")
             return None
         replicas = sets.accept(StoredReplicaSet(index, section.epoch, self._node(section.founder), members), now)
-        lost_at, is_intact = self._data_loss.lost_by(), self._data_loss.lost_leases_end_at(index) < now
+        lost_at = self._data_loss.lost_by()
+        is_intact = self._data_loss.lost_leases_end_at(index) < now
         if is_relearning:
             sets.join(replicas, SELF, now)
         elif own.state != JOINING:  # this node had the block, and has lost it or dropped it while the sender was off
@@ -205,7 +208,8 @@ class SyncReceiver(Component):
         return SELF if address == self._context.address else address
 
     def _apply(self, replicas: ReplicaSet, section: BlockSection, peer: Peer, now: float) -> None:
-        index, pool = replicas.index, self._context.pool
+        index = replicas.index
+        pool = self._context.pool
         for record in section.records:
             if pool.index_of(record.address) != index:
                 self._context.count("swarm.drop.outside-pool")
@@ -276,7 +280,8 @@ class SyncReceiver(Component):
         self._replica_sets.drop(replicas.index)
 
     def _may_leave(self, replicas: ReplicaSet) -> bool:
-        leases, index = self._leases, replicas.index
+        leases = self._leases
+        index = replicas.index
         has_duties = leases.is_own(index) or bool(leases.unbound_at(index, SELF))
         return not has_duties and not any(lease.is_pending for lease in leases.in_block(index))
 

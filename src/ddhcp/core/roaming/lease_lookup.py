@@ -96,7 +96,8 @@ class Lookup(Component):
 
     def known_addresses(self, request: ClientRequest, scope: ScopeNumber, now: float) -> list[Address]:
         """Return a client's previous and requested addresses in its scope."""
-        lease, wanted = self._leases.in_scope(scope, request.key, request.chaddr), request.requested
+        lease = self._leases.in_scope(scope, request.key, request.chaddr)
+        wanted = request.requested
         found = [lease.address] if lease is not None and lease.state is not DECLINED else []
         return [*found, wanted] if wanted is not None and self._leases.plan.scope_at(wanted) == scope else found
 
@@ -138,7 +139,8 @@ class Lookup(Component):
         """
         if self.pending.is_full or not self._directory.is_needed():
             return False
-        chaddr, own_address = query.request.chaddr, self._context.address
+        chaddr = query.request.chaddr
+        own_address = self._context.address
         directory = self._directory.of(chaddr, now)
         server = None
         if own_address in directory:
@@ -163,7 +165,9 @@ class Lookup(Component):
         return self._borrowing.locate(query.request, query.scope)
 
     def _send(self, query: _Query, attempt: int, now: float) -> None:
-        request, address, is_first = query.request, query.address, attempt == 1
+        request = query.request
+        address = query.address
+        is_first = attempt == 1
         query.sent_at = now
         if address is not None:
             if len(query.queried) == 1:
@@ -198,7 +202,8 @@ class Lookup(Component):
         owner = self._peers.get(query.queried[0]) if query.address is not None else None
         if owner is not None and may_be_upgrading(owner, now) and query.request.is_discover:
             return  # the client retransmits, and so keeps its address
-        key, answered_by = (query.request.xid, query.request.chaddr), query.sent_at + SLOW_ROUND_TRIP_S
+        key = (query.request.xid, query.request.chaddr)
+        answered_by = query.sent_at + SLOW_ROUND_TRIP_S
         if now < query.retried_until:
             self.pending.put(key, query, now, len(DELAYS_S))
         elif now < answered_by and any(node not in self._peers.partners for node in query.queried):
@@ -239,7 +244,8 @@ class Lookup(Component):
         if not message.address and query.was_redirected and message.owner in query.queried:
             return True  # the reply to a retransmission
         if not message.address and not query.was_redirected and self._peers.get(message.owner) is not None:
-            query.was_redirected, query.queried = True, (message.owner,)
+            query.was_redirected = True
+            query.queried = (message.owner,)
             self.pending.put(key, query, now)
         elif query.address is None:
             self.pending.take(key)
@@ -253,7 +259,9 @@ class Lookup(Component):
 
     def on_lookup(self, message: LookupMessage, peer: Peer, now: float) -> None:
         """Handle a peer's LOOKUP: report whether a client holds an address, or enter it in the client directory."""
-        address, xid, chaddr = message.address, message.xid, message.chaddr
+        address = message.address
+        xid = message.xid
+        chaddr = message.chaddr
         if address not in self._context.pool:
             self._context.count("swarm.drop.outside-pool")
         elif message.is_note:
@@ -265,7 +273,8 @@ class Lookup(Component):
 
     def _confirm(self, message: LookupMessage, peer: Peer, now: float) -> None:
         """Tell a peer whether it may offer an address of this node to its client."""
-        address, chaddr = message.address, message.chaddr
+        address = message.address
+        chaddr = message.chaddr
         client = self._eligibility.at_peer(peer, message.identity, chaddr, address)
         refusal = self._eligibility.refusal(client, address, LOOKUP, now)
         if refusal is Refusal.UNPROBED:

@@ -86,7 +86,8 @@ class ReleaseForwarding(Component):
         if query.was_redirected or owner is None or not accepts_surrenders(owner):
             self.pending.take(key)
         else:
-            query.was_redirected, query.owner = True, message.owner
+            query.was_redirected = True
+            query.owner = message.owner
             self.pending.put(key, query, now)
         return True
 

@@ -91,7 +91,8 @@ class RemoteRenewals(Component):
             self._refuse(message, address, refusal.value, peer, now)
 
     def _pass_on(self, message: LeaseMessage, address: Address, peer: Peer, now: float) -> None:
-        index, node = self._context.pool.index_of(address), self._authority.node_for(address, now)
+        index = self._context.pool.index_of(address)
+        node = self._authority.node_for(address, now)
         if (
             node is not None
             and node != peer.address

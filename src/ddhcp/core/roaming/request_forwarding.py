@@ -78,7 +78,8 @@ class Forwarding(Component):
         key = (request.xid, request.chaddr)
         forward = self.pending.get(key)
         if forward is not None and forward.address == address:
-            forward.request, forward.owner = request, owner
+            forward.request = request
+            forward.owner = owner
         elif self.pending.is_full:
             self._context.count_for(address, "drop.too-many-forwards")
         else:
@@ -113,7 +114,9 @@ class Forwarding(Component):
         self._context.unicast(data, to, NAMES[command])
 
     def _send(self, forward: Forward, attempt: int, now: float) -> None:
-        request, address, is_silent = forward.request, forward.address, attempt >= REPLICAS_FROM_ATTEMPT
+        request = forward.request
+        address = forward.address
+        is_silent = attempt >= REPLICAS_FROM_ATTEMPT
         index = self._context.pool.index_of(address)
         if not forward.redirects:  # the owner may have changed since the last attempt
             forward.owner = self._authority.node_for(address, now) or forward.owner

@@ -155,7 +155,8 @@ class AddressPlan:
 
     def configured_spans(self, scope: ScopeNumber) -> list[Span]:
         """Return the configured address ranges of a subnet or class, without the network and broadcast addresses."""
-        network, ranges = self.network_of(scope), self.scopes[scope].ranges
+        network = self.network_of(scope)
+        ranges = self.scopes[scope].ranges
         if not self.scopes[scope].is_dynamic or network.prefix + 1 >= network.last:
             return []
         return (_as_set(ranges) if ranges else AddressSet([network.span])).within(network.prefix + 1, network.last - 1)

@@ -29,7 +29,9 @@ class Arrival:
         """Record a message."""
         self.at = now
         if now >= self._last + APART_S:
-            self.thrice_since, self._previous, self._last = self._previous, self._last, now
+            self.thrice_since = self._previous
+            self._previous = self._last
+            self._last = now
 
 
 class Arrivals:

@@ -66,8 +66,13 @@ class BlockEvent(enum.Enum):
     WE_RELEASE = "this node gives it up or abandons the claim"
 
 
-_F, _T, _D = BlockState.FREE, BlockState.TENTATIVE, BlockState.CLAIMED
-_C, _O, _B, _X = BlockState.CLAIMING, BlockState.OURS, BlockState.BLOCKED, BlockState.ORPHAN
+_F = BlockState.FREE
+_T = BlockState.TENTATIVE
+_D = BlockState.CLAIMED
+_C = BlockState.CLAIMING
+_O = BlockState.OURS
+_B = BlockState.BLOCKED
+_X = BlockState.ORPHAN
 _E = BlockEvent
 
 # A missing pair is a programming error. Unlike in ddhcpd, an INQUIRE never weakens a known claim, and an objection
@@ -192,7 +197,8 @@ class Block:
 
     def restart_claim(self, at: float) -> None:
         """Let the claim of a CLAIMING block start over at that time, without inquiries or consents."""
-        self.claim_count, self.consents = 0, frozenset()
+        self.claim_count = 0
+        self.consents = frozenset()
         self.next_inquiry_at = self.claimed_since = at
 
     def is_claimed_by(self, address: NodeIdentity) -> bool:
@@ -322,7 +328,8 @@ class BlockTable:
 
     def take_changed(self) -> list[BlockIndex]:
         """Return the address blocks whose state or owner changed since the last call."""
-        changed, self.changed = self.changed, []
+        changed = self.changed
+        self.changed = []
         return changed
 
     def set_owner(self, block: Block, node_id: bytes, address: NodeIdentity) -> None:
@@ -332,7 +339,8 @@ class BlockTable:
             self._count_claim(address, 1)
         if block.owner_address != address:
             self.changed.append(block.index)
-        block.owner_id, block.owner_address = node_id, address
+        block.owner_id = node_id
+        block.owner_address = address
 
     def enter_claim(
         self,
@@ -350,8 +358,11 @@ class BlockTable:
         block.timeout_s = MAX_TIMEOUT_S if is_relayed else timeout_s
         if block.clock_stopped_s:  # the claim may have counted as expired
             self.changed.append(block.index)
-        block.is_relayed, block.announced_at, block.clock_stopped_s = is_relayed, now, 0.0
-        block.claim_expires_at, block.slack_s = now + timeout_s, 0.0
+        block.is_relayed = is_relayed
+        block.announced_at = now
+        block.clock_stopped_s = 0.0
+        block.claim_expires_at = now + timeout_s
+        block.slack_s = 0.0
         self.set_expiry(block, block.claim_expires_at)
 
     def _count_claim(self, address: NodeIdentity, change: int) -> None:
@@ -446,5 +457,6 @@ class BlockTable:
         elif state is BlockState.CLAIMING:
             self.claiming[block.index] = block
         elif state is BlockState.CLAIMED:
-            block.owner_id, block.owner_address = ZERO_ID, UNKNOWN_ADDRESS
+            block.owner_id = ZERO_ID
+            block.owner_address = UNKNOWN_ADDRESS
             self._count_claim(UNKNOWN_ADDRESS, 1)

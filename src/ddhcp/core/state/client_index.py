@@ -111,7 +111,8 @@ class ClientIndex:
 
     def bound(self, lease: Lease) -> None:
         """Index a binding that was created, renewed or changed."""
-        identity, chaddr = keys.canonical(lease.identity), lease.chaddr
+        identity = keys.canonical(lease.identity)
+        chaddr = lease.chaddr
         is_assigned = lease.state in ASSIGNED
         before = self._by_identity.get(identity)
         if before is None or before is lease or is_assigned or before.state not in ASSIGNED:

@@ -150,7 +150,8 @@ class Context:
 
     def take_effects(self) -> list[Effect]:
         """Return the effects collected since the last call, in order."""
-        effects, self.effects = self.effects, []
+        effects = self.effects
+        self.effects = []
         return effects
 
     def has(self, safeguard: Safeguard) -> bool:

@@ -83,8 +83,10 @@ class Decisions:
         Repeats are only counted, so that they do not displace its history.
         """
         self.outcomes.note(chaddr, at, message, outcome, reason, address)
-        latest, decision = self._latest, Decision(at, message, outcome, reason, address)
-        decision.lease_s, decision.length_reason = lease_s, length_reason
+        latest = self._latest
+        decision = Decision(at, message, outcome, reason, address)
+        decision.lease_s = lease_s
+        decision.length_reason = length_reason
         kept = latest.get(chaddr)
         if kept is None:
             latest[chaddr] = [decision]

@@ -133,7 +133,8 @@ class FailoverTimes:
 
     def follow_configuration(self) -> None:
         """Note the terms after a change of the subnets, classes, reservations or options."""
-        plan, default_s = self._leases.plan, self._default_s()
+        plan = self._leases.plan
+        default_s = self._default_s()
         longest = [plan.longest_lease_s(x, default_s) for x in plan.scope_numbers]
         hosts_s = max([_own_time_s(host) for host in self._context.config.policy.hosts.special], default=0)
         seconds = self._by_subnet(LONGEST, longest)
@@ -206,7 +207,8 @@ class FailoverTimes:
 
     def longest_s(self, index: BlockIndex) -> int:
         """Return the longest lease that a client without a reserved address can get in a block."""
-        plan, default_s = self._leases.plan, self._default_s()
+        plan = self._leases.plan
+        default_s = self._default_s()
         return max(plan.longest_lease_s(scope, default_s) for scope in plan.scopes_in(index) or (HOME_SCOPE,))
 
     def _default_s(self) -> int:

@@ -71,7 +71,9 @@ class FreeAddresses:
         addresses = self.plan.dynamic_addresses(block.index)
         is_new = not block.taken and not block.is_open and block.allocators.count(SELF) == len(block.allocators)
         if is_new and addresses and block.subnet is not None and self._blocked.isdisjoint(addresses):
-            block.free, block.known_to = addresses, None  # the same as below, for a block that was just claimed
+            # the same as below, for a block that was just claimed
+            block.free = addresses
+            block.known_to = None
             self.changed_scopes[block.subnet.scope] = None
             return
         for address in addresses:
@@ -95,7 +97,8 @@ class FreeAddresses:
             self._index_free(block, address)
 
     def _index_free(self, block: BlockLeases, address: Address) -> None:
-        allocator, subnet = block.allocators[address - block.first], self._subnet_of(block, address)
+        allocator = block.allocators[address - block.first]
+        subnet = self._subnet_of(block, address)
         self.changed_scopes[subnet.scope] = None
         if allocator != SELF:
             block.free_elsewhere[address] = allocator
@@ -175,7 +178,8 @@ class FreeAddresses:
         for block in self._blocks.values():
             free: dict[Address, NodeIdentity] = {}
             for address in self.plan.dynamic_addresses(block.index):
-                lease, allocator = block.bindings[address - block.first], block.allocators[address - block.first]
+                lease = block.bindings[address - block.first]
+                allocator = block.allocators[address - block.first]
                 if address not in self._blocked and (lease is None or not is_taken(lease.state)):
                     free[address] = allocator
                     counts[self._subnet_of(block, address).scope, allocator] += block.is_open or allocator != SELF

@@ -143,4 +143,5 @@ class Lease:
 
     def cover(self, granted_s: int, slack_s: int) -> None:
         """Let the lease's next stored row cover renewals of up to ``granted_s`` for the next ``slack_s`` seconds."""
-        self.granted_s, self.held_until = granted_s, self.expires_at + slack_s
+        self.granted_s = granted_s
+        self.held_until = self.expires_at + slack_s

@@ -93,7 +93,8 @@ class LeaseTable(FreeAddresses):
         self._subnets = [SubnetLeases(scope) for scope in plan.scope_numbers]
         self.offered_count = self.leased_count = self.replica_count = self.declined_count = 0
         for block in self._blocks.values():
-            block.free, block.free_elsewhere = {}, {}
+            block.free = {}
+            block.free_elsewhere = {}
             self._assign_subnet(block)
             self._index_block(block)
             block.offered = block.leased = block.taken = 0
@@ -226,7 +227,9 @@ class LeaseTable(FreeAddresses):
         """Return the lease record of an address as the store keeps it."""
         block = self._block_at(address)
         offset = address - block.first
-        lease, generation, allocator = block.bindings[offset], block.generations[offset], block.allocators[offset]
+        lease = block.bindings[offset]
+        generation = block.generations[offset]
+        allocator = block.allocators[offset]
         if lease is None or lease.state is OFFERED:
             return StoredLease(
                 address, keys.NO_CLIENT, keys.NO_CHADDR, FREE_ROW, 0.0, generation=generation, allocator=allocator
@@ -365,18 +368,23 @@ class LeaseTable(FreeAddresses):
                     remember(self._former, lease.chaddr, None, MAX_FORMER)
                 if lease.state not in ASSIGNED or not relation(lease, identity, chaddr).is_same_host:
                     lease.hostname = lease.relay_info = b""  # the same host does not repeat them in a renewal
-                lease.identity, lease.chaddr = identity, chaddr
+                lease.identity = identity
+                lease.chaddr = chaddr
                 lease.granted_s = 0
                 lease.mark_unsaved()
-                lease.ipv6, lease.fqdn_flags = None, -1
+                lease.ipv6 = None
+                lease.fqdn_flags = -1
                 lease.renewed_at = -math.inf
             if not is_taken(lease.state):
-                lease.granted_at, lease.term_s = -math.inf, 0
-                lease.stamp, lease.peer_stamps = 0, b""
+                lease.granted_at = -math.inf
+                lease.term_s = 0
+                lease.stamp = 0
+                lease.peer_stamps = b""
             if lease.state is not LEASED:
                 lease.mark_unsaved()  # the stored row covers only renewals of a running lease
             self._count(lease, lease.state, state)
-            lease.state, lease.expires_at = state, expires_at
+            lease.state = state
+            lease.expires_at = expires_at
             lease.ending = NOT_ENDING
         if hostname and hostname != lease.hostname:
             lease.mark_unsaved()
@@ -468,14 +476,17 @@ class LeaseTable(FreeAddresses):
         """Free an address and remember its client; ``state`` is RELEASED or EXPIRED."""
         require(lease.state in ASSIGNED, "only a client's binding ends")
         self._count(lease, lease.state, state)
-        lease.state, lease.expires_at, lease.ending = state, now, NOT_ENDING
+        lease.state = state
+        lease.expires_at = now
+        lease.ending = NOT_ENDING
         lease.is_pending = False
 
     def keep(self, lease: Lease, until: float) -> None:
         """Mark a lease as ended but not yet freed (KEPT); its client may use the address up to ``until``."""
         require(lease.state in HELD, "only an acknowledged address is kept for its client")
         self._count(lease, lease.state, KEPT)
-        lease.state, lease.expires_at = KEPT, until
+        lease.state = KEPT
+        lease.expires_at = until
         self._expiries.add(lease)
 
     def extend(self, lease: Lease, until: float) -> None:
@@ -558,7 +569,8 @@ class LeaseTable(FreeAddresses):
             subnet.end_quarantine(address)
         elif new is DECLINED:
             subnet.quarantine(address)
-        was_taken, is_bound = is_taken(old), is_taken(new)
+        was_taken = is_taken(old)
+        is_bound = is_taken(new)
         if was_taken and (new is DECLINED or not is_bound):
             subnet.clients.ended(lease)
         if is_bound and not was_taken:

@@ -27,9 +27,12 @@ class RateLimiter:
     __slots__ = ("_buckets", "_burst", "_per_s", "_total_at", "_total_burst", "_total_per_s", "_total_tokens")
 
     def __init__(self, per_s: float, burst: float, total_per_s: float = 0, total_burst: float = 0) -> None:
-        self._per_s, self._burst = per_s, max(1.0, burst)
-        self._total_per_s, self._total_burst = total_per_s, max(1.0, total_burst)
-        self._total_tokens, self._total_at = self._total_burst, 0.0
+        self._per_s = per_s
+        self._burst = max(1.0, burst)
+        self._total_per_s = total_per_s
+        self._total_burst = max(1.0, total_burst)
+        self._total_tokens = self._total_burst
+        self._total_at = 0.0
         # By key: its tokens, and when they were counted.
         self._buckets: OrderedDict[bytes | int, tuple[float, float]] = OrderedDict()
 
@@ -56,7 +59,8 @@ class RateLimiter:
         if not self._total_per_s:
             return True
         gained = (now - self._total_at) * self._total_per_s
-        self._total_tokens, self._total_at = min(self._total_burst, self._total_tokens + gained), now
+        self._total_tokens = min(self._total_burst, self._total_tokens + gained)
+        self._total_at = now
         if self._total_tokens < 1:
             return False
         self._total_tokens -= 1

@@ -82,7 +82,8 @@ class NarrowPeers:
 
         Classic nodes know only the home prefix, and ddhcp 0.4 needs its own copy of a packet with slots.
         """
-        pool, found = self._context.pool, []
+        pool = self._context.pool
+        found = []
         home = [index for index in indices if pool.is_home(index)]
         beyond = [index for index in indices if not pool.is_home(index) and index <= LOW_HALF]
         slots = [index for index in indices if index > LOW_HALF]

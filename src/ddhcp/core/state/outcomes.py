@@ -40,15 +40,18 @@ class Attempts:
         if not self.offered or self.address != self.offered:
             self.silences = 0
             if not self.is_offer_refused:
-                self.refusals, self.reason = 0, ""
-        self.offered, self.address = address, 0
+                self.refusals = 0
+                self.reason = ""
+        self.offered = address
+        self.address = 0
 
     def on_silence(self, reason: str, address: Address, now: float, *, is_pending: bool) -> None:
         """Note a message without a reply. ``is_pending``: one may follow, so the reason tells little."""
         if not self.silences and not self.refusals:
             self.since = now
         if now >= self.silent_at + SAME_ATTEMPT_S:
-            self.silences, self.silent_at = self.silences + 1, now
+            self.silences = self.silences + 1
+            self.silent_at = now
         if not is_pending or not self.reason:
             self.reason = reason
         if not is_pending or address:
@@ -60,9 +63,13 @@ class Attempts:
             self.since = now
         is_offer = address != 0 and address == self.offered
         if is_offer or now >= self.refused_at + SAME_ATTEMPT_S:
-            self.refusals, self.refused_at = self.refusals + 1, now
+            self.refusals = self.refusals + 1
+            self.refused_at = now
         self.is_offer_refused = self.is_offer_refused or is_offer
-        self.reason, self.address, self.offered, self.silences = reason or self.reason, address, 0, 0
+        self.reason = reason or self.reason
+        self.address = address
+        self.offered = 0
+        self.silences = 0
 
 
 class Contest:

@@ -101,7 +101,9 @@ class _Session:
                 self.former[self.epoch] = max(self.highest, self.former.pop(self.epoch, 0))
             if len(self.former) > FORMER_EPOCHS:
                 del self.former[next(iter(self.former))]
-            self.epoch, self.highest, self.seen = epoch, number, 0
+            self.epoch = epoch
+            self.highest = number
+            self.seen = 0
         fresh = max(0, min(WINDOW, self.highest - floor))
         self.seen |= _ALL_SEEN >> fresh << fresh
 
@@ -189,7 +191,9 @@ class Authenticator:
         if self._sealer is not None:
             self._sealer.begin_epoch(evidence)
         for session in self._sessions.values():
-            session.proved_at, session.nonce, session.challenged_at = -math.inf, NO_NONCE, -CHALLENGE_INTERVAL_S
+            session.proved_at = -math.inf
+            session.nonce = NO_NONCE
+            session.challenged_at = -CHALLENGE_INTERVAL_S
 
     # --- sending --------------------------------------------------------------------------------
 
@@ -268,7 +272,8 @@ class Authenticator:
     def _reports_unsent_number(self, opened: Opened) -> bool:
         """Return whether a peer has seen more of this epoch than this node remembers; a replay proves that as well."""
         assert self._sealer is not None
-        report, epoch = _read_challenge(opened.data), self._sealer.epoch
+        report = _read_challenge(opened.data)
+        epoch = self._sealer.epoch
         if report is None or not report.answer.startswith(epoch):
             return False
         return int.from_bytes(report.answer[len(epoch) :], "big") > self._sealer.number
@@ -313,8 +318,11 @@ class Authenticator:
         """Accept a peer's valid authentication response, and return the buffered messages that are fresh."""
         is_new = session.epoch != opened.epoch
         session.begin(opened.epoch, opened.number, floor)
-        session.proved_at, session.ahead_s, session.nonce = now, now - opened.stamp, NO_NONCE
-        held, session.held = session.held, []
+        session.proved_at = now
+        session.ahead_s = now - opened.stamp
+        session.nonce = NO_NONCE
+        held = session.held
+        session.held = []
         accepted = [
             (message.opened.data, message.is_multicast)
             for message in held
@@ -332,7 +340,8 @@ class Authenticator:
     def _nonce(self, session: _Session, now: float) -> bytes:
         assert self._sealer is not None
         if session.nonce == NO_NONCE or now - session.challenged_at >= CHALLENGE_INTERVAL_S:
-            session.nonce, session.challenged_at = self._sealer.nonce(), now
+            session.nonce = self._sealer.nonce()
+            session.challenged_at = now
         return session.nonce
 
     def _send_challenge(self, challenge: Challenge, session: _Session, destination: NodeIdentity) -> None:

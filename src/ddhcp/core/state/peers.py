@@ -51,7 +51,9 @@ class Peers:
                 self._evict_one()
             peer = self._peers[address] = Peer(address, node_id, now, queued_at=now)
         peer.node_id = node_id
-        peer.has_left, peer.gone_at, peer.silent_since = False, math.inf, math.inf
+        peer.has_left = False
+        peer.gone_at = math.inf
+        peer.silent_since = math.inf
         if self.retired:
             self.retired.pop(address, None)
         peer.heard_at = max(peer.heard_at, now)
@@ -130,7 +132,8 @@ class Peers:
         self.set_home(peer, None)
         self.set_confirmed(peer, None)
         if peer.has_share:
-            self._has_evicted_member, self._sharing_until = True, -math.inf
+            self._has_evicted_member = True
+            self._sharing_until = -math.inf
 
     def set_home(self, peer: Peer, home: Pool | None) -> None:
         """Record the home prefix (``-N``) in a peer's latest message; None if it is the same as this node's."""
@@ -173,14 +176,16 @@ class Peers:
         """Return the peers that have joined the hash ring since the last call."""
         if not self._sharing:
             return []
-        sharing, self._sharing = list(self._sharing.values()), {}
+        sharing = list(self._sharing.values())
+        self._sharing = {}
         return sharing
 
     def take_identified(self) -> list[Peer]:
         """Return the ddhcp peers that were identified or have restarted since the last call."""
         if not self._identified:
             return []
-        found, self._identified = list(self._identified.values()), {}
+        found = list(self._identified.values())
+        self._identified = {}
         return found
 
     def _ring_expiry(self, peer: Peer) -> float:
@@ -192,15 +197,19 @@ class Peers:
         """Expire silent peers from the hash ring, possibly a few seconds late. Returns whether any have left."""
         if now < self._sharing_until or 0.0 <= now - self._scanned_at < RESCAN_S:
             return False
-        has_ended, until = self._has_evicted_member, math.inf
+        has_ended = self._has_evicted_member
+        until = math.inf
         for peer in self._peers.values():
             if not peer.has_share:
                 continue
             if self.is_active(peer, now):
                 until = min(until, self._ring_expiry(peer))
             else:
-                peer.has_share, has_ended = False, True
-        self._has_evicted_member, self._sharing_until, self._scanned_at = False, until, now
+                peer.has_share = False
+                has_ended = True
+        self._has_evicted_member = False
+        self._sharing_until = until
+        self._scanned_at = now
         return has_ended
 
     def _running_ddhcp(self, now: float) -> list[Peer]:

@@ -236,7 +236,8 @@ class ReplicaSets:
 
     def refound(self, replicas: ReplicaSet, epoch: int, founder: NodeIdentity) -> None:
         """Change a replica set's founder, the node that assigns the addresses without a lease record."""
-        replicas.epoch, replicas.founder = epoch, founder
+        replicas.epoch = epoch
+        replicas.founder = founder
         self._leases.set_founder(replicas.index, founder)
         self.save(replicas)
 
@@ -477,7 +478,8 @@ class ReplicaSets:
 
     def fence(self, replicas: ReplicaSet, *, needs_all: bool) -> None:
         """Stop serving an address block until its leases are compared, however long members are unreachable."""
-        replicas.is_fenced, replicas.needs_all = bool(replicas.peers), needs_all
+        replicas.is_fenced = bool(replicas.peers)
+        replicas.needs_all = needs_all
 
     def unfence(self, replicas: ReplicaSet) -> None:
         """End a fence early, because this node has compared leases with a member that kept running."""

@@ -90,7 +90,8 @@ class Timers(Generic[K]):
             return None
         if self._earliest is not None and not self._earliest.is_obsolete:
             return self._earliest
-        in_order, heap = self._in_order, self._heap
+        in_order = self._in_order
+        heap = self._heap
         while in_order and in_order[0].is_obsolete:
             in_order.popleft()
         while heap and heap[0][2].is_obsolete:

@@ -126,7 +126,8 @@ class ConfigSync:
         self._client.run(now)
         self._fetch_next(now)
         if self._has_changed:
-            self._has_changed, self._changed_at = False, now
+            self._has_changed = False
+            self._changed_at = now
             behind = self._outdated_peers(self._peers(now)) if self._manager.is_enabled else []
             for peer in self._rng.sample(behind, min(FANOUT, len(behind))):
                 self.compare(peer)

@@ -36,7 +36,8 @@ class SnapshotServer:
 
     def handle_request(self, source: NodeIdentity, request: ConfigRequest) -> None:
         """Send a peer the next chunks of the configuration snapshot, encoding it first if necessary."""
-        shared, has_key = self._manager.shared, self._manager.has_key
+        shared = self._manager.shared
+        has_key = self._manager.has_key
         key = (shared.digests, request.digests)
 
         def work() -> bytes:
@@ -61,7 +62,8 @@ class SnapshotServer:
             self._manager.runtime.background(work).then(done)
 
     def _send_window(self, receiver: NodeIdentity, snapshot: bytes, offset: int) -> None:
-        checksum, size = crc32(snapshot), len(snapshot)
+        checksum = crc32(snapshot)
+        size = len(snapshot)
         start = offset if offset < size else 0
         for at in range(start, min(size, start + WINDOW_BYTES), CHUNK_BYTES):
             self._send(receiver, ConfigChunk(checksum, size, at, snapshot[at : at + CHUNK_BYTES]))
@@ -114,7 +116,9 @@ class SnapshotClient:
 
     def _accept(self, download: _Download, chunk: ConfigChunk) -> int | None:
         if chunk.checksum != download.checksum:  # the first chunk, or the sender's records changed
-            download.checksum, download.data, download.early = chunk.checksum, bytearray(), {}
+            download.checksum = chunk.checksum
+            download.data = bytearray()
+            download.early = {}
         if 0 <= chunk.offset - len(download.data) < WINDOW_BYTES and chunk.offset % CHUNK_BYTES == 0:
             download.early[chunk.offset] = chunk.data
         while data := download.early.pop(len(download.data), b""):

@@ -200,7 +200,8 @@ class ClusterDispatcher:
         """
         if (client := self._responder.active(address, now)) is not None:
             return settled(client.holder != holder)
-        owner, replica = self._remote_owner(address, now), self._responder.replica(address, now)
+        owner = self._remote_owner(address, now)
+        replica = self._responder.replica(address, now)
         if replica is not None and set(owner).isdisjoint(self.reachable(now)):
             return settled(replica.holder != holder)
         return self._is_gone(owner, address, holder, now)

@@ -301,7 +301,8 @@ class Evidence:
         """Ask on each link as a client would, and ask the clients' DNS servers. Concurrent callers share one trial."""
         if self._trial is not None:
             return self._trial
-        served, reach = [subnet for subnet in self._used() if subnet.is_served], self._node.subnets.reach
+        served = [subnet for subnet in self._used() if subnet.is_served]
+        reach = self._node.subnets.reach
         told = {subnet.network: reach.told(subnet) for subnet in served}
         offered = [
             Offered(network, x.lacks_router, x.lacks_dns, x.dns_servers, x.stray_routers, x.routers)

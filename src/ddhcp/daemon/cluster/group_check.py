@@ -26,7 +26,9 @@ RECHECK_S: Final = 30.0  # between checks while a group is unheard, or no peer c
 MAX_PAUSE_S: Final = 600.0  # otherwise the pause doubles up to this
 ANSWER_GAP_S: Final = 1.0  # between this node's multicasts to one group
 
-_REQUEST, _SENT = b"\x18", b"\x19"  # kinds of MEMO; the group's 16 bytes follow
+# kinds of MEMO; the group's 16 bytes follow
+_REQUEST = b"\x18"
+_SENT = b"\x19"
 _GROUPS: Final = (MULTICAST_GROUP, DDHCP_GROUP)
 
 
@@ -87,7 +89,8 @@ class GroupCheck:
 
     def receive(self, memo: HeardMemo, now: float) -> bool:
         """Handle a management message. Returns whether it belongs to the check."""
-        kind, group = memo.data[:1], memo.data[1:]
+        kind = memo.data[:1]
+        group = memo.data[1:]
         if memo.is_trusted and group in _GROUPS:
             if kind == _REQUEST and now - self._answered_at[group] >= ANSWER_GAP_S:
                 self._answered_at[group] = now

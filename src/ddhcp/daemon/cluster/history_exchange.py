@@ -63,7 +63,8 @@ class HistoryExchange:
         """Send a peer a page of this node's history; nothing if the store is unreadable, so that the gap shows."""
         if isinstance(request, m.HistoryRequest):
             at = min(request.at, LATEST)
-            query, skip = HistoryQuery(request.subject, at, at or LATEST), 0
+            query = HistoryQuery(request.subject, at, at or LATEST)
+            skip = 0
         else:
             query, skip = request.query, request.skip
 

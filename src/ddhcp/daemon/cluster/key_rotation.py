@@ -58,7 +58,8 @@ class KeyRotation:
         return self._ring()
 
     def _ring(self) -> KeyRing | None:
-        keys, former = self._configured, self._former
+        keys = self._configured
+        former = self._former
         if keys is None or former is None or former in keys.accepted:
             return keys
         return KeyRing(former if self._former_signs else keys.signing, (former, *keys.accepted), keys.is_mixed)

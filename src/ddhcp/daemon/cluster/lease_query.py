@@ -109,17 +109,22 @@ class LeaseQuery:
         is_quick = self.result is None or len(self.result.clients) <= QUICK_CLIENTS
         if self._open or (now < self._paused_until and not (is_quick and version != self._version)):
             return
-        self._began_at, self._version = now, version
-        self._clients, self._missing, self._is_cut = {}, {}, False
+        self._began_at = now
+        self._version = version
+        self._clients = {}
+        self._missing = {}
+        self._is_cut = False
         for target in self._targets(now):
             if target.reason or len(self._open) >= MAX_NODES:
                 self._missing[target.address] = target.reason or "too-many-nodes"
                 continue
             self._open[target.address] = not target.was_unreachable and target.address not in self._silent
         self._silent = set()
-        self.nodes, self._has_progressed = len(self._open), True
+        self.nodes = len(self._open)
+        self._has_progressed = True
         for address, is_expected in list(self._open.items()):
-            send, accept = partial(self._request, address), partial(self._accept, address)
+            send = partial(self._request, address)
+            accept = partial(self._accept, address)
             outcome = self._requests.fetch(address, send, accept, now, is_doubtful=not is_expected)
             outcome.then(partial(self._finish, address))
         self._end_if_done(now)
@@ -176,9 +181,11 @@ class LeaseQuery:
     def _end_if_done(self, now: float) -> None:
         if not self._has_progressed or self.waiting:
             return
-        self.result, self._has_progressed = self._build_result(), False
+        self.result = self._build_result()
+        self._has_progressed = False
         if not self._open:
-            self._clients, self._missing = {}, {}
+            self._clients = {}
+            self._missing = {}
             self._paused_until = now + max(MIN_PAUSE_S, PAUSE_FACTOR * (now - self._began_at))
 
     def _build_result(self) -> QueryResult:

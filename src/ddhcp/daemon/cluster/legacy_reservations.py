@@ -37,7 +37,8 @@ def migrate_hosts(hosts: Sequence[StoredHost], manager: ConfigManager, store: Ca
 
 def _to_record(host: StoredHost) -> Record:
     """Convert a reservation from the wire or store format of version 0.2."""
-    mac, address = host.mac.hex(":"), None if host.address is None else dotted(host.address)
+    mac = host.mac.hex(":")
+    address = None if host.address is None else dotted(host.address)
     fields = {"mac": mac, "address": address, "hostname": host.name.decode("ascii", "replace")}
     value = None if host.is_removed else json.dumps({name: each for name, each in fields.items() if each})
     return Record(RESERVATION + mac, value, host.version, host.author.hex())
@@ -47,10 +48,12 @@ def _to_host(record: Record) -> StoredHost | None:
     mac = read_mac(record.key.removeprefix(RESERVATION)) if record.key.startswith(RESERVATION) else None
     if mac is None or record.key != RESERVATION + mac.hex(":"):
         return None
-    fields, author = try_parse(record.key, record.value), bytes.fromhex(record.author)
+    fields = try_parse(record.key, record.value)
+    author = bytes.fromhex(record.author)
     if fields is None or fields.get("deny"):
         return StoredHost(mac, None, b"", record.version, author, is_removed=True)
-    name, address = fields.get("hostname", "").encode(), fields.get("address")
+    name = fields.get("hostname", "").encode()
+    address = fields.get("address")
     name = name if name.isascii() and len(name) <= MAX_NAME_BYTES else b""
     return StoredHost(mac, None if address is None else Address(int(address)), name, record.version, author)
 
@@ -103,7 +106,9 @@ class LegacyReservations:
             self._merge()
 
         if self._received and not self._is_merging:
-            hosts, self._received, self._is_merging = self._received, [], True
+            hosts = self._received
+            self._received = []
+            self._is_merging = True
             self._manager.merge(lambda: map(_to_record, hosts)).then(done)
 
     def _update(self) -> None:

@@ -28,8 +28,10 @@ STATES: Final = ("offered", "leased", "kept", "released", "expired", "declined")
 HOST_BUCKETS: Final = 32
 CHUNK_BYTES: Final = 1024
 _MAX_NOTE_BYTES = 200
-_WANTS_REPLY, _IS_FALLBACK = 1, 2
-_IS_REMOVED, _HAS_ADDRESS = 1, 2
+_WANTS_REPLY = 1
+_IS_FALLBACK = 2
+_IS_REMOVED = 1
+_HAS_ADDRESS = 2
 _IS_PRIVATE: Final = 1
 _HAS_DETAILS: Final = 2
 _NODE_SIZE = 16
@@ -379,11 +381,13 @@ def _write_host(host: StoredHost) -> bytes:
 
 
 def _read_hosts(data: bytes) -> ReservationsUpdate:
-    hosts, position = [], 0
+    hosts = []
+    position = 0
     while position < len(data):
         mac, flags, version, author, address, size = _HOST.unpack_from(data, position)
         position += _HOST.size + size
-        has_address, is_removed = bool(flags & _HAS_ADDRESS), bool(flags & _IS_REMOVED)
+        has_address = bool(flags & _HAS_ADDRESS)
+        is_removed = bool(flags & _IS_REMOVED)
         name = data[position - size : position]
         is_device = any(mac) and not mac[0] & _MULTICAST_BIT
         if position > len(data) or size > MAX_NAME_BYTES or not is_device or any(not 32 < x < 127 for x in name):
@@ -415,7 +419,9 @@ def _read_history_reply(data: bytes) -> HistoryReply:
 
 
 def _write_periods_request(request: PeriodsRequest) -> bytes:
-    subject, since, until = request.query.subject, request.query.since, request.query.until
+    subject = request.query.subject
+    since = request.query.since
+    until = request.query.until
     head = _PERIODS_REQUEST.pack(request.number, request.skip, since, until, _SUBJECT_KINDS.index(type(subject)))
     if isinstance(subject, int):
         return head + _NUMBER.pack(subject)
@@ -460,7 +466,8 @@ def periods_page(number: int, rows: Sequence[HistoryRow]) -> PeriodsReply:
 
 def _read_periods_reply(data: bytes) -> PeriodsReply:
     number, has_more = _PERIODS_REPLY.unpack_from(data)
-    rows, position = [], _PERIODS_REPLY.size
+    rows = []
+    position = _PERIODS_REPLY.size
     while position < len(data):
         address, mac, began, heard, ended = _HISTORY_ROW.unpack_from(data, position)
         position += _HISTORY_ROW.size
@@ -592,7 +599,8 @@ def read(data: bytes) -> Message:
 
 
 def _read_wide(data: bytes) -> Message:
-    message, high = _read(data[_NUMBER.size :]), int.from_bytes(data[: _NUMBER.size], "big") << 32
+    message = _read(data[_NUMBER.size :])
+    high = int.from_bytes(data[: _NUMBER.size], "big") << 32
     name = _SLOT_FIELDS.get(type(message))
     if name is None or high > MAX_SLOT:
         raise MessageError("malformed message: no such slot")

@@ -169,7 +169,8 @@ class Requests(Generic[R]):
         """
         if self._polls >= MAX_POLLS:
             raise ValueError("too many queries are in progress; try again in a moment")
-        waiting, incomplete = set(peers), set[Address]()
+        waiting = set(peers)
+        incomplete = set[Address]()
         if not waiting:
             return settled(incomplete)
         self._polls += 1
@@ -200,7 +201,9 @@ class Requests(Generic[R]):
         del self._open[number]
         if self._in_flight.pop(transfer, None) is None:  # a late reply: the next attempt is queued
             self._queue.remove(transfer)
-        transfer.cursor, transfer.attempts, transfer.pages = cursor, 0, transfer.pages + 1
+        transfer.cursor = cursor
+        transfer.attempts = 0
+        transfer.pages = transfer.pages + 1
         if cursor == END or transfer.pages >= MAX_PAGES:
             transfer.done.settle(Outcome.COMPLETE if cursor == END else Outcome.ENDLESS)
         else:
@@ -251,7 +254,8 @@ class Replays(Generic[R]):
 
     def once(self, source: Address, request: Hashable, act: Callable[[], R], now: float) -> R:
         """Return the reply of ``act()``, or the earlier one if the peer has sent this request before."""
-        replies, key = self._replies, (source, request)
+        replies = self._replies
+        key = (source, request)
         while replies and (len(replies) > MAX_REPLAYS or next(iter(replies.values()))[0] <= now):
             del replies[next(iter(replies))]
         if key not in replies:

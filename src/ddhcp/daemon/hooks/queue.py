@@ -77,7 +77,8 @@ class HookQueue:
 
     def _eviction_candidates(self, call: Call) -> OrderedDict[int, Call] | None:
         """Return the hook calls to evict from: None if there is room, empty if ``call`` itself should be dropped."""
-        priority, least = _priority(call), self._by_priority[0]
+        priority = _priority(call)
+        least = self._by_priority[0]
         if priority == 0 and len(least) >= MAX_LOW_PRIORITY:
             return least
         if len(self) < MAX_QUEUED:

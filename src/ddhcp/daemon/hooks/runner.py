@@ -58,7 +58,8 @@ class Hooks:
         self._running: dict[int, _Running] = {}  # by process descriptor
         self.dropped = 0
         self._dropped_at = -DROP_REPORT_S
-        self._max_running, self._max_low_priority = MAX_RUNNING, MAX_RUNNING_LOW_PRIORITY
+        self._max_running = MAX_RUNNING
+        self._max_low_priority = MAX_RUNNING_LOW_PRIORITY
         self.error: str | None = None
 
     def call(self, arguments: tuple[str, ...]) -> None:
@@ -134,7 +135,8 @@ class Hooks:
         return descriptor
 
     def _failed(self, command: list[str], error: OSError | StartError) -> None:
-        previous, self.error = self.error, (error.strerror if isinstance(error, OSError) else None) or str(error)
+        previous = self.error
+        self.error = (error.strerror if isinstance(error, OSError) else None) or str(error)
         if self.error != previous:
             self._log.write(logging.ERROR, "hook-failed", {"command": command[0], "error": self.error})
 

@@ -18,7 +18,8 @@ _ETH_P_ARP = 0x0806
 _ARP: Final = struct.Struct("!HHBBH6sI6sI")
 _ETHERNET: Final = struct.Struct("!6s6sH")
 _FRAME_SIZE = _ETHERNET.size + _ARP.size
-_REQUEST, _REPLY = 1, 2
+_REQUEST = 1
+_REPLY = 2
 _IPV4 = 0x0800
 _BROADCAST: Final = b"\xff" * 6
 # The Ethernet type and the fields of a request up to the sender, which never change.

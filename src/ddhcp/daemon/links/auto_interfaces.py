@@ -83,11 +83,15 @@ class AutoInterfaces:
 
     def follow(self, listed: Sequence[str], now: float) -> dict[str, bool]:
         """Return the interfaces to serve besides the ``listed`` ones, and whether each gets DHCPv4. Raises OSError."""
-        policy, before, self._candidates = self._node.config.policy, self._candidates, {}
-        found, to_ask = {}, []
+        policy = self._node.config.policy
+        before = self._candidates
+        self._candidates = {}
+        found = {}
+        to_ask = []
         networks = [subnet.network for subnet in policy.subnets]
         for interface, subnets in _attached(networks, partial(_subnet6_at, policy), listed, before):
-            name, is_clear = interface.name, False
+            name = interface.name
+            is_clear = False
             if subnets[4] and not self._is_ipv6_only(name):
                 candidate = self._candidates[name] = before.get(name) or _Candidate()
                 self._judge(name, candidate, [networks[each] for each in subnets[4]], now)
@@ -106,7 +110,8 @@ class AutoInterfaces:
     def _is_due(self, candidate: _Candidate, interface: Interface, now: float) -> bool:
         """Return whether to ask on an interface now, and schedule the next time."""
         if not interface.is_up:  # the cable may be moved to another network
-            candidate.ask_at, candidate.probation_until = now + PEER_REPLY_S, math.inf
+            candidate.ask_at = now + PEER_REPLY_S
+            candidate.probation_until = math.inf
             return False
         candidate.probation_until = min(candidate.probation_until, now + PROBATION_S)
         if candidate.ask_at > now or self._is_asking:
@@ -126,14 +131,16 @@ class AutoInterfaces:
             self._peers.ask_for_addresses(now)
         for name in answers.keys() & self._candidates.keys():
             candidate = self._candidates[name]
-            candidate.answered, candidate.judge_at = answers[name], now + (PEER_REPLY_S if answers[name] else 0.0)
+            candidate.answered = answers[name]
+            candidate.judge_at = now + (PEER_REPLY_S if answers[name] else 0.0)
 
     def _judge(self, name: str, candidate: _Candidate, networks: Sequence[Network], now: float) -> None:
         if candidate.ask_at == math.inf:
             candidate.judge_at = math.inf
             return
         if any(map(self._has_leases, networks)):  # its clients rely on this swarm already
-            candidate.is_clear, candidate.foreign = True, []
+            candidate.is_clear = True
+            candidate.foreign = []
             candidate.ask_at = candidate.judge_at = math.inf
         elif candidate.judge_at <= now:
             ours = {*self._peers.peer_addresses(), *(address.ip for _, address in host_addresses())} - {
@@ -143,7 +150,9 @@ class AutoInterfaces:
             if foreign and foreign != candidate.foreign:
                 fields = {"interface": name, "servers": ",".join(foreign)}
                 self._log.write(logging.WARNING, "interface-held-back", fields)
-            candidate.is_clear, candidate.foreign, candidate.judge_at = not foreign, foreign, math.inf
+            candidate.is_clear = not foreign
+            candidate.foreign = foreign
+            candidate.judge_at = math.inf
 
     def _has_leases(self, network: Network) -> bool:
         leases = self._node.inspect.leases

@@ -109,7 +109,8 @@ class ClientSockets:
         return events
 
     def _receive_from(self, descriptor: int) -> list[DhcpReceived]:
-        slots, name = self._incoming, self.interface.name
+        slots = self._incoming
+        name = self.interface.name
         try:
             received = slots.receive(descriptor)
         except ConnectionRefusedError:  # ICMP port unreachable for an earlier reply
@@ -121,7 +122,8 @@ class ClientSockets:
         events = []
         wall_now = time.clock_gettime(time.CLOCK_REALTIME)  # the clock of kernel timestamps
         may_be_late = True  # once one datagram is fresh, all later ones are
-        destination, destination_bytes = constants.BROADCAST_ADDRESS, _BROADCAST
+        destination = constants.BROADCAST_ADDRESS
+        destination_bytes = _BROADCAST
         for index, (control_size, flags, length) in enumerate(received):
             if flags & _MSG_TRUNC:
                 self.oversized += 1
@@ -134,7 +136,8 @@ class ClientSockets:
                     late_s = slots.queueing_delay_s(index, wall_now)
                     may_be_late = late_s >= _FRESH_S
                 if to != destination_bytes:  # usually the same as for the previous datagram
-                    destination, destination_bytes = int.from_bytes(to, "big"), to
+                    destination = int.from_bytes(to, "big")
+                    destination_bytes = to
                 data = slots.datagram(index, length)
                 events.append(DhcpReceived(name, data, sources[index][0], destination, late_s))
         return events

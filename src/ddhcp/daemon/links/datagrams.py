@@ -178,15 +178,18 @@ class SendQueue:
         self.send_waiting()
         if not self._errors:
             return []
-        errors, self._errors = self._errors, []
+        errors = self._errors
+        self._errors = []
         return errors
 
     def send_waiting(self) -> None:
         """Send the queued datagrams, keeping errors for :meth:`flush`."""
-        payloads, names = self._payloads, self._names
+        payloads = self._payloads
+        names = self._names
         if not payloads:
             return
-        self._payloads, self._names = [], []
+        self._payloads = []
+        self._names = []
         self._slots.fill(payloads, b"".join(names))
         first = 0
         while first < len(payloads):

@@ -66,7 +66,8 @@ SURVEY = _Survey()
 def detect_network_defaults(interface: Interface) -> Surroundings:
     """Detect the router and DNS servers that clients on ``interface`` can use."""
     own = [address for address, _ in ((interface.ipv4,) if interface.ipv4 else ()) + interface.more_ipv4]
-    forwards, gateway = _text(Path(FORWARDING.format(interface.name))).strip() == "1", default_gateway(interface.index)
+    forwards = _text(Path(FORWARDING.format(interface.name))).strip() == "1"
+    gateway = default_gateway(interface.index)
     return Surroundings(
         forwards=forwards,
         gateway=gateway,
@@ -80,12 +81,14 @@ def _serves(server: int, interface: Interface, *, is_router: bool) -> bool:
 
     A private address behind a tunnel, a container bridge or a management port is taken to be out of their reach.
     """
-    address, route = ipaddress.IPv4Address(server), route_to(server)
+    address = ipaddress.IPv4Address(server)
+    route = route_to(server)
     if SURVEY.read(interface_with_address, address.packed) is not None:
         return is_name_server(server)
     if address.is_global or route is None or route.hops or route.index == interface.index:
         return True
-    default, via = route_to(_ANYWHERE), get_interface(socket.if_indextoname(route.index))
+    default = route_to(_ANYWHERE)
+    via = get_interface(socket.if_indextoname(route.index))
     is_uplink = default is not None and default.index == route.index
     is_lan = via is not None and any(via.mac) and via.ipv4 is not None and via.ipv4[1] < _UNNUMBERED
     return (is_uplink or is_lan) if is_router else (is_uplink and is_lan)

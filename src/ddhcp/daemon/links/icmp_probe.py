@@ -16,7 +16,9 @@ from .pending_probes import PendingProbes
 
 _ECHO_REPLY: Final = 0
 _ECHO_REQUEST: Final = 8
-_SOL_RAW, _ICMP_FILTER = 255, 1  # raw(7)
+# raw(7)
+_SOL_RAW = 255
+_ICMP_FILTER = 1
 _TOKEN_SIZE: Final = 12  # identifier, sequence number and data
 _REQUEST: Final = struct.Struct(f"!BxH{_TOKEN_SIZE}s")  # type, code 0, checksum, token
 _AF_INET: Final = socket.htons(socket.AF_INET)  # only the family of a sockaddr is in host byte order
@@ -43,7 +45,8 @@ class IcmpProber:
         """Queue an ICMP echo request for :meth:`flush`."""
         # A random token, so that only a host that saw the request can take the address out of service.
         random = self._random or os.urandom(_BATCH * _TOKEN_SIZE)
-        token, self._random = random[:_TOKEN_SIZE], random[_TOKEN_SIZE:]
+        token = random[:_TOKEN_SIZE]
+        self._random = random[_TOKEN_SIZE:]
         self._pending.add(effect.address, effect.timeout_s, now, token)
         checksum = -(int.from_bytes(token, "big") % 0xFFFF + (_ECHO_REQUEST << 8)) % 0xFFFF  # RFC 1071
         self._requests.add(_REQUEST.pack(_ECHO_REQUEST, checksum, token), _NAME.pack(_AF_INET, effect.address))
@@ -60,7 +63,8 @@ class IcmpProber:
                 packet = self._socket.recv(_MAX_PACKET)
             except BlockingIOError:
                 break
-            address, icmp = int.from_bytes(packet[12:16], "big"), packet[(packet[0] & 0xF) * 4 :]
+            address = int.from_bytes(packet[12:16], "big")
+            icmp = packet[(packet[0] & 0xF) * 4 :]
             if self._pending.accept(address, now, icmp[4:]):
                 found.append(AddressProbed("", Address(address), True, UNIDENTIFIED))
         return found

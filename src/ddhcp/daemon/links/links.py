@@ -126,7 +126,8 @@ class Links:
 
     def dhcp6_status(self) -> Dhcp6Status:
         """The state of DHCPv6 on the client interfaces."""
-        status, routes = Dhcp6Status() if self._links6 is None else self._links6.status(), self.prefix_routes
+        status = Dhcp6Status() if self._links6 is None else self._links6.status()
+        routes = self.prefix_routes
         return status if routes is None else replace(status, routes=len(routes), route_error=routes.error)
 
     def open_dhcp6(self) -> None:
@@ -168,7 +169,8 @@ class Links:
 
     def _choose_clients(self, now: float) -> None:
         self._found = {} if self.auto is None else self.auto.follow(self._listed, now)
-        before, self.client_names = self.client_names, (*self._listed, *self._found)
+        before = self.client_names
+        self.client_names = (*self._listed, *self._found)
         for name in sorted(set(before).difference(self.client_names)):
             self._states.by_name.pop(name, None)
             if name in self._clients:
@@ -313,10 +315,13 @@ class Links:
                 self._states.send_failed(error)
 
     def _on_dhcp(self, sockets: ClientSockets, now: float) -> None:
-        events, feed = self._intakes[sockets.interface.name].take(now), self._feed
+        events = self._intakes[sockets.interface.name].take(now)
+        feed = self._feed
         carrier = carrier_of(sockets.interface, (each.interface for each in self._clients.values()))
         is_carried = carrier is not sockets.interface
-        checked, is_astray = _NO_RELAY, False  # the messages of a batch often come from one relay agent
+        # the messages of a batch often come from one relay agent
+        checked = _NO_RELAY
+        is_astray = False
         for event in events:
             if is_carried and event.destination != BROADCAST_ADDRESS:
                 event.link = carrier.name
@@ -431,7 +436,8 @@ class Links:
             self._changed[link.name] = link
 
     def _feed_reports(self, now: float) -> None:
-        links, self._changed = list(self._changed.values()), {}
+        links = list(self._changed.values())
+        self._changed = {}
         if links:
             self._feed(e.ClientLinkUp(links[0], tuple(links[1:])), now)
 

@@ -41,7 +41,9 @@ class Message(ctypes.Structure):
 MESSAGE_SIZE = ctypes.sizeof(Message)
 IOVEC_SIZE = ctypes.sizeof(IoVec)
 # Field offsets in struct mmsghdr.
-CONTROL_SIZE_AT, FLAGS_AT, LENGTH_AT = _Header.control_size.offset, _Header.flags.offset, Message.length.offset
+CONTROL_SIZE_AT = _Header.control_size.offset
+FLAGS_AT = _Header.flags.offset
+LENGTH_AT = Message.length.offset
 
 _sendmmsg = libc.function("sendmmsg", ctypes.c_int, ctypes.c_void_p, ctypes.c_uint, ctypes.c_int)
 _recvmmsg = libc.function("recvmmsg", ctypes.c_int, ctypes.c_void_p, ctypes.c_uint, ctypes.c_int, ctypes.c_void_p)
@@ -82,10 +84,14 @@ def init_headers(
     first_part = ctypes.addressof((ctypes.c_char * len(parts)).from_buffer(parts))
     for index in range(count):
         part = IoVec.from_buffer(parts, index * IOVEC_SIZE)
-        part.base, part.size = payload[0] + index * payload[1], payload[1]
+        part.base = payload[0] + index * payload[1]
+        part.size = payload[1]
         header = Message.from_buffer(headers, index * MESSAGE_SIZE).header
-        header.parts, header.part_count = first_part + index * IOVEC_SIZE, 1
+        header.parts = first_part + index * IOVEC_SIZE
+        header.part_count = 1
         if name[1]:
-            header.name, header.name_size = name[0] + index * name[1], name[1]
+            header.name = name[0] + index * name[1]
+            header.name_size = name[1]
         if control[1]:
-            header.control, header.control_size = control[0] + index * control[1], control[1]
+            header.control = control[0] + index * control[1]
+            header.control_size = control[1]

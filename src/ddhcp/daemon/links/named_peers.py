@@ -59,12 +59,14 @@ class _Host:
     def __init__(self, text: str, now: float) -> None:
         self.error = ""
         self.addresses: Addresses = ()
-        self.due_at, self.awaited_until = now, now + FIRST_ANSWER_S
+        self.due_at = now
+        self.awaited_until = now + FIRST_ANSWER_S
         try:
             self.addresses = (_parse(text).packed,)
         except ValueError:
             return
-        self.due_at, self.awaited_until = math.inf, now
+        self.due_at = math.inf
+        self.awaited_until = now
 
 
 class NamedPeers:
@@ -123,7 +125,10 @@ class NamedPeers:
         now = boot_time()
         host.awaited_until = -math.inf
         if isinstance(outcome, Exception):  # the last answer stays: the name server may be at the site that failed
-            host.error, host.due_at = getattr(outcome, "strerror", None) or str(outcome), now + RETRY_S
+            host.error = getattr(outcome, "strerror", None) or str(outcome)
+            host.due_at = now + RETRY_S
         else:
-            host.addresses, host.error, host.due_at = outcome, "", now + REFRESH_S
+            host.addresses = outcome
+            host.error = ""
+            host.due_at = now + REFRESH_S
         self._on_answer(now)

@@ -37,7 +37,8 @@ class NextNode:
         device = None
         for bridge in served:
             if bridge.is_borrowed and bridge.ipv4 is not None:
-                self._bridge, self._address = bridge.name, bridge.ipv4[0]
+                self._bridge = bridge.name
+                self._address = bridge.ipv4[0]
                 device = next(filter(self._has_address, interfaces_with_ipv4(plugged_into(bridge.index))), None)
         if self._sockets is not None and (device is None or device.index != self._sockets.interface.index):
             self.close()

@@ -98,7 +98,8 @@ def _ask_this_machine(questions: Questions, interface: Interface, senders: list[
 
     A multicast reaches all of them, and with a TTL of 0 it stays on the machine.
     """
-    sock, xid = socket.socket(socket.AF_INET, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK), int.from_bytes(os.urandom(4))
+    sock = socket.socket(socket.AF_INET, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
+    xid = int.from_bytes(os.urandom(4))
 
     def receive() -> None:
         if (reply := _reply(sock.recv(_MAX_PACKET_BYTES))) is not None and reply.xid == xid:
@@ -121,7 +122,8 @@ def _request(interface: Interface, kind: int, xid: int, probe: Probe) -> bytes:
     options = {c.OPT_MESSAGE_TYPE: bytes((kind,))}
     if probe is Probe.SEARCH:
         options[c.OPT_VENDOR_CLASS] = c.SEARCH_VENDOR_CLASS
-    chaddr, flags = interface.mac.ljust(c.CHADDR_SIZE, b"\0"), 0 if ciaddr else c.FLAG_BROADCAST
+    chaddr = interface.mac.ljust(c.CHADDR_SIZE, b"\0")
+    flags = 0 if ciaddr else c.FLAG_BROADCAST
     return Message(xid=xid, ciaddr=ciaddr, chaddr=chaddr, flags=flags, options=options).encode().ljust(MIN_REPLY, b"\0")
 
 

@@ -133,7 +133,8 @@ class PeerLinks:
 
     def forget_reports(self) -> None:
         """Make the next :meth:`refresh` report everything again, to a core that was reset."""
-        self._reported, self._reported_peers = None, ()
+        self._reported = None
+        self._reported_peers = ()
 
     def close(self) -> None:
         """Close all sockets."""
@@ -194,7 +195,8 @@ class PeerLinks:
         if self._port is None:
             return
         if not self._was_contacted:  # the core answers only those who have the key
-            self._was_contacted, self._refresh_at = True, now
+            self._was_contacted = True
+            self._refresh_at = now
         if self.is_up:  # until then a new node has no identity to sign with
             self._port.send(effect)
 

@@ -19,7 +19,9 @@ class PendingProbes:
     def add(self, address: int, timeout_s: float, now: float, token: bytes = b"") -> None:
         """Note that a probe is sent."""
         if now > self._older_until:
-            self._older, self._recent, self._older_until = self._recent, {}, self._until
+            self._older = self._recent
+            self._recent = {}
+            self._older_until = self._until
         self._recent[address] = now + timeout_s, token
         self._until = max(self._until, now + timeout_s)
 

@@ -34,7 +34,8 @@ class Repeaters:
     """The sources of the latest such frames on an Ethernet. Raises OSError."""
 
     def __init__(self, name: str) -> None:
-        size, chaddr_at = _DHCP_AT + _HEAD_SIZE, _DHCP_AT + _CHADDR_AT
+        size = _DHCP_AT + _HEAD_SIZE
+        chaddr_at = _DHCP_AT + _CHADDR_AT
         self.socket = open_tap(
             name, _FROM_CLIENTS, size, sees_outgoing=False, protocol=_ETH_P_IP, unless_source_at=chaddr_at
         )

@@ -14,8 +14,13 @@ OUTSIDE_NAME: Final = b"\x07example\x03com\0"  # reserved for such uses (RFC 260
 
 _HEADER: Final = struct.Struct("!2sHH6x")  # id, flags, questions (RFC 1035 4.1.1)
 _A_IN: Final = b"\0\1\0\1"
-_IS_RESPONSE, _WANTS_RECURSION, _CAN_RECURSE, _RCODE = 0x8000, 0x0100, 0x0080, 0xF
-_NOERROR, _NXDOMAIN, _REFUSED = 0, 3, 5
+_IS_RESPONSE = 0x8000
+_WANTS_RECURSION = 0x0100
+_CAN_RECURSE = 0x0080
+_RCODE = 0xF
+_NOERROR = 0
+_NXDOMAIN = 3
+_REFUSED = 5
 
 
 class Query:

@@ -15,11 +15,15 @@ from ...core.policy import network_of
 from ...core.state.limits import remember
 from .interfaces import Interface, NetlinkClient, read_attributes
 
-_RTM_GETROUTE, _RTM_NEWROUTE = 26, 24
+_RTM_GETROUTE = 26
+_RTM_NEWROUTE = 24
 _RTM_F_FIB_MATCH = 0x2000  # return the matching routing table entry (Linux 4.13)
 _ROUTE_INFO = struct.Struct("=BBBBBBBBI")  # rtmsg: family, two prefix lengths, TOS, table, protocol, scope, type, flags
 _ATTRIBUTE = struct.Struct("=HH")
-_RTA_DST, _RTA_OIF, _RTA_GATEWAY, _RTA_MULTIPATH = 1, 4, 5, 9
+_RTA_DST = 1
+_RTA_OIF = 4
+_RTA_GATEWAY = 5
+_RTA_MULTIPATH = 9
 _NEXT_HOP = struct.Struct("=HBBi")  # rtnexthop: length, flags, weight, interface
 CACHE_TTL_S: Final = 10.0  # cache lifetime of a route lookup
 MAX_CACHED: Final = 8192
@@ -62,7 +66,8 @@ def route_to(address: int, via: int = 0) -> Route | None:
 
 
 def _next_hops(value: bytes) -> tuple[int, ...]:
-    indices, position = [], 0
+    indices = []
+    position = 0
     while position + _NEXT_HOP.size <= len(value):
         size, _, _, index = _NEXT_HOP.unpack_from(value, position)
         indices.append(index)

@@ -11,12 +11,19 @@ from dataclasses import dataclass
 
 from .interfaces import NetlinkClient, read_attributes
 
-_RTM_NEWLINK, _RTM_GETLINK = 16, 18
+_RTM_NEWLINK = 16
+_RTM_GETLINK = 18
 _NLM_F_DUMP = 0x300
-_IFLA_LINK, _IFLA_MASTER, _IFLA_LINKINFO, _IFLA_LINK_NETNSID, _IFLA_INFO_KIND = 5, 10, 18, 37, 1
+_IFLA_LINK = 5
+_IFLA_MASTER = 10
+_IFLA_LINKINFO = 18
+_IFLA_LINK_NETNSID = 37
+_IFLA_INFO_KIND = 1
 _LINK_INFO = struct.Struct("=BxHiII")  # ifinfomsg: family, hardware type, index, flags, changed flags
 _INDEX_ATTRIBUTE = struct.Struct("=HHI")  # length, type, index
-_BATMAN, _BRIDGE, _VETH = b"batadv\0", b"bridge\0", b"veth\0"
+_BATMAN = b"batadv\0"
+_BRIDGE = b"bridge\0"
+_VETH = b"veth\0"
 _ON_A_PARENT = (b"vlan\0", b"macvlan\0", b"ipvlan\0")
 
 

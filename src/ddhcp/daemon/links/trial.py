@@ -73,7 +73,8 @@ def _ask_link(link: Link, results: Results, questions: Questions) -> None:
 
 
 def _ask_servers6(questions: Questions, interface: Interface) -> list[Sender]:
-    sock, xid = _packet_socket(0), int.from_bytes(os.urandom(3))
+    sock = _packet_socket(0)
+    xid = int.from_bytes(os.urandom(3))
     senders: list[Sender] = []
 
     def receive() -> None:
@@ -138,7 +139,8 @@ def _ask_neighbours(wanted: Examination, results: Results, questions: Questions)
 
     questions.listen(sock, receive)
     for name, router in wanted.routers[:MAX_ROUTERS]:
-        interface, address = get_interface(name), int(ip_address(router))
+        interface = get_interface(name)
+        address = int(ip_address(router))
         if interface is not None and interface.mac and (own := own_address_near(interface, address)):
             results.routers[name, router] = address in _addresses(interface)
             if not results.routers[name, router]:  # a request for an own address would announce it

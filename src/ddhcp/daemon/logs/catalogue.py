@@ -10,7 +10,10 @@ import logging
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-_D, _I, _W, _E = logging.DEBUG, logging.INFO, logging.WARNING, logging.ERROR
+_D = logging.DEBUG
+_I = logging.INFO
+_W = logging.WARNING
+_E = logging.ERROR
 
 ADDRESS = "client's IPv4 address"
 MAC = "client's MAC address"
@@ -27,7 +30,9 @@ NAME = "peer's name, if known"
 WHERE = "location in the source code"
 ERROR = "error message"
 ADVICE = "suggested remedy"
-_DUID, _IAID, _SOURCE = "client's DUID", "IAID of the binding", "sender's address"
+_DUID = "client's DUID"
+_IAID = "IAID of the binding"
+_SOURCE = "sender's address"
 _RELAYED = {"link": LINK, "relay": "relay agent (giaddr), if any", "relay_info": "option 82, in hexadecimal"}
 _CLIENT = {"address": ADDRESS, "mac": MAC, **_RELAYED}
 _CLIENT6 = {

@@ -166,9 +166,11 @@ class NameCollector:
         self._save_at = started_at + IDLE_FACTOR * (time.monotonic() - started_at)
 
     def _configure(self, config: NodeConfig) -> None:
-        self._config, self._applied_domain = config, self.default_domain
+        self._config = config
+        self._applied_domain = self.default_domain
         self.domains = Domains(config, self._applied_domain)
-        policy, prefixes = config.policy, config.policy.followed_prefixes()
+        policy = config.policy
+        prefixes = config.policy.followed_prefixes()
         self._reserved_addresses = {x for host in policy.reservations for x in reserved_addresses(host, prefixes)}
         # With several links, only its lease tells on which of them a host with a reserved suffix is.
         is_one_link = len({each.interface for each in policy.subnets6 if each.is_followed}) == 1

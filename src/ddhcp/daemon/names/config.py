@@ -67,7 +67,8 @@ class NamesConfig:
 
 def names_config(settings: Settings) -> NamesConfig:
     """Read the TSIG key and import the outputs, before the daemon drops its privileges. Raises :class:`StartError`."""
-    file, path = settings[names.FILE], settings[names.DDNS_KEY_FILE]
+    file = settings[names.FILE]
+    path = settings[names.DDNS_KEY_FILE]
     config = NamesConfig(
         file=Path(file) if file is not None else None,
         listen=tuple(dict.fromkeys(map(names.parse_listen, settings[names.LISTEN]))),

@@ -71,7 +71,8 @@ class Directory:
 
     def take_changed(self) -> dict[int, NamedLease | None]:
         """Return the current lease of each address that may have changed since the last call."""
-        changed, self._changed = self._changed, set()
+        changed = self._changed
+        self._changed = set()
         return {address: self._lease_at(address) for address in changed}
 
     def reporter(self, address: int) -> NodeIdentity:

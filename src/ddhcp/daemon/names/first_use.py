@@ -69,7 +69,8 @@ class FirstUseTimes:
         is_saved = (label, mac) not in self._unsaved and (label, mac) not in self._absent_since_s
         first_ms = min(seen_ms, self._by_client.get((label, client), seen_ms))
         if before is not None:
-            client, first_ms = client or before[0], min(first_ms, before[1])
+            client = client or before[0]
+            first_ms = min(first_ms, before[1])
             self._forget(label, mac)
         self._entries[label, mac] = (client, first_ms)
         if before != (client, first_ms) or not is_saved:

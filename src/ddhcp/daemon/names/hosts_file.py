@@ -39,7 +39,8 @@ class HostsFile:
 
 def format_entry(name: Name, address: int, style: str) -> str:
     """Return the hosts file lines for one client name."""
-    ip, ttl = ip_address(address), UNBOUND_TTL_S
+    ip = ip_address(address)
+    ttl = UNBOUND_TTL_S
     if style == "unbound":
         kind = "A" if ip.version == 4 else "AAAA"
         return f'local-data: "{name.fqdn}. {ttl} IN {kind} {ip}"\nlocal-data-ptr: "{ip} {ttl} {name.fqdn}."\n'

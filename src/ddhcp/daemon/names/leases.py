@@ -103,7 +103,8 @@ class LocalLeases:
     def are_current(self) -> bool:
         """Return whether the stored leases can be published: clients may have released some while the node was off."""
         if not self._are_current:
-            now, awaited = self._clock(), self._node.inspect.uncompared_peers()
+            now = self._clock()
+            awaited = self._node.inspect.uncompared_peers()
             is_up = any(peer.address in awaited and peer.state == "up" for peer in self._node.inspect.peers(now))
             limit_s = COMPARISON_WAIT_S if is_up else SILENT_REPLICA_WAIT_S
             self._are_current = not awaited or now >= self._started_at + limit_s
@@ -142,7 +143,9 @@ class LocalLeases:
 
         A page has leases of one address family.
         """
-        inspect, part, first = self._node.inspect, cursor & REPLICAS, cursor % REPLICAS
+        inspect = self._node.inspect
+        part = cursor & REPLICAS
+        first = cursor % REPLICAS
 
         def is_wanted(lease: StoredLease) -> bool:
             if lease.state != "leased" and lease.state not in _ENDED_EARLY:
@@ -178,12 +181,15 @@ class LocalLeases:
             return None
         renewed_at = self._node.inspect.sighting(lease.address).heard_at
         address: int = lease.address  # the IPv6 address itself replaces a slot
-        mac, client_id = lease.chaddr, keys.distinct_client_id(lease.identity)
+        mac = lease.chaddr
+        client_id = keys.distinct_client_id(lease.identity)
         if address >= FIRST_SLOT:
             binding = lease.binding6
             if binding.is_prefix or binding.address < FIRST_IPV6 or self._node.subnets.ipv6.is_stranded(lease):
                 return None
-            address, mac, client_id = binding.address, _mac_of(binding), DUID_PREFIX + binding.duid
+            address = binding.address
+            mac = _mac_of(binding)
+            client_id = DUID_PREFIX + binding.duid
         return NamedLease(
             address=address,
             label=label,

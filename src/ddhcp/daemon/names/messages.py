@@ -14,15 +14,25 @@ from ...primitives.identifiers import Address
 from ...swarm import MAX_MEMO_BYTES
 from .leases import FIRST_IPV6, NamedLease
 
-_REQUEST, _REPLY, _RANKINGS = b"\x20", b"\x21", b"\x22"
-_SERVER_REQUEST, _SERVER_NAME, _PRESENCE_QUERY, _PRESENCE = b"\x23", b"\x24", b"\x25", b"\x26"  # since 0.4
-_REPLY6, _RANKINGS6 = b"\x27", b"\x28"  # since 0.4; as _REPLY and _RANKINGS, with IPv6 addresses
+_REQUEST = b"\x20"
+_REPLY = b"\x21"
+_RANKINGS = b"\x22"
+# since 0.4
+_SERVER_REQUEST = b"\x23"
+_SERVER_NAME = b"\x24"
+_PRESENCE_QUERY = b"\x25"
+_PRESENCE = b"\x26"
+# since 0.4; as _REPLY and _RANKINGS, with IPv6 addresses
+_REPLY6 = b"\x27"
+_RANKINGS6 = b"\x28"
 KINDS = (_REQUEST, _REPLY, _RANKINGS, _SERVER_REQUEST, _SERVER_NAME, _PRESENCE_QUERY, _PRESENCE, _REPLY6, _RANKINGS6)
 _READS_IPV6 = b"\6"  # follows the header of a request, where version 0.3 ignores it
 _HEADER = struct.Struct("!cIQ")  # kind, request number, cursor
 # Address, MAC, is configured, option 81 flags, seconds since renewal, seconds left, sizes of label and client id.
-_LEASE, _LEASE6 = struct.Struct("!4s6s?hIIBB"), struct.Struct("!16s6s?hIIBB")
-_RANKING, _RANKING6 = struct.Struct("!4s6sIQQ"), struct.Struct("!16s6sIQQ")
+_LEASE = struct.Struct("!4s6s?hIIBB")
+_LEASE6 = struct.Struct("!16s6s?hIIBB")
+_RANKING = struct.Struct("!4s6sIQQ")
+_RANKING6 = struct.Struct("!16s6sIQQ")
 _PROBE = struct.Struct("!cI6sI?")  # kind, address, MAC, milliseconds ago, may be forwarded or is present
 _FOREVER = 0xFFFFFFFF
 
@@ -162,10 +172,12 @@ def decode(data: bytes, now: float) -> Message:
 
 
 def _decode_leases(data: bytes, now: float) -> Iterator[NamedLease]:
-    end, layout = _HEADER.size, _LEASE if data[:1] == _REPLY else _LEASE6
+    end = _HEADER.size
+    layout = _LEASE if data[:1] == _REPLY else _LEASE6
     while end < len(data):
         packed, mac, is_configured, flags, age_s, left_s, label_size, id_size = layout.unpack_from(data, end)
-        address, id_at = int.from_bytes(packed, "big"), end + layout.size + label_size
+        address = int.from_bytes(packed, "big")
+        id_at = end + layout.size + label_size
         end = id_at + id_size
         if end > len(data):
             raise ValueError("malformed lease in memo")

@@ -171,7 +171,10 @@ class NameService:
 
     def publish(self) -> float:
         """Pass changed host names to the outputs. Returns the pause before the next call."""
-        started_at, polled_at, config, now = time.thread_time(), self._polled_at, self._config, self._clock()
+        started_at = time.thread_time()
+        polled_at = self._polled_at
+        config = self._config
+        now = self._clock()
         if not (config.has_output or self._reconciler):
             return INTERVAL_S
         if self._publish_by == math.inf:
@@ -202,7 +205,8 @@ class NameService:
             self._hosts_file.publish(changes)
             self.error = None
         except OSError as error:
-            before, self.error = self.error, error.strerror or str(error)
+            before = self.error
+            self.error = error.strerror or str(error)
             if self.error != before:
                 self.log(logging.ERROR, "names-failed", path=str(config.file), error=self.error)
 
@@ -263,7 +267,8 @@ class NameService:
     def _update_dns(self) -> float:
         if (reconciler := self._reconciler) is None:
             return INTERVAL_S
-        started_at, before = time.thread_time(), self.ddns.error
+        started_at = time.thread_time()
+        before = self.ddns.error
         has_more = reconciler.step(self._clock())
         status = self.ddns
         if status.error is not None and status.error != before:
@@ -314,7 +319,8 @@ class NameService:
         self.log(logging.WARNING, "config-warning", warning=f"names.listen: {about_listening}")
 
     def _log_refusal(self, refusal: Refusal) -> None:
-        client, holder = refusal.client, refusal.holder
+        client = refusal.client
+        holder = refusal.holder
         self.log(
             logging.WARNING, "name-refused", name=refusal.name, address=str(ip_address(client.address)),
             mac=_mac_text(client.mac), holder=str(ip_address(holder.address)),

@@ -67,7 +67,8 @@ class _Candidate:
 
         If a MAC address is unknown, having the same name is enough.
         """
-        ours, theirs = self.lease, other.lease
+        ours = self.lease
+        theirs = other.lease
         if ours.reach == theirs.reach:
             return False
         has_same_id = bool(ours.client_id) and _client_key(ours)[1] == _client_key(theirs)[1]
@@ -200,7 +201,8 @@ class NameTable:
         for rivals in (each for domains in self._rivals.values() for each in domains):
             last_arrival = max(each.arrived_at for each in rivals)
             for candidate in rivals:
-                lease, settled_at = candidate.lease, candidate.lease.renewed_at + SETTLE_S
+                lease = candidate.lease
+                settled_at = candidate.lease.renewed_at + SETTLE_S
                 since = now - ABSENT_FOR_S if candidate.is_absent else max(now - PRESENT_FOR_S, last_arrival)
                 if not lease.is_configured and not lease.is_ipv6 and now >= settled_at:
                     query = PresenceQuery(Address(lease.address), lease.mac, max(since, settled_at))
@@ -217,7 +219,8 @@ class NameTable:
 
     def take_refusals(self) -> list[Refusal]:
         """Return the clients that were refused a name since the last call; each is reported once."""
-        refusals, self._refusals = self._refusals, []
+        refusals = self._refusals
+        self._refusals = []
         return refusals
 
     def resolve(self) -> dict[int, Name | None]:

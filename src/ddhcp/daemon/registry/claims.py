@@ -85,7 +85,8 @@ class BlockClaims:
         return blocks - taken, taken
 
     def _read(self, first: Address) -> _Snapshot:
-        own_key, around = keys.block_key(first, self._size), keys.blocks_around(first)
+        own_key = keys.block_key(first, self._size)
+        around = keys.blocks_around(first)
         pools = keys.legacy_pools(first, self._size)
         legacy = {pool: KeyRange(keys.legacy_block_key(pool, first)) for pool in pools}
         any_node = {pool: KeyRange.below(keys.legacy_nodes_prefix(pool), limit=1) for pool in pools}
@@ -99,7 +100,8 @@ class BlockClaims:
             elif other.start < first + self._size and first < other.stop:
                 block.overlapping.append(entry)
         for pool in pools:
-            nodes, entries = found[any_node[pool]], found[legacy[pool]]
+            nodes = found[any_node[pool]]
+            entries = found[legacy[pool]]
             if nodes and nodes[0].value != str(self._size):
                 block.mismatched.extend(nodes)
             elif nodes or entries or pool == self._home:

@@ -86,7 +86,8 @@ class Cluster:
             if unreachable:
                 members |= unreachable & set(client_urls(endpoint.post("cluster/member/list", {})))
             if 2 * len(members) > len(self._endpoints):
-                self._id, self._verified = cluster_id, endpoint
+                self._id = cluster_id
+                self._verified = endpoint
                 self._foreign = {other for other in ids if ids[other] != cluster_id}
                 self._endpoints.rotate(-self._endpoints.index(endpoint))
                 return

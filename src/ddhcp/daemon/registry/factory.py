@@ -52,7 +52,8 @@ def _tls(settings: Settings) -> ssl.SSLContext | None:
 
 
 def _user(settings: Settings) -> tuple[str, str] | None:
-    name, file = settings[schema.REGISTRY_USER], settings[schema.REGISTRY_PASSWORD_FILE]
+    name = settings[schema.REGISTRY_USER]
+    file = settings[schema.REGISTRY_PASSWORD_FILE]
     if name is None or file is None:
         return None
     password, _ = read_secret(Path(file), "password file", "cat", _MAX_PASSWORD_BYTES)

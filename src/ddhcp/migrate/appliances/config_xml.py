@@ -31,7 +31,8 @@ def read(root: Record, context: Context) -> None:
     """Read a whole backup, or pfSense's backup of the area "DHCP Server"."""
     if root.name == "dhcpd":
         root = Record("pfsense", root.location, children=[root])
-    model, firewall = context.model, Firewall(root)
+    model = context.model
+    firewall = Firewall(root)
     model.derive = _derive
     DhcpdSection(context, firewall).read()
     if firewall.is_opnsense:
@@ -52,7 +53,8 @@ def _derive(parameters: Parameters) -> None:
 
 def _read_other_backends(context: Context, firewall: Firewall) -> list[str]:
     """Read OPNsense's Kea and dnsmasq, and return the lease files of all servers that have a subnet."""
-    model, count = context.model, len(context.model.subnets)
+    model = context.model
+    count = len(context.model.subnets)
     lease_files = [_ISC_LEASES] if count else []
     OpnsenseKea(context, firewall).read()
     if len(model.subnets) > count:
@@ -81,7 +83,8 @@ def _merge(dnsmasq: ImportModel, model: ImportModel) -> None:
 
 
 def _read_leases(context: Context, firewall: Firewall) -> None:
-    root, is_kea = firewall.root, firewall.backend is Backend.PFSENSE_KEA
+    root = firewall.root
+    is_kea = firewall.backend is Backend.PFSENSE_KEA
     holders = [each for section in (root, *root.children) for each in section.children if each.name.endswith("data")]
     files = {each.text("filename"): each for holder in holders for each in holder.entries("xmldatafile")}
     for name in filter(files.__contains__, _KEA_LEASES if is_kea else ["dhcpd.leases"]):

@@ -38,8 +38,11 @@ from .record import Record
 from .values import NETBIOS_NODE_TYPE, NETBIOS_SERVERS, NTP_SERVERS, WPAD, fixed_lease, number, packed
 
 DEFAULT_LEASE, _, _MAX_LEASE = LEASE_TIMES
-_DEFAULT_LEASE_S, _MAX_LEASE_S = 7200, 86400
-_ROOT_PATH, _MTU, _LDAP = 17, 26, 95
+_DEFAULT_LEASE_S = 7200
+_MAX_LEASE_S = 86400
+_ROOT_PATH = 17
+_MTU = 26
+_LDAP = 95
 _HYBRID_NODE = b"\x08"
 _SERVERS = {"dnsserver": DNS_SERVERS, "ntpserver": NTP_SERVERS, "winsserver": NETBIOS_SERVERS}
 _TEXTS = {"domain": DOMAIN_NAME, "tftp": TFTP_SERVER_NAME, "ldap": _LDAP}
@@ -65,14 +68,16 @@ class DhcpdOptions:
     """Turns the fields of the section ``dhcpd`` into rules."""
 
     def __init__(self, context: Context, firewall: Firewall) -> None:
-        self._context, self._firewall = context, firewall
+        self._context = context
+        self._firewall = firewall
         self._is_kea = firewall.backend is Backend.PFSENSE_KEA
         self._kea_options = kea_options.Options()
         context.model.class_names.update(_BOOT_FILES.values())
 
     def of_server(self) -> list[Rule]:
         """Return the rules for all interfaces. Call it first, as the others need its option definitions."""
-        root, rules = self._firewall.root, [Rule(DEFAULT_LEASE, _DEFAULT_LEASE_S)]
+        root = self._firewall.root
+        rules = [Rule(DEFAULT_LEASE, _DEFAULT_LEASE_S)]
         with self._context.reporting(root.one("system/domain"), "domain"):
             rules.append(option_rule(DOMAIN_NAME, self._firewall.domain.encode()))
         return rules + self._custom_json(root.one("kea"))
@@ -90,7 +95,8 @@ class DhcpdOptions:
 
     def of_pool(self, record: Record) -> list[Rule]:
         """Return the rules of an additional pool."""
-        plain, boot = self._plain(record), self._boot(record)
+        plain = self._plain(record)
+        boot = self._boot(record)
         if self._is_kea:
             self._note_unused(record, "defaultleasetime", "maxleasetime", "numberoptions", "nextserver")
             return [*plain, *(rule for rule in boot if rule.key != NEXT_SERVER), *self._custom_json(record)]
@@ -125,7 +131,8 @@ class DhcpdOptions:
                 self._context.note(each, each.name, cause, Severity.OPERATION)
 
     def _plain(self, record: Record) -> list[Rule]:
-        context, rules = self._context, self._texts(record, _TEXTS)
+        context = self._context
+        rules = self._texts(record, _TEXTS)
         if record.text("tftp"):
             rules += self._texts(record, {"bootfilename": BOOT_FILE_NAME})
         else:
@@ -190,7 +197,8 @@ class DhcpdOptions:
 
     def _numbered_value(self, item: Record) -> bytes:
         """Encode a custom option, whose type and value are in the syntax of dhcpd.conf."""
-        kind, value = item.text("type") or "text", item.text("value")
+        kind = item.text("type") or "text"
+        value = item.text("value")
         if self._firewall.has_base64_options:
             value = _from_base64(value)
         if kind == "text":
@@ -202,7 +210,9 @@ class DhcpdOptions:
 
     def _custom_json(self, record: Record) -> list[Rule]:
         """Read the options in the JSON that pfSense merges into Kea's configuration, and name its other keys."""
-        context, custom, rules = self._context, record.one("custom_kea_config"), list[Rule]()
+        context = self._context
+        custom = record.one("custom_kea_config")
+        rules = list[Rule]()
         if not (self._is_kea and custom.value):
             return []
         with context.reporting(custom, custom.name, Severity.SERVICE):

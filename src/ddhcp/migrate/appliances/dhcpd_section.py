@@ -36,7 +36,8 @@ class DhcpdSection:
     """Adds the enabled interfaces of the section to the import."""
 
     def __init__(self, context: Context, firewall: Firewall) -> None:
-        self._context, self._firewall = context, firewall
+        self._context = context
+        self._firewall = firewall
         self._is_kea = firewall.backend is Backend.PFSENSE_KEA
         self._options = DhcpdOptions(context, firewall)
         self._interfaces = [x for x in firewall.root.one("dhcpd").children if x.children and x.name != "dhcpddata"]
@@ -44,7 +45,9 @@ class DhcpdSection:
 
     def read(self) -> None:
         """Read the section."""
-        context, common, subnets = self._context, self._options.of_server(), dict[Subnet, Record]()
+        context = self._context
+        common = self._options.of_server()
+        subnets = dict[Subnet, Record]()
         for record in filter(self._is_wanted, self._interfaces):
             with context.reporting(record, f"DHCP on {record.name}", Severity.SERVICE):
                 subnets[self._subnet(record, common)] = record
@@ -84,7 +87,8 @@ class DhcpdSection:
 
     def _link(self, record: Record) -> tuple[IPv4Network, list[Rule]]:
         """Return an interface's network, and the router and DNS servers that the firewall implies there."""
-        firewall, own = self._firewall, self._firewall.addresses[record.name]
+        firewall = self._firewall
+        own = self._firewall.addresses[record.name]
         resolvers = firewall.resolvers(own.ip)
         if resolvers != [own.ip] and not record.items("dnsserver"):
             cause = "the firewall's own resolvers are off; clients get its upstream servers, if any; check dns-servers"

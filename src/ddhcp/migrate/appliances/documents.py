@@ -42,7 +42,8 @@ class Appliance:
         notes = dict(model.notes)
         read(root, self._context)
         if not model.subnets:  # as in an export from after the old server was switched off
-            model.notes, model.hosts = notes, []
+            model.notes = notes
+            model.hosts = []
             read(root, replace(self._context, revives=True))
         model.leases |= from_lease_files
 
@@ -59,7 +60,8 @@ class Appliance:
     def _claim(self, server: str, name: str) -> None:
         if self._server:
             raise ImportFailed(f"{self._file} and {name} each configure a server; import one server at a time")
-        self._server, self._file = server, name
+        self._server = server
+        self._file = name
         self._context.model.servers.append(server)
 
     def finish(self) -> None:

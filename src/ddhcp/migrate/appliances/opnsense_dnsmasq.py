@@ -27,7 +27,8 @@ class OpnsenseDnsmasq:
     """Reads dnsmasq's DHCPv4 service into a model of its own, as other interfaces may have another server."""
 
     def __init__(self, context: Context, firewall: Firewall) -> None:
-        self._context, self._firewall = context, firewall
+        self._context = context
+        self._firewall = firewall
         self._section = firewall.root.one("dnsmasq")
         self._model = ImportModel(notes=context.model.notes)
         self._network = HostNetwork([*firewall.addresses.items(), *_aliases(firewall)])
@@ -38,7 +39,8 @@ class OpnsenseDnsmasq:
 
     def read(self) -> ImportModel:
         """Return the subnets and hosts, with dnsmasq's rules for evaluating them."""
-        section, model = self._section, self._model
+        section = self._section
+        model = self._model
         ranges = list(filter(self._is_served, section.entries("dhcp_ranges")))
         if not ranges:
             return model
@@ -66,7 +68,8 @@ class OpnsenseDnsmasq:
         return record.text("interface") or (self._network.interface_in(network) if network else "")
 
     def _is_served(self, record: Record) -> bool:
-        section, name = self._section, self._interface_of(record)
+        section = self._section
+        name = self._interface_of(record)
         listening = set(section.items("interface") or self._firewall.interfaces) & set(self._firewall.interfaces)
         listening -= set(section.items("dhcp/no_interface"))
         is_off = not is_set(section, "enable") or (name and name not in listening)
@@ -91,7 +94,8 @@ class OpnsenseDnsmasq:
 
     def _range(self, record: Record) -> None:
         first, last, mode, mask = map(record.text, ("start_addr", "end_addr", "mode", "subnet_mask"))
-        tags, lease = [*self._required(record), *self._assigned(record)], _lease_time(record) or _DEFAULT_LEASE
+        tags = [*self._required(record), *self._assigned(record)]
+        lease = _lease_time(record) or _DEFAULT_LEASE
         self._line(record, "dhcp-range", *tags, first, mode or last, mask, lease)
         if domain := record.text("domain"):
             is_by_interface = record.text("domain_type") == "interface"
@@ -126,8 +130,10 @@ class OpnsenseDnsmasq:
 
     def _confine_hosts(self) -> None:
         """Keep dnsmasq's hosts out of the subnets of the firewall's other servers."""
-        model, index = self._model, SubnetIndex(self._model.subnets)
-        hosts, model.hosts = model.hosts, []
+        model = self._model
+        index = SubnetIndex(self._model.subnets)
+        hosts = model.hosts
+        model.hosts = []
         for host in hosts:
             if host.address and not index.find(host.address):
                 model.note(host.location, host.address, "the reserved address is in no served subnet", Severity.SERVICE)

@@ -26,14 +26,17 @@ class OpnsenseKea:
     """Adds Kea's subnets and reservations to the import, if Kea is enabled."""
 
     def __init__(self, context: Context, firewall: Firewall) -> None:
-        self._context, self._firewall = context, firewall
+        self._context = context
+        self._firewall = firewall
         self._section = firewall.root.one("OPNsense/Kea/dhcp4")
         self._general = self._section.one("general")
         self._options = {each.uuid: each for each in self._section.entries("options/option")}
 
     def read(self) -> None:
         """Read the section."""
-        context, section, general = self._context, self._section, self._general
+        context = self._context
+        section = self._section
+        general = self._general
         has_subnets = bool(section.entries("subnets/subnet4"))
         if not general.is_on("enabled") and not (has_subnets and context.takes_switched_off(section, "Kea")):
             return
@@ -89,12 +92,14 @@ class OpnsenseKea:
         return host
 
     def _rules(self, record: Record) -> list[Rule]:
-        context, data = self._context, record.one("option_data")
+        context = self._context
+        data = record.one("option_data")
         rules = [Rule(NEXT_SERVER, each) for each in context.addresses(record, record.items("next_server"))]
         for each in data.children:
             if each.value:
                 with context.reporting(each, each.name):
-                    code, values = code_of(each.name.replace("_", "-")), data.items(each.name)
+                    code = code_of(each.name.replace("_", "-"))
+                    values = data.items(each.name)
                     rules.append(
                         option_rule(code, octets(each.value) if kind_of(code) in RAW else encode(code, values))
                     )
@@ -106,14 +111,16 @@ class OpnsenseKea:
 
 def _custom_option(record: Record) -> list[Rule]:
     """Read an option that Kea's flex-option hook adds, whether or not the client requests it."""
-    code, condition = number(record.text("code")), ALWAYS
+    code = number(record.text("code"))
+    condition = ALWAYS
     if record.is_on("match_code"):
         condition = comparison(Test.EQUALS, code_of(record.text("match_code")), _value(record, "match_"))
     return restrict([*option_rules(code, _value(record, "")), Rule(AlwaysSend(code), True)], condition)
 
 
 def _value(record: Record, prefix: str) -> bytes:
-    encoding, key = record.text(f"{prefix}encoding"), f"{prefix}data"
+    encoding = record.text(f"{prefix}encoding")
+    key = f"{prefix}data"
     if encoding == "hex":
         return hexadecimal(record.text(key))
     if encoding == "string":

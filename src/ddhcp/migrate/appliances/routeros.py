@@ -70,7 +70,8 @@ class RouterOs:
     """Adds the enabled servers of an export to the import."""
 
     def __init__(self, context: Context, export: Export) -> None:
-        self._context, self._export = context, export
+        self._context = context
+        self._export = export
         self._options = RouterOptions(context, export)
         self._servers = [_Server(each, export.addresses(each.text("interface"))) for each in export.entries[SERVERS]]
         self._pooled_leases = [each for each in export.entries[LEASES] if _pool_of(each)]
@@ -79,7 +80,8 @@ class RouterOs:
 
     def read(self) -> None:
         """Read the servers, then the static leases."""
-        context, model = self._context, self._context.model
+        context = self._context
+        model = self._context.model
         for server in self._servers:
             with context.reporting(server.record, f"server {server.record.text('name')}", Severity.SERVICE):
                 self._server(server)
@@ -121,7 +123,8 @@ class RouterOs:
 
     def _ranges(self, server: _Server) -> Iterator[tuple[Range, Condition]]:
         """Yield a server's ranges with their clients. Static leases and matchers may name another pool."""
-        ranges, usual = self._export.ranges, self._export.ranges(server.record, "address-pool")
+        ranges = self._export.ranges
+        usual = self._export.ranges(server.record, "address-pool")
         leases = {_pool_of(each): each for each in self._pooled_leases if server.is_named_by(each)}
         special: list[tuple[list[Range], Condition]] = [
             *((ranges(each, "address"), Atom(Test.TAG, pool)) for pool, each in leases.items()),
@@ -178,7 +181,8 @@ class RouterOs:
         )
 
     def _add_subnet(self, server: _Server, address: IPv4Address) -> Subnet:
-        record, network = server.record, self._network_of(server, address)
+        record = server.record
+        network = self._network_of(server, address)
         subnet = Subnet(record.location, network, relays=_relays(server))
         subnet.switches["authoritative"] = record.text("authoritative") != "no"
         subnet.default_next_server = _own_address(server, address) or IPv4Address(0)
@@ -195,7 +199,8 @@ class RouterOs:
         return network
 
     def _rules_at(self, server: _Server, address: IPv4Address) -> list[Rule]:
-        options, network = self._options, self._options.network_at(address)
+        options = self._options
+        network = self._options.network_at(address)
         rules = fixed_lease(self._default_lease_s(server.record))
         if network:
             rules += options.of_network(network, address, _own_address(server, address))
@@ -229,7 +234,8 @@ class RouterOs:
         servers = [each for each in self._servers if name in each.names]
         if not servers:
             raise ValueError("the lease's server is switched off, or not in the file")
-        host, rules = _identified(record), self._options.of_entry(record, None)
+        host = _identified(record)
+        rules = self._options.of_entry(record, None)
         if host.client_ids and self._leases_by_mac[_device(record)] > 1:
             host.macs = []  # only the client identifier tells this device's leases apart
         if record.is_on("block-access"):

@@ -15,11 +15,18 @@ from .record import Record
 from .routeros_syntax import Command, parse
 from .values import address_range
 
-SERVERS, NETWORKS, LEASES = "ip dhcp-server", "ip dhcp-server network", "ip dhcp-server lease"
-OPTIONS, OPTION_SETS = "ip dhcp-server option", "ip dhcp-server option sets"
-MATCHERS, VENDOR_CLASSES = "ip dhcp-server matcher", "ip dhcp-server vendor-class-id"
-DNS, NTP = "ip dns", "system ntp client"
-_POOLS, _ADDRESSES, _BRIDGE_PORTS = "ip pool", "ip address", "interface bridge port"
+SERVERS = "ip dhcp-server"
+NETWORKS = "ip dhcp-server network"
+LEASES = "ip dhcp-server lease"
+OPTIONS = "ip dhcp-server option"
+OPTION_SETS = "ip dhcp-server option sets"
+MATCHERS = "ip dhcp-server matcher"
+VENDOR_CLASSES = "ip dhcp-server vendor-class-id"
+DNS = "ip dns"
+NTP = "system ntp client"
+_POOLS = "ip pool"
+_ADDRESSES = "ip address"
+_BRIDGE_PORTS = "interface bridge port"
 _LISTS = (SERVERS, NETWORKS, LEASES, OPTIONS, OPTION_SETS, MATCHERS, VENDOR_CLASSES, _POOLS, _ADDRESSES)
 _STAYING = {
     "ipv6 dhcp-server": STAYS_IPV6,
@@ -59,7 +66,8 @@ class Export:
                 self.entries[SERVERS].append(each)
 
     def _command(self, command: Command) -> None:
-        menu, record = command.menu, command.properties
+        menu = command.menu
+        record = command.properties
         if menu in self.settings:
             self.settings[menu].children += record.children
         elif menu in _STAYING:
@@ -82,7 +90,8 @@ class Export:
         return command.menu.startswith((SERVERS, _POOLS))
 
     def _add(self, command: Command) -> None:
-        menu, record = command.menu, command.properties
+        menu = command.menu
+        record = command.properties
         what = f"/{menu} {record.text('name') or record.text('address')}"
         is_off_by_default = menu == SERVERS and self.version is not None and self.version < _FIRST_ENABLING_SERVERS
         is_off = record.is_on("disabled") or (is_off_by_default and not record.has("disabled"))
@@ -117,7 +126,9 @@ class Export:
 
     def ranges(self, user: Record, key: str) -> list[Range]:
         """Return the ranges of the pool that a property names, and of the pools that follow it."""
-        name, found, seen = user.text(key), list[Range](), {"", "none", "static-only"}
+        name = user.text(key)
+        found = list[Range]()
+        seen = {"", "none", "static-only"}
         while name not in seen:
             seen.add(name)
             with self._context.reporting(user, f"pool {name}", Severity.SERVICE):

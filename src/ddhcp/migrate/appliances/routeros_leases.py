@@ -32,6 +32,7 @@ def _lease(record: Record, now: float) -> Lease:
     address, mac, identifier = (
         record.text(f"active-{key}") or record.text(key) for key in ("address", "mac-address", "client-id")
     )
-    left, name = record.text("expires-after"), octets(record.text("host-name"))
+    left = record.text("expires-after")
+    name = octets(record.text("host-name"))
     ends_at = now + duration_s(left) if left else None
     return Lease(IPv4Address(address), 1, mac_address(mac), client_id(identifier), ends_at, name)

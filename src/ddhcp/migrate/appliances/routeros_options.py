@@ -45,7 +45,8 @@ class RouterOptions:
     """Turns the properties of networks, servers and static leases into rules."""
 
     def __init__(self, context: Context, export: Export) -> None:
-        self._context, self._export = context, export
+        self._context = context
+        self._export = export
         self.networks: list[Network] = []  # the most specific first
         for record in export.entries[NETWORKS]:
             with context.reporting(record, f"network {record.text('address')}", Severity.SERVICE):
@@ -60,7 +61,9 @@ class RouterOptions:
 
     def of_network(self, network: Network, address: IPv4Address, own: IPv4Address | None) -> list[Rule]:
         """Return the rules for the client at ``address``. ``own``: the router's address on the server's interface."""
-        context, record, around = self._context, network.record, network.around(address)
+        context = self._context
+        record = network.record
+        around = network.around(address)
         rules = self._implied(network, own)
         if network.length:
             rules.append(Rule(SUBNET_MASK, around.netmask.packed))
@@ -78,7 +81,8 @@ class RouterOptions:
         return rules
 
     def _implied(self, network: Network, own: IPv4Address | None) -> list[Rule]:
-        record, dns = network.record, self._export.settings[DNS]
+        record = network.record
+        dns = self._export.settings[DNS]
         if self._export.settings[NTP].is_on("enabled") and not (record.text("ntp-server") or record.is_on("ntp-none")):
             cause = "RouterOS may pass on its own time servers; set the option ntp-servers if clients need them"
             self._context.note(record, network.addresses, cause)
@@ -95,7 +99,8 @@ class RouterOptions:
 
     def of_entry(self, record: Record, network: Network | None) -> list[Rule]:
         """Return the rules for the custom options and lease time of a network, server, matcher or static lease."""
-        context, names = self._context, list[str]()
+        context = self._context
+        names = list[str]()
         rules = [Rule(BROADCAST, True)] if record.is_on("always-broadcast") else []
         with context.reporting(record, "lease-time"):
             if seconds := duration_s(record.text("lease-time")):
@@ -124,7 +129,8 @@ def _value(text: str, network: Network | None) -> bytes:
 def _part(found: re.Match[str], network: Network | None) -> bytes:
     if found.lastgroup is None:
         raise ValueError("expected 0x and hexadecimal bytes, or a value in single quotes")
-    kind, text = found.lastgroup, found[found.lastgroup]
+    kind = found.lastgroup
+    text = found[found.lastgroup]
     if kind == "hex":
         return hexadecimal(text)
     if kind == "variable":

@@ -11,7 +11,10 @@ from ..model import Range
 from ..options import LEASE_TIME, hardware, option_rule, parse_hex
 from ..rules import INFINITE_S, Rule
 
-NETBIOS_SERVERS, NETBIOS_NODE_TYPE, NTP_SERVERS, WPAD = 44, 46, 42, 252
+NETBIOS_SERVERS = 44
+NETBIOS_NODE_TYPE = 46
+NTP_SERVERS = 42
+WPAD = 252
 MAC_BYTES = 6
 _MAX_MATCHED = 255
 

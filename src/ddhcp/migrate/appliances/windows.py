@@ -35,7 +35,8 @@ class _Policy:
 
 def read(root: Record, context: Context) -> None:
     """Read an export's active IPv4 scopes with their leases, and name its IPv6 scopes."""
-    model, server = context.model, root.one("IPv4")
+    model = context.model
+    server = root.one("IPv4")
     model.derive = derive
     _Server(context, server).read()
     for each in (*root.entries("IPv6/Scopes/Scope"), *root.entries("IPv6/OptionValues")):
@@ -52,7 +53,8 @@ def read(root: Record, context: Context) -> None:
 
 class _Server:
     def __init__(self, context: Context, server: Record) -> None:
-        self._context, self._server = context, server
+        self._context = context
+        self._server = server
         self._options = WindowsOptions(context, server)
         self._rules = [*self._options.rules(server), Rule(DENY, True, self._denied())]
         self._server_policies = self._policies(server)
@@ -82,14 +84,16 @@ class _Server:
 
     def _policies(self, holder: Record) -> list[_Policy]:
         """Return the enabled policies of the server or a scope, in their order of processing."""
-        are_active, found = holder.text("ActivatePolicies").lower() != "false", list[tuple[int, _Policy]]()
+        are_active = holder.text("ActivatePolicies").lower() != "false"
+        found = list[tuple[int, _Policy]]()
         for each in holder.entries("Policies/Policy"):
             what = f"policy {each.text('Name')}"
             if not (are_active and each.is_on("Enabled")):
                 self._context.note(each, what, SWITCHED_OFF, Severity.OPERATION)
                 continue
             with self._context.reporting(each, what, Severity.SERVICE):
-                condition, ranges = self._options.condition(each), list(map(_range, each.entries("IPRanges/IPRange")))
+                condition = self._options.condition(each)
+                ranges = list(map(_range, each.entries("IPRanges/IPRange")))
                 policy = _Policy(condition, restrict(self._options.rules(each), condition), ranges)
                 found.append((number(each.text("ProcessingOrder")), policy))
                 self._context.note_unread(each, _NO_EFFECT)
@@ -152,7 +156,8 @@ def _duration_s(text: str) -> int:
 
 def _lease(record: Record, now: float) -> Lease | None:
     """Read a lease; None for an offer, and for the entry that only repeats a reservation."""
-    state, expiry = record.text("AddressState").lower(), record.text("LeaseExpiryTime")
+    state = record.text("AddressState").lower()
+    expiry = record.text("LeaseExpiryTime")
     if state.startswith(("offered", "inactive")) or ("reservation" in state and not expiry):
         return None
     ends_at = None

@@ -150,7 +150,8 @@ class WindowsOptions:
         return condition
 
     def _test(self, criterion: Record) -> Condition:
-        key, text = criterion.name, criterion.value
+        key = criterion.name
+        text = criterion.value
         test = _TESTS[text.startswith("*"), text.endswith("*")]
         with self._context.reporting(criterion, f"policy condition {key} {text}", Severity.SERVICE):
             if key == "MacAddress" and not text.startswith("*"):

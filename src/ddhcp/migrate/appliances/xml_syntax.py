@@ -28,7 +28,9 @@ def parse(text: str, name: str, progress: Callable[[str], None]) -> Record:
 
 class _Builder:
     def __init__(self, name: str, skipped_lines: int, progress: Callable[[str], None]) -> None:
-        self._name, self._skipped_lines, self._progress = name, skipped_lines, progress
+        self._name = name
+        self._skipped_lines = skipped_lines
+        self._progress = progress
         self._open = [Record("", Location(name))]
         self._texts: list[str] = []
         self._has_cdata = False

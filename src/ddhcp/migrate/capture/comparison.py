@@ -113,7 +113,8 @@ def _read(paths: Sequence[Path], model: ImportModel) -> tuple[Traffic, list[str]
         from .packets import read_packets  # an import without a capture needs no dpkt
     except ModuleNotFoundError as error:
         raise ImportFailed(install_hint(error)) from None
-    traffic, warnings = Traffic(), list[str]()
+    traffic = Traffic()
+    warnings = list[str]()
     for path in paths:
         packets = broadcasts = 0
         for packet in read_packets(path, warnings.append, model.progress):
@@ -164,7 +165,8 @@ def _changes(
 
 
 def _change(exchange: Exchange, name: bytes, difference: Difference) -> Change:
-    mac, address = device_of(exchange.request.message).hex(":"), dotted(exchange.address) if exchange.address else None
+    mac = device_of(exchange.request.message).hex(":")
+    address = dotted(exchange.address) if exchange.address else None
     return Change(mac, printable(name), address, difference.old, difference.new, difference.reason)
 
 

@@ -12,10 +12,16 @@ from ..toml_values import duration
 from .replay import Outcome
 from .traffic import Exchange
 
-NO_ANSWER, STARTS_OVER, ADDRESS, NEW_ANSWER = "no-answer", "starts-over", "address", "new-answer"
-LEASE_TIME, NEXT_SERVER, BOOT_FILE = "lease-time", "next-server", "boot-file"
+NO_ANSWER = "no-answer"
+STARTS_OVER = "starts-over"
+ADDRESS = "address"
+NEW_ANSWER = "new-answer"
+LEASE_TIME = "lease-time"
+NEXT_SERVER = "next-server"
+BOOT_FILE = "boot-file"
 
-_CLIENT_UUID, _IPXE = 97, 175
+_CLIENT_UUID = 97
+_IPXE = 175
 # Options that carry the protocol, and no configuration.
 _PROTOCOL = frozenset((
     c.OPT_REQUESTED_ADDRESS, c.OPT_OVERLOAD, c.OPT_MESSAGE_TYPE, c.OPT_SERVER_ID, c.OPT_PARAMETER_LIST, c.OPT_MESSAGE,
@@ -47,7 +53,9 @@ class Background:
 
 def differences(exchange: Exchange, outcome: Outcome, background: Background) -> Iterator[Difference]:
     """Yield what changes for a device in one exchange."""
-    request, old, new = exchange.request.message, exchange.reply, outcome.reply
+    request = exchange.request.message
+    old = exchange.reply
+    new = outcome.reply
     if old is None:
         if new is not None:
             yield Difference(NEW_ANSWER, None, _address(new.yiaddr))
@@ -64,7 +72,8 @@ def differences(exchange: Exchange, outcome: Outcome, background: Background) ->
         elif outcome.starts_over:
             yield Difference(STARTS_OVER, address, address, outcome.reason)
         yield from _times(old, new, background)
-    was, now = _options(old, request, background), _options(new, request, background)
+    was = _options(old, request, background)
+    now = _options(new, request, background)
     if old.message_type == c.OFFER and c.OPT_HOSTNAME not in was:  # dnsmasq names a host only in its DHCPACK
         now.pop(c.OPT_HOSTNAME, None)
     is_own_by_default = not new.siaddr and old.siaddr in (exchange.server, old.server_identifier)
@@ -77,7 +86,8 @@ def differences(exchange: Exchange, outcome: Outcome, background: Background) ->
 
 
 def _times(old: Message, new: Message, background: Background) -> Iterator[Difference]:
-    was_s, now_s = old.lease_time_s or c.INFINITE_LEASE_S, new.lease_time_s or c.INFINITE_LEASE_S
+    was_s = old.lease_time_s or c.INFINITE_LEASE_S
+    now_s = new.lease_time_s or c.INFINITE_LEASE_S
     if was_s != now_s:
         looks_like_remainder = was_s % 60 != 0 and _LEAST_REMAINDER * now_s <= was_s < now_s
         if not (looks_like_remainder and now_s in background.lease_times_s):

@@ -19,7 +19,9 @@ from .traffic import Packet, Segment
 MAX_RECORD_BYTES = 16 << 20  # a longer record is taken for damage, and not read into memory
 _PROGRESS_PACKETS = 1000
 _LINK_TYPE_MASK = 0xFFFF  # pcap keeps the length of the frame check sequence in the upper bits
-_ETHERNET, _LINUX_SLL, _LINUX_SLL2 = 1, 113, 276
+_ETHERNET = 1
+_LINUX_SLL = 113
+_LINUX_SLL2 = 276
 _TYPED_HEADERS = {_ETHERNET: (12, 14), _LINUX_SLL: (14, 16), _LINUX_SLL2: (0, 20)}  # offsets of EtherType and payload
 _PLAIN_HEADERS = {0: 4, 108: 4, 12: 0, 101: 0, 228: 0}  # sizes, for BSD's tunnels and raw IP
 _VLAN_TYPES = (b"\x81\x00", b"\x88\xa8", b"\x91\x00")
@@ -49,7 +51,8 @@ class _Records:
 
 def read_packets(path: Path, warn: Callable[[str], None], progress: Callable[[str], None]) -> Iterator[Packet]:
     """Yield the DHCPv4 messages of a capture, and ``warn`` of what is left out. Raises :class:`ImportFailed`."""
-    unknown_types, incomplete = set[int](), 0
+    unknown_types = set[int]()
+    incomplete = 0
     for interface, link_type, frame in _frames(path, warn, progress):
         if link_type not in _TYPED_HEADERS and link_type not in _PLAIN_HEADERS:
             unknown_types.add(link_type)
@@ -71,7 +74,8 @@ def read_packets(path: Path, warn: Callable[[str], None], progress: Callable[[st
 
 
 def _frames(path: Path, warn: Callable[[str], None], progress: Callable[[str], None]) -> Iterator[_Frame]:
-    count, size = 0, path.stat().st_size
+    count = 0
+    size = path.stat().st_size
     with path.open("rb") as file:
         magic = file.read(4)
         if not has_magic(magic):
@@ -103,10 +107,13 @@ def _pcap_frames(records: _Records) -> Iterator[_Frame]:
 
 def _pcapng_frames(records: _Records, skipped: Counter[int]) -> Iterator[_Frame]:
     """Read a pcapng file block by block, since dpkt's reader assigns every packet to the first interface."""
-    section, is_little, link_types = 0, True, list[int]()
+    section = 0
+    is_little = True
+    link_types = list[int]()
     while block := records.read(_BLOCK_START):
         if block.startswith(PCAPNG_MAGIC):
-            section, link_types = section + 1, []
+            section = section + 1
+            link_types = []
             is_little = int.from_bytes(block[8:], "little") == pcapng.BYTE_ORDER_MAGIC
         kind, length = struct.unpack_from("<II" if is_little else ">II", block)
         block += records.read(length - _BLOCK_START)
@@ -128,7 +135,8 @@ def _unwrap(link_type: int, frame: bytes) -> tuple[list[int], bytes]:
     tags = [int.from_bytes(frame[4:8])] if link_type == _LINUX_SLL2 else []
     while (ether_type := frame[type_at : type_at + 2]) in _VLAN_TYPES:
         tags.append(int.from_bytes(frame[at : at + 2]) & _VLAN_ID_MASK)
-        type_at, at = at + 2, at + 4
+        type_at = at + 2
+        at = at + 4
     return tags, frame[at:] if ether_type == _IPV4 else b""
 
 

@@ -102,7 +102,8 @@ def _rounds(exchanges: Sequence[Exchange]) -> list[_Round]:
 
 def _lease(exchange: Exchange, imported: Mapping[IPv4Address, Lease]) -> Lease:
     """Prefer the device's imported lease, so that a client identifier which the import got wrong shows."""
-    request, address = exchange.request.message, IPv4Address(exchange.address)
+    request = exchange.request.message
+    address = IPv4Address(exchange.address)
     known = imported.get(address)
     if known is not None and known.hardware in (b"", request.hardware_address) and not known.is_declined:
         return known
@@ -114,8 +115,10 @@ class _Server:
 
     def __init__(self, config: NodeConfig, links: Links, leases: Sequence[Lease], coverage: Coverage) -> None:
         self._coverage = coverage
-        self._node, self._links = Node(config, random.Random(0)), links
-        self._now, self._xid = 0.0, 0
+        self._node = Node(config, random.Random(0))
+        self._links = links
+        self._now = 0.0
+        self._xid = 0
         self._patience_s = config.tentative_timeout_s
         # Where and why waiting was in vain. To wait for each such device would let the leases of the others expire.
         self._in_vain: set[tuple[object, ...]] = set()
@@ -128,8 +131,10 @@ class _Server:
     def serve(self, exchange: Exchange) -> Outcome:
         if self._links.is_ignored(exchange):
             return Outcome(None, "interface-not-served")
-        packet, link = exchange.request, self._links.of(exchange.server)
-        request, options = packet.message, dict(packet.message.options)
+        packet = exchange.request
+        link = self._links.of(exchange.server)
+        request = packet.message
+        options = dict(packet.message.options)
         own = exchange.server if link.has(exchange.server) else link.address
         if request.server_identifier not in (None, request.server_identifier_override):
             options[c.OPT_SERVER_ID] = own.to_bytes(4)
@@ -154,7 +159,8 @@ class _Server:
     def _ask(self, request: Message, link: str, destination: int) -> Outcome:
         self._xid += 1
         self._wait(_PACE_S)
-        data, asked_at = replace(request, xid=self._xid).encode(), self._now
+        data = replace(request, xid=self._xid).encode()
+        asked_at = self._now
         subnet = self._links.subnet_at(request.giaddr)
         place = (link, subnet and subnet.network)
         for _ in range(_ATTEMPTS):

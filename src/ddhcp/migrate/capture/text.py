@@ -8,7 +8,10 @@ from ..report import counted, printable, wrap
 from .comparison import PER_DEVICE, Change, Comparison, Group
 from .differences import ADDRESS, NEW_ANSWER, NO_ANSWER, STARTS_OVER
 
-MAX_GROUPS, MAX_DEVICES, MAX_LISTED = 30, 10, 20  # --json has all
+# --json has all
+MAX_GROUPS = 30
+MAX_DEVICES = 10
+MAX_LISTED = 20
 _HEADINGS = {
     NO_ANSWER: "No answer",
     ADDRESS: "Another address",

@@ -71,7 +71,8 @@ class Traffic:
             raise ImportFailed(f"the capture has over {MAX_EXCHANGES} distinct requests; split it, as with editcap -c")
 
     def _on_request(self, packet: Packet) -> None:
-        message, device = packet.message, device_of(packet.message)
+        message = packet.message
+        device = device_of(packet.message)
         key = (message.xid, message.hardware_address, message.message_type, message.giaddr)
         self._pending[key] = packet
         self._pending.move_to_end(key)
@@ -89,7 +90,8 @@ class Traffic:
         return None
 
     def _on_reply(self, request: Packet, reply: Packet) -> None:
-        message, device = request.message, device_of(request.message)
+        message = request.message
+        device = device_of(request.message)
         exchange = Exchange(request, reply.message, _server_address(request, reply))
         options = tuple(sorted(each for each in message.options.items() if each[0] not in _VARYING))
         key = (device, exchange.server, message.giaddr, bool(message.ciaddr), options)

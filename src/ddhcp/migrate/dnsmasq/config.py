@@ -74,7 +74,9 @@ class Dnsmasq:
     """Reads a dnsmasq configuration. Call :meth:`finish` after the last file."""
 
     def __init__(self, model: ImportModel, host_network: HostNetwork, files: Files) -> None:
-        self.model, self.host_network, self._files = model, host_network, files
+        self.model = model
+        self.host_network = host_network
+        self._files = files
         self.names = hosts_file.HostNames()
         self.switch_off = SwitchOff()
         self._service, self._service6 = Service(), Service6()
@@ -155,7 +157,9 @@ class Dnsmasq:
     # --- networks ---
 
     def _range(self, location: Location, values: list[str]) -> None:
-        sets, requires, rest = list[str](), list[str](), list(values)
+        sets = list[str]()
+        requires = list[str]()
+        rest = list(values)
         while starts_with_tag(rest):
             tag = rest.pop(0)
             (requires if tag.startswith(("tag:", "net:")) else sets).append(tag_of(tag))
@@ -236,7 +240,9 @@ class Dnsmasq:
             self.names.learn(address, [value for value in values if value not in addresses])
 
     def _host(self, location: Location, values: list[str]) -> None:
-        host, patterns, foreign = Host(location, scopes=[[]]), list[Condition](), list[str]()
+        host = Host(location, scopes=[[]])
+        patterns = list[Condition]()
+        foreign = list[str]()
         host.declaration, addresses6 = ",".join(values), list[IPv6Address]()
         for value in filter(None, values):
             if value.startswith(("set:", "net:")):
@@ -257,7 +263,8 @@ class Dnsmasq:
         if patterns:
             self._wildcard_host(host, all_of(any_of(patterns), negate(KNOWN)))
         if host.identity == NEVER and host.hostname:
-            host.called, host.hostname = [host.hostname], ""
+            host.called = [host.hostname]
+            host.hostname = ""
         if host.identity != NEVER or not patterns:
             self._hosts[host] = addresses6
             for tag in host.tags:
@@ -417,13 +424,16 @@ class Dnsmasq:
 
     def _complete_hosts(self) -> None:
         """Give named hosts their address from the hosts files, as dnsmasq does."""
-        hosts, index, subnets6 = self._hosts, SubnetIndex(self.model.subnets), self.model.dhcp6.subnets
+        hosts = self._hosts
+        index = SubnetIndex(self.model.subnets)
+        subnets6 = self.model.dhcp6.subnets
         reserved = {host.address for host in hosts}
         domain = "".join(each[1].decode() for each in self._service.domains()[:1])
         lacks_etc_hosts = self._reads_etc_hosts and self._service.has_dns and self._lacks(hosts_file.HOSTS)
         for host, addresses6 in hosts.items():
             name = host.hostname or "".join(host.called)
-            address, listed = self.names.address_of(name, domain), self.names.address6_of(name, domain)
+            address = self.names.address_of(name, domain)
+            listed = self.names.address6_of(name, domain)
             if not addresses6 and listed and any(listed in each.network for each in subnets6):
                 addresses6.append(listed)
             if host.address is None and address and address not in reserved and index.find(address):
@@ -478,7 +488,8 @@ def _contains(code: int, data: bytes) -> Condition:
 
 def _option_fields(values: list[str]) -> tuple[list[str], str, list[str]]:
     """Split a dnsmasq dhcp-option into its tags, its encapsulation, and the option with its values."""
-    required, space = list[str](), ""
+    required = list[str]()
+    space = ""
     for at, value in enumerate(values):
         if value.isdecimal() or value.startswith(("option:", _OPTION6)):
             return required, space, values[at:]

@@ -26,9 +26,14 @@ from .subnets6 import note_several_prefixes
 from .syntax import duration_s
 from .uci import Section
 
-_LEASE, _VALID = "leasetime", "valid-lifetime"
-_FIRST_HOST_ID, _HOST_ID_BITS, _DELEGATED_BITS = 0x100, 12, 62
-_SNTP_SERVERS, _BOOT_URL, _CAPTIVE_PORTAL = 31, 59, 103
+_LEASE = "leasetime"
+_VALID = "valid-lifetime"
+_FIRST_HOST_ID = 0x100
+_HOST_ID_BITS = 12
+_DELEGATED_BITS = 62
+_SNTP_SERVERS = 31
+_BOOT_URL = 59
+_CAPTIVE_PORTAL = 103
 _FROM_PROVIDER = ("dhcpv6", "6rd", "6to4")
 _WITH_IPV6 = ("pppoe", "pppoa", "ppp", "l2tp", "qmi", "mbim", "ncm", "3g", "modemmanager")  # unless ipv6 is 0
 _NOT_IMPORTED = ("dnr", "dhcpv6_raw", "prefix_filter", "upstream")
@@ -50,7 +55,8 @@ class Odhcpd:
 
     def read(self) -> Iterator[tuple[Section, IPv6Address]]:
         """Add the subnets and hosts. Yield the sections that ddhcp takes over, each with an address on its link."""
-        model, dhcp6 = self.dnsmasq.model, self.dnsmasq.model.dhcp6
+        model = self.dnsmasq.model
+        dhcp6 = self.dnsmasq.model.dhcp6
         is_free = dhcp6.is_wanted and not dhcp6.subnets  # else dnsmasq's own files have ranges
         for section in self._of_kind("dhcp"):
             if not section.is_on("dhcpv6"):
@@ -74,8 +80,10 @@ class Odhcpd:
         return [each for each in self.sections if each.kind == kind]
 
     def _complete(self) -> None:
-        model, dhcp6 = self.dnsmasq.model, self.dnsmasq.model.dhcp6
-        dhcp6.derive, dhcp6.routes_prefixes = _derive, True
+        model = self.dnsmasq.model
+        dhcp6 = self.dnsmasq.model.dhcp6
+        dhcp6.derive = _derive
+        dhcp6.routes_prefixes = True
         dhcp6.interfaces = list(dict.fromkeys(each.interface for each in dhcp6.subnets))
         dhcp6.lease_file = "".join(each.get("leasefile") for each in self._of_kind("odhcpd")[:1])
         with contextlib.suppress(ValueError):  # odhcpd then uses a MAC address too
@@ -92,7 +100,8 @@ class Odhcpd:
     def _subnets(self, section: Section) -> list[Subnet6]:
         """Return a subnet for each fixed prefix of a section's interface, or one for all. Raises ValueError."""
         name = section.get("interface", section.name)
-        interface, device = self.interfaces.get(name) or Section(section.location, "interface", name), self.device(name)
+        interface = self.interfaces.get(name) or Section(section.location, "interface", name)
+        device = self.device(name)
         is_stated = device in self.dnsmasq.host_network.stated6
         if is_stated or not (device and interface.get("ip6assign") and self._follows_provider(interface)):
             addresses = self._addresses(interface, device)
@@ -139,7 +148,8 @@ class Odhcpd:
         own = section.get("ip6ifaceid", "::1")  # or "random" or "eui64"
         if (has_rivals and not section.get("ip6hint")) or ":" not in own or "auto" in prefixes:
             raise ValueError("the router chooses the address at run time; import on the router")
-        length, hint = int(section.get("ip6assign")), int(section.get("ip6hint", "0"), 16) << LINK_BITS
+        length = int(section.get("ip6assign"))
+        hint = int(section.get("ip6hint", "0"), 16) << LINK_BITS
         found = []
         for prefix in (IPv6Network(each, strict=False) for each in prefixes):
             part = IPv6Network((prefix[hint & int(prefix.hostmask)], max(length, prefix.prefixlen)), strict=False)

@@ -17,7 +17,9 @@ from .odhcpd import Odhcpd
 from .uci import Section, parse
 
 LEASE_FILE = "/tmp/dhcp.leases"
-_DEFAULT_START, _DEFAULT_LIMIT, _DEFAULT_LEASE = "100", "150", "12h"
+_DEFAULT_START = "100"
+_DEFAULT_LIMIT = "150"
+_DEFAULT_LEASE = "12h"
 _DEFAULT_MASK = "255.255.255.0"
 _MAX_ALIASES = 8  # in a chain of "@NAME" devices, which may be a loop
 _ODHCPD = "odhcpd keeps serving router advertisements and neighbour discovery beside ddhcp"
@@ -95,7 +97,8 @@ class OpenWrt:
             self.dnsmasq.keeps_ipv6(section.locations[key], f"option {key} {section.get(key)}", _ODHCPD)
 
     def _translate(self, section: Section) -> None:
-        note, title = self.dnsmasq.model.note, f"config {section.kind} {section.name}".strip()
+        note = self.dnsmasq.model.note
+        title = f"config {section.kind} {section.name}".strip()
         if section.kind not in _SECTIONS:
             note(section.location, title, NO_EQUIVALENT)
             return
@@ -203,7 +206,8 @@ class OpenWrt:
         last = min(first + max(1, _offset(section.get("limit", _DEFAULT_LIMIT))) - 1, high)
         if section.get("end"):  # vendor firmware
             last = max(first, min(_offset(section.get("end")) % network.num_addresses, high))
-        tag, end = section.get("networkid", name), network[last] if section.is_on("dynamicdhcp", "1") else "static"
+        tag = section.get("networkid", name)
+        end = network[last] if section.is_on("dynamicdhcp", "1") else "static"
         fields = f"set:{tag},{network[first]},{end},{network.netmask},{section.get('leasetime', _DEFAULT_LEASE)}"
         self._emit(section, "dhcp-range", *(f"tag:{each}" for each in section.words("tag")), fields)
         self._options(section, tag)

@@ -51,7 +51,8 @@ def option6_rules(name: str, space: str, values: list[str], *, is_forced: bool) 
 
 def _value(code: int, values: list[str]) -> bytes | Addresses:
     """Return the value of a DHCPv6 option. ``code`` is 0 for a sub-option. Raises ValueError."""
-    text, form = ",".join(values), options.format_of(code) if code in _TYPED else options.BYTES
+    text = ",".join(values)
+    form = options.format_of(code) if code in _TYPED else options.BYTES
     is_plain = form == options.BYTES and not any(isinstance(value, Quoted) for value in values)
     if code == options.REFRESH_TIME and (seconds := duration_s(text)) is not None:
         return seconds.to_bytes(4, "big")
@@ -68,7 +69,8 @@ def _value(code: int, values: list[str]) -> bytes | Addresses:
 
 def match6(name: str, values: list[str]) -> Condition:
     """Return the condition of a dhcp-match for a DHCPv6 option, as a test of its counterpart. Raises ValueError."""
-    code, text = options.code_of(name), ",".join(values)
+    code = options.code_of(name)
+    text = ",".join(values)
     if code == options.USER_CLASS and not _HEX.fullmatch(text):
         return Atom(Test.CONTAINS if text else Test.STARTS, USER_CLASS, text.encode())
     if code != options.ARCHITECTURE:

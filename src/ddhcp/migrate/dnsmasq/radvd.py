@@ -10,7 +10,11 @@ from ..report import Location
 from ..rules import INFINITE_S
 from .ranges6 import OFF_LINK, ROUTER_ADDRESS, STATELESS, Range6
 
-_DEFAULT_INTERVAL_S, _MIN_INTERVAL_S, _MAX_INTERVAL_S, _MAX_LIFETIME_S = 600, 4, 1800, 9000  # RFC 4861 6.2.1
+# RFC 4861 6.2.1
+_DEFAULT_INTERVAL_S = 600
+_MIN_INTERVAL_S = 4
+_MAX_INTERVAL_S = 1800
+_MAX_LIFETIME_S = 9000
 _ETHERNET_MTU = 1500
 _MAX_SERVERS = 3  # in one RDNSS statement of older versions of radvd
 
@@ -56,7 +60,8 @@ def parse_ra_parameters(location: Location, values: list[str]) -> RaParameters:
 
 def radvd_lines(link: Link) -> Iterator[str]:
     """Yield the section of an interface."""
-    given, serving = link.parameters, [each for ranges in link.networks.values() for each in ranges if each.serves_dhcp]
+    given = link.parameters
+    serving = [each for ranges in link.networks.values() for each in ranges if each.serves_dhcp]
     settings = {
         "AdvSendAdvert on": True,
         "AdvManagedFlag on": any(STATELESS not in each.modes for each in serving),

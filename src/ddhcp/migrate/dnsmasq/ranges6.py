@@ -11,7 +11,9 @@ from .syntax import duration_s
 
 DEFAULT_LEASE_S = 86400
 LINK_BITS = 64
-_STATIC, STATELESS, OFF_LINK = "static", "ra-stateless", "off-link"
+_STATIC = "static"
+STATELESS = "ra-stateless"
+OFF_LINK = "off-link"
 ROUTER_ADDRESS = "ra-advrouter"
 _ADVERTISING = frozenset(("ra-only", "slaac", "ra-names", ROUTER_ADDRESS, STATELESS))
 
@@ -59,12 +61,14 @@ def _read_lease_time(found: Range6, rest: list[str]) -> None:
     elif rest:
         if rest[1:] or (lease_s := duration_s(rest[0])) is None:
             raise ValueError("the mode or lease time is invalid")
-        found.lease_s, found.has_lease_time = lease_s, True
+        found.lease_s = lease_s
+        found.has_lease_time = True
 
 
 def parse_range(location: Location, text: str, sets: list[str], requires: list[str], values: list[str]) -> Range6:
     """Parse the fields of a dhcp-range that follow its tags. Raises ValueError."""
-    found, rest = Range6(location, text, sets, requires, IPv6Address(values[0])), list(filter(None, values[1:]))
+    found = Range6(location, text, sets, requires, IPv6Address(values[0]))
+    rest = list(filter(None, values[1:]))
     if rest and ":" in rest[0] and not rest[0].startswith("constructor:"):
         found.first, found.last = sorted((found.first, IPv6Address(rest.pop(0))))
     while rest and (rest[0] in (*_ADVERTISING, _STATIC, OFF_LINK) or rest[0].startswith("constructor:")):

@@ -39,7 +39,8 @@ from ..rules import (
 )  # fmt: skip
 from .tags import Tagged, Tags, matches, select
 
-DEFAULT_LEASE_S, MIN_LEASE_S = 3600, 120
+DEFAULT_LEASE_S = 3600
+MIN_LEASE_S = 120
 OWN_ADDRESS = IPv4Address(0)
 PROTOCOL_TAG = "dhcpv6"  # dnsmasq sets it for every DHCPv6 request
 DEFAULT_DOMAIN = "default-domain"  # the value of option 15 unless a dhcp-option sets it
@@ -86,7 +87,9 @@ class SubnetBuilder:
     """Adds the subnets of a dnsmasq configuration to the import result."""
 
     def __init__(self, service: Service, model: ImportModel, host_network: HostNetwork) -> None:
-        self._service, self._model, self._host_network = service, model, host_network
+        self._service = service
+        self._model = model
+        self._host_network = host_network
         self._set_tags = {
             PROTOCOL_TAG,
             *service.tags.evaluate(()),
@@ -95,8 +98,11 @@ class SubnetBuilder:
 
     def build(self) -> None:
         """Group dnsmasq's ranges by network and evaluate the settings for each."""
-        service, model = self._service, self._model
-        model.derive, model.pools_of_reserved, model.last_host_wins = _derive, _ranges_of_reserved, True
+        service = self._service
+        model = self._model
+        model.derive = _derive
+        model.pools_of_reserved = _ranges_of_reserved
+        model.last_host_wins = True
         model.class_names |= {condition: tag for tag, condition in reversed(list(service.tags.evaluate(()).items()))}
         networks: dict[IPv4Network, list[Range]] = {}
         for each in service.ranges:
@@ -134,7 +140,8 @@ class SubnetBuilder:
 
     def _interface_of(self, network: IPv4Network, ranges: list[Range]) -> str:
         """Return the imported DHCP server's interface for a network; dnsmasq sets its name as a tag."""
-        listed, here = self._model.interfaces, self._host_network.interface_in(network)
+        listed = self._model.interfaces
+        here = self._host_network.interface_in(network)
         required = [tag for each in ranges for tag in each.requires if tag not in self._set_tags and tag[:1] != "!"]
         if here and (here in listed or here in required):
             return here

@@ -48,7 +48,10 @@ class SubnetBuilder6:
     """Adds the IPv6 subnets and hosts of a dnsmasq configuration to the import result."""
 
     def __init__(self, service: Service6, shared: Service, model: ImportModel, host_network: HostNetwork) -> None:
-        self._service, self._has_dns, self._model, self._host_network = service, shared.has_dns, model, host_network
+        self._service = service
+        self._has_dns = shared.has_dns
+        self._model = model
+        self._host_network = host_network
         self._networks: _Ranges = {}
         self._interfaces: dict[IPv6Network, str] = {}
         self._follows: dict[IPv6Network, list[IPv6Network]] = {}  # the prefixes that a network stands for
@@ -59,7 +62,8 @@ class SubnetBuilder6:
 
         Return those that ddhcp or radvd takes over, each with an address in its network.
         """
-        dhcp6, tags = self._model.dhcp6, self._service.tags
+        dhcp6 = self._model.dhcp6
+        tags = self._service.tags
         dhcp6.derive = _derive
         dhcp6.class_names |= {condition: tag for tag, condition in reversed(list(tags.evaluate(()).items()))}
         for each in self._service.ranges if dhcp6.is_wanted else ():
@@ -73,7 +77,8 @@ class SubnetBuilder6:
 
     def _place(self, given: Range6) -> None:
         """Add a range to its network, or to that of each address which its constructor matches."""
-        note, found = self._model.note, self._constructed(given) if given.constructor else [(given, "")]
+        note = self._model.note
+        found = self._constructed(given) if given.constructor else [(given, "")]
         for each, interface in found:
             network = IPv6Network((each.first, each.length), strict=False)
             self._networks.setdefault(network, []).append(each)
@@ -149,20 +154,24 @@ class SubnetBuilder6:
         return prefixes[0]
 
     def _interface_of(self, network: IPv6Network, given: Range6) -> str:
-        set_tags, listed = self._service.tags.evaluate([(PROTOCOL_TAG, ALWAYS)]), self._model.dhcp6.interfaces
+        set_tags = self._service.tags.evaluate([(PROTOCOL_TAG, ALWAYS)])
+        listed = self._model.dhcp6.interfaces
         required = [tag for tag in given.requires if tag not in set_tags and tag[:1] != "!"]
-        here, only = self._host_network.interface_in(network), listed if len(listed) == 1 else []
+        here = self._host_network.interface_in(network)
+        only = listed if len(listed) == 1 else []
         return here or next((name for name in (*required, *only) if "*" not in name), "")
 
     def _subnet(self, network: IPv6Network, ranges: list[Range6]) -> Subnet6:
-        service, interface = self._service, self._interfaces[network]
+        service = self._service
+        interface = self._interfaces[network]
         subnet = Subnet6(ranges[0].location, network, rapid_commit=True, follows=self._follows.get(network, []))
         if any(each.constructor for each in ranges):
             subnet.interface = subnet.shared_network = interface
         else:
             subnet.shared_network = self._host_network.interface_in(network)
         local = [(interface, ALWAYS), (PROTOCOL_TAG, ALWAYS)]
-        early, dynamic = service.tags.evaluate(local), [each for each in reversed(ranges) if each.is_dynamic]
+        early = service.tags.evaluate(local)
+        dynamic = [each for each in reversed(ranges) if each.is_dynamic]
         for each in dynamic:
             pool = Pool6(each.location, each.first, each.last or each.first, condition=matches(each.requires, early))
             subnet.pools.append(pool)
@@ -210,7 +219,8 @@ class SubnetBuilder6:
 
     def _own(self, address: IPv6Address, network: IPv6Network) -> list[IPv6Address]:
         """Return what an address in an option stands for."""
-        known, interface = self._host_network.addresses6, self._interfaces[network]
+        known = self._host_network.addresses6
+        interface = self._interfaces[network]
         on_link = [each.ip for name, each in known if name == interface or each.ip in network]
         if address == _GLOBAL:
             return [each for each in on_link if each in network][:1]

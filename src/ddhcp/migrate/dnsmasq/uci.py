@@ -55,7 +55,8 @@ def parse(text: str, name: str, model: ImportModel) -> list[Section]:
         if words[:1] == ["config"] and len(words) in (2, 3):
             found.append(Section(location, words[1], "".join(words[2:])))
         elif words[:1] in (["option"], ["list"]) and len(words) in (2, 3) and found:
-            section, key = found[-1], words[1]
+            section = found[-1]
+            key = words[1]
             section.locations.setdefault(key, location)
             section.options[key] = (section.options.get(key, []) if words[0] == "list" else []) + words[2:]
             section.lists |= {key} if words[0] == "list" else set()

@@ -8,7 +8,9 @@ from ..tables import FOR_BOTH_FAMILIES, Tables, reaches_dhcpv6
 from ..toml_values import Table
 from ..validation import IDENTIFIERS
 
-_DUID_TYPE, _DUID_AT = b"\xff", 5  # a client identifier with an IAID and a DUID (RFC 4361 6.1)
+# a client identifier with an IAID and a DUID (RFC 4361 6.1)
+_DUID_TYPE = b"\xff"
+_DUID_AT = 5
 _IDENTIFIERS = ("mac", "duid", "called", "circuit-id", "remote-id")  # those that match in both families
 _LOCATING = ("address", "subnets")
 
@@ -57,7 +59,8 @@ class _Family:
 
 def join_reservations(model: ImportModel, tables4: Tables, tables6: Tables) -> list[Table]:
     """Return the reservations of both families, with one table for each host that they have in common."""
-    four, six = _Family(tables4, model), _Family(tables6, model)
+    four = _Family(tables4, model)
+    six = _Family(tables6, model)
     partners: dict[Host, Host] = {}
     for host, table in six.tables.items():
         others = four.matching(host)
@@ -97,7 +100,8 @@ def _agree(four: Table, six: Table) -> bool:
 
 
 def _merged(family4: _Family, host4: Host, family6: _Family, host6: Host) -> Table:
-    four, six = family4.tables[host4], family6.tables[host6]
+    four = family4.tables[host4]
+    six = family6.tables[host6]
     table = four | {key: value for key, value in six.items() if key not in four}
     for key in four.keys() & six.keys() & {*_IDENTIFIERS, "classes", "address"}:
         values = list(dict.fromkeys((*_listed(four[key]), *_listed(six[key]))))

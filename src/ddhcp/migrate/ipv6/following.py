@@ -101,7 +101,8 @@ class Following:
 
 def with_leased_prefixes(config: NodeConfig, leases: Iterable[Lease6]) -> NodeConfig:
     """Return a configuration as the node will apply it once its interfaces have the prefixes of these leases."""
-    policy, by_prefix = config.policy, dict[Prefix, list[int]]()
+    policy = config.policy
+    by_prefix = dict[Prefix, list[int]]()
     for lease in leases if policy.followed6 else ():
         if lease.leased.prefixlen == ADDRESS_BITS:
             suffix = suffix_of(lease.leased[0])

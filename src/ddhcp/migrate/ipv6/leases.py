@@ -71,7 +71,8 @@ def note_new_server(model: ImportModel) -> None:
 
 def report(model: ImportModel, config: NodeConfig, now: float) -> None:
     """Report the running leases that their clients will lose. ``now`` is wall-clock time."""
-    slots, duid = config.policy.slots, model.dhcp6.server_duid
+    slots = config.policy.slots
+    duid = model.dhcp6.server_duid
     leases = [x for x in model.dhcp6.leases.values() if not x.is_declined and (x.ends_at is None or x.ends_at > now)]
     if slots is None:
         if leases:

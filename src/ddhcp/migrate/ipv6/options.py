@@ -11,10 +11,23 @@ from ...dhcp6.options import Kind, kind_of, option_code
 from ..options import MAX_BYTES, encode_typed
 from ..rules import UNSET, Decisions, Parameters, Rule, Suboption, combine, encapsulate, first_set, spaces_of
 
-CLIENT_ID, PREFERENCE, USER_CLASS, VENDOR_CLASS, VENDOR_OPTIONS, INTERFACE_ID = 1, 7, 15, 16, 17, 18
-DNS_SERVERS, DOMAIN_SEARCH, REFRESH_TIME, REMOTE_ID, NTP_SERVER = 23, 24, 32, 37, 56
-ARCHITECTURE, LINK_LAYER_ADDRESS = 61, 79
-NTP_ADDRESS, NTP_MULTICAST, NTP_NAME = 1, 2, 3  # sub-options (RFC 5908 4)
+CLIENT_ID = 1
+PREFERENCE = 7
+USER_CLASS = 15
+VENDOR_CLASS = 16
+VENDOR_OPTIONS = 17
+INTERFACE_ID = 18
+DNS_SERVERS = 23
+DOMAIN_SEARCH = 24
+REFRESH_TIME = 32
+REMOTE_ID = 37
+NTP_SERVER = 56
+ARCHITECTURE = 61
+LINK_LAYER_ADDRESS = 79
+# sub-options (RFC 5908 4)
+NTP_ADDRESS = 1
+NTP_MULTICAST = 2
+NTP_NAME = 3
 WIDTH = 2  # bytes of a code or length
 ENTERPRISE_BYTES = 4
 _ENTERPRISE_SPACE = re.compile(r"vendor-([0-9]{1,10})")
@@ -103,9 +116,11 @@ def pack_spaces(parameters: Parameters, containers: Mapping[str, int]) -> None:
     """Encode sub-options into option 17 (RFC 8415 21.17), or into the option that ``containers`` names for a space."""
     for space in spaces_of(parameters):
         if space in containers:
-            code, packed = containers[space], encapsulate(parameters, space, WIDTH, WIDTH)
+            code = containers[space]
+            packed = encapsulate(parameters, space, WIDTH, WIDTH)
         elif (enterprise := enterprise_of(space)) is not None:
-            code, packed = VENDOR_OPTIONS, _of_vendor(enterprise, encapsulate(parameters, space, WIDTH, WIDTH))
+            code = VENDOR_OPTIONS
+            packed = _of_vendor(enterprise, encapsulate(parameters, space, WIDTH, WIDTH))
         else:
             continue
         parameters[code] = first_set(parameters.get(code, UNSET), packed)

@@ -14,7 +14,10 @@ from ..isc.syntax import parse
 from ..model import ImportFailed, ImportModel
 from ..options import encode_typed
 
-LINK_LAYER_AND_TIME, ENTERPRISE, LINK_LAYER = 1, 2, 3  # RFC 8415 11.1
+# RFC 8415 11.1
+LINK_LAYER_AND_TIME = 1
+ENTERPRISE = 2
+LINK_LAYER = 3
 _KEA_FILE = "kea-dhcp6-serverid"
 _IN_LEASE_FILE = re.compile(r"^(?:server-)?duid[ \t].*", re.MULTILINE)  # of ISC dhcpd and dnsmasq
 

@@ -29,10 +29,15 @@ class Builder6:
         self, model: ImportModel, subnets: list[Subnet6], hosts: dict[Host6, list[Subnet6]], links: ClientInterfaces6,
         four: Tables,
     ) -> None:  # fmt: skip
-        self._model, self._subnets, self._hosts, self._links = model, subnets, hosts, links
-        self._is_dual_stack, self._inherited = bool(four.subnets), four.global_times
+        self._model = model
+        self._subnets = subnets
+        self._hosts = hosts
+        self._links = links
+        self._is_dual_stack = bool(four.subnets)
+        self._inherited = four.global_times
         self._levels = levels = Levels6(model, subnets, dict(hosts.items()))
-        tags, taken = {tag for host in hosts for tag in host.tags}, [each["name"] for each in four.classes]
+        tags = {tag for host in hosts for tag in host.tags}
+        taken = [each["name"] for each in four.classes]
         self._classes = Classes(model.dhcp6.class_names, KNOWN, tags, taken)
         profiles = (*levels.subnets.values(), *(each.profile for each in levels.classes))
         self._all_times = {*self._inherited, *(each[TIMES] for each in profiles if TIMES in each)}

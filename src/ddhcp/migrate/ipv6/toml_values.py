@@ -53,7 +53,8 @@ def option_value(code: int, data: bytes) -> object:
     """Convert option bytes to a TOML value: typed if that is lossless, otherwise text or ``hex:``."""
     if not data:
         return ""
-    text, kind = option_text(code, data), kind_of(code)
+    text = option_text(code, data)
+    kind = kind_of(code)
     with contextlib.suppress(ValueError):
         value = text.split(", ") if kind in _LISTS else int(text) if kind in _NUMBERS else text
         if not text.startswith("hex:") and encode_option(code, value) == data:

@@ -41,7 +41,8 @@ class Networks:
 
 def select_subnets(model: ImportModel, within: IPv4Network | IPv6Network | None) -> list[Subnet6]:
     """Return the IPv6 subnets that ddhcp can serve, in file order, with their usable pools and their parts."""
-    chosen, taken = list[Subnet6](), Networks()
+    chosen = list[Subnet6]()
+    taken = Networks()
     for subnet in sorted(model.dhcp6.subnets, key=lambda each: (not each.pools, -each.network.prefixlen)):
         network = subnet.network
         if within is not None and not (isinstance(within, IPv6Network) and network.subnet_of(within)):
@@ -79,7 +80,8 @@ def cover(first: IPv6Address, last: IPv6Address, longest: int = ADDRESS_BITS) ->
 def _check_pools(subnet: Subnet6, model: ImportModel) -> None:
     taken: list[tuple[IPv6Address, IPv6Address]] = []
     for pool in subnet.pools:
-        condition, given = all_of(subnet.guard, pool.condition), (pool.first, pool.last)
+        condition = all_of(subnet.guard, pool.condition)
+        given = (pool.first, pool.last)
         pool.condition = any_of(assume(condition, UNSUPPORTED, holds) for holds in (True, False))
         cause = ""
         if pool.condition == NEVER:
@@ -130,7 +132,8 @@ def _delegated_inside(
 
 def _divide(subnets: list[Subnet6], model: ImportModel) -> None:
     """Reduce a subnet that contains delegated prefixes to its parts with addresses, as ddhcp keeps the two apart."""
-    index, hosts = Networks(each.network for each in subnets), model.dhcp6.hosts
+    index = Networks(each.network for each in subnets)
+    hosts = model.dhcp6.hosts
     inside = _delegated_inside(subnets, hosts, index)
     reserved: dict[IPv6Network | None, list[tuple[IPv6Address, IPv6Address]]] = {}
     for address in (address for host in hosts for address in host.addresses):
@@ -169,7 +172,8 @@ def _check_prefix_pools(subnets: list[Subnet6], model: ImportModel) -> None:
             except ValueError as error:
                 model.note(pool.location, pool, f"the prefix pool is left out; {error}", Severity.SERVICE)
                 networks = []
-            count, pool.spans = count + len(networks), [(each[0], each[-1]) for each in networks]
+            count = count + len(networks)
+            pool.spans = [(each[0], each[-1]) for each in networks]
             for each in networks:
                 taken.add(each)
             if any(1 << pool.length - each.prefixlen > MAX_PREFIXES for each in networks):
@@ -200,7 +204,8 @@ def select_hosts(model: ImportModel, subnets: list[Subnet6], *, is_partial: bool
 
     ``is_partial``: the operator has chosen some of the subnets.
     """
-    selection, hosts = _Hosts(model, subnets, is_partial=is_partial), model.dhcp6.hosts
+    selection = _Hosts(model, subnets, is_partial=is_partial)
+    hosts = model.dhcp6.hosts
     for host in (reversed(hosts) if model.last_host_wins else hosts) if subnets else ():
         selection.add(host)
     return dict(reversed(selection.found.items())) if model.last_host_wins else selection.found
@@ -208,7 +213,9 @@ def select_hosts(model: ImportModel, subnets: list[Subnet6], *, is_partial: bool
 
 class _Hosts:
     def __init__(self, model: ImportModel, subnets: list[Subnet6], *, is_partial: bool) -> None:
-        self._model, self._subnets, self._is_partial = model, subnets, is_partial
+        self._model = model
+        self._subnets = subnets
+        self._is_partial = is_partial
         self._homes = {part: subnet for subnet in subnets for part in subnet.parts}
         self._links, self._prefixes = Networks(self._homes), Networks()
         self._served = set(subnets)

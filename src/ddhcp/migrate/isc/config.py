@@ -72,7 +72,8 @@ class Isc4(Reader):
     # --- parameters ---
 
     def _option(self, statement: Statement) -> None:
-        words, name = statement.words, statement.words[1].lower().removeprefix("dhcp.")
+        words = statement.words
+        name = statement.words[1].lower().removeprefix("dhcp.")
         space, _, short_name = name.rpartition(".")
         if name == "space":
             self._options.declare(statement)
@@ -86,7 +87,8 @@ class Isc4(Reader):
             self._option_value(statement, name, space)
 
     def _option_value(self, statement: Statement, name: str, space: str) -> None:
-        code, is_computed = self._options.code(name), statement.words[2] == "="
+        code = self._options.code(name)
+        is_computed = statement.words[2] == "="
         if code == PARAMETER_LIST and not space:
             self._parameter_list(statement)
         elif code == SERVER_ID and not space:
@@ -127,7 +129,8 @@ class Isc4(Reader):
 
     def _variable(self, statement: Statement) -> None:
         """Read ``set NAME = VALUE``. Most variables only feed the log, so an unknown value is reported at its use."""
-        name, variables = statement.words[1], self._dialect.variables
+        name = statement.words[1]
+        variables = self._dialect.variables
         try:
             self._set(VARIABLE + name, self._computed(statement, 3))
             variables[name] = variables.get(name, True) and UNSUPPORTED not in atoms(self._condition)
@@ -206,17 +209,16 @@ class Isc4(Reader):
 
     def _host(self, statement: Statement) -> None:
         location = self._location(statement)
-        scope, skipped = (
-            HostScope(location, self._scope, argument(statement), host=Host(location)),
-            len(self._for_dhcpv6),
-        )
+        scope = HostScope(location, self._scope, argument(statement), host=Host(location))
+        skipped = len(self._for_dhcpv6)
         scope.host.declaration = scope.name
         self._block(statement.block, scope)
         if scope.addresses or scope.host.identity != NEVER or len(self._for_dhcpv6) == skipped:  # else a DHCPv6 host
             self._hosts.append(scope)
 
     def _host_identifier(self, statement: Statement) -> None:
-        host, name = self._inside(HostScope).host, "uid" if statement.keyword == "uid" else statement.words[2].lower()
+        host = self._inside(HostScope).host
+        name = "uid" if statement.keyword == "uid" else statement.words[2].lower()
         identifiers = {
             "uid": host.client_ids, "dhcp-client-identifier": host.client_ids, "agent.circuit-id": host.circuit_ids,
             "agent.remote-id": host.remote_ids,
@@ -275,7 +277,8 @@ class Isc4(Reader):
             scopes.fill(subnet, scope, list(pools.get(subnet, ())), classes)
 
     def _pools_by_subnet(self) -> dict[Subnet, dict[PoolScope, None]]:
-        index, found = SubnetIndex(self._subnets), dict[Subnet, dict[PoolScope, None]]()
+        index = SubnetIndex(self._subnets)
+        found = dict[Subnet, dict[PoolScope, None]]()
         for pool in self._pools.values():
             for first, last in pool.ranges:
                 if subnet := index.find(first):

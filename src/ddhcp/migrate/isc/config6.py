@@ -22,7 +22,8 @@ from .scopes import HostScope, PoolScope, Scope
 from .syntax import Statement
 
 LEASE_FILE = "/var/lib/dhcp/dhcpd6.leases"
-_VALID, _SETS_TIMERS = "default-lease-time", "dhcpv6-set-tee-times"
+_VALID = "default-lease-time"
+_SETS_TIMERS = "dhcpv6-set-tee-times"
 _TIMERS = ("dhcp-renewal-time", "dhcp-rebinding-time")  # DHCPv4 options that dhcpd -6 reads too
 _RAPID_COMMIT = "rapid-commit"
 _DEFAULT_VALID_S = 43200
@@ -53,7 +54,8 @@ class Isc6(Reader):
     # --- parameters ---
 
     def _option(self, statement: Statement) -> None:
-        words, name = statement.words, statement.words[1].lower()
+        words = statement.words
+        name = statement.words[1].lower()
         if name == "space":
             self._options.declare_space(statement)
         elif name in _TIMERS:
@@ -122,7 +124,8 @@ class Isc6(Reader):
         self._add_pool(Pool6(self._location(statement), ends[0], ends[-1]))
 
     def _prefixes(self, statement: Statement) -> None:
-        first, last = IPv6Address(statement.words[1]), IPv6Network("".join(statement.words[2:]))
+        first = IPv6Address(statement.words[1])
+        last = IPv6Network("".join(statement.words[2:]))
         self._add_pool(Pool6(self._location(statement), first, last[-1], last.prefixlen))
 
     def _add_pool(self, pool: Pool6) -> None:
@@ -144,7 +147,8 @@ class Isc6(Reader):
         return self._hosts[self._inside(HostScope)]
 
     def _host_identifier(self, statement: Statement) -> None:
-        host, data = self._current_host(), octets(statement.words[-1])
+        host = self._current_host()
+        data = octets(statement.words[-1])
         name = f"{TOP}.client-id" if statement.keyword == "uid" else statement.words[-2].lower()
         if not self._options.is_for_dhcpv6(name):
             return
@@ -170,8 +174,10 @@ class Isc6(Reader):
 
     def finish(self) -> None:
         """Resolve the dhcpd6.conf scopes into subnets and hosts."""
-        model, dhcp6 = self._model, self._model.dhcp6
-        dhcp6.lease_file, dhcp6.derive = dhcp6.lease_file or LEASE_FILE, self._derive
+        model = self._model
+        dhcp6 = self._model.dhcp6
+        dhcp6.lease_file = dhcp6.lease_file or LEASE_FILE
+        dhcp6.derive = self._derive
         model.ddns.enabled_at = self._ddns_at
         classes = {each: each.condition() for each in self._classes.values()}
         dhcp6.class_names |= {condition: each.name for each, condition in reversed(classes.items())}
@@ -202,5 +208,6 @@ def _times(
 ) -> Lifetimes:
     times = lifetimes(valid_s or _DEFAULT_VALID_S, preferred_s, None, None)
     if sets_timers and times.preferred_s != INFINITE_S:
-        renew_s, rebind_s = renew_s or times.preferred_s // 2, rebind_s or times.preferred_s // 5 * 4
+        renew_s = renew_s or times.preferred_s // 2
+        rebind_s = rebind_s or times.preferred_s // 5 * 4
     return lifetimes(times.valid_s, times.preferred_s, renew_s, rebind_s)

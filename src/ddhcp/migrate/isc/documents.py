@@ -24,7 +24,9 @@ class Isc:
     """Reads the files of one ISC dhcpd installation. Call :meth:`finish` after the last one."""
 
     def __init__(self, model: ImportModel, host_network: HostNetwork, files: Files, now: float) -> None:
-        self._model, self._files, self._now = model, files, now
+        self._model = model
+        self._files = files
+        self._now = now
         self._readers: dict[int, Isc4 | Isc6] = {6: Isc6(model, files), 4: Isc4(model, host_network, files)}
         self._versions = set[int]()
         self._omapi_hosts: Location | None = None

@@ -43,7 +43,11 @@ def read(text: str, name: str, model: ImportModel, now: float) -> list[Statement
 
 
 def _lease(address: str, block: list[Statement], now: float) -> Lease:
-    hardware, kind, client_id, hostname, state = b"", 1, b"", b"", "active"
+    hardware = b""
+    kind = 1
+    client_id = b""
+    hostname = b""
+    state = "active"
     ends_at: float | None = 0.0
     for each in block:
         words = each.words
@@ -52,7 +56,8 @@ def _lease(address: str, block: list[Statement], now: float) -> Lease:
         elif words[:2] == ["binding", "state"]:
             state = words[2]
         elif words[0] == "hardware":
-            kind, hardware = _TYPES.get(words[1], 0), parse_hex(words[2]) or b""
+            kind = _TYPES.get(words[1], 0)
+            hardware = parse_hex(words[2]) or b""
         elif words[0] == "uid":
             client_id = words[1].encode("latin-1") if isinstance(words[1], Quoted) else parse_hex(words[1]) or b""
         elif words[0] == "client-hostname":
@@ -75,7 +80,8 @@ def _read_ia(ia: Statement, location: Location, model: ImportModel, now: float, 
             if state in _ENDED:
                 ends_at = min(ends_at or 0.0, now)
             if ia.keyword != "ia-ta":
-                name, is_declined = _dns_label(each.block or []), state == "abandoned"
+                name = _dns_label(each.block or [])
+                is_declined = state == "abandoned"
                 model.dhcp6.leases[leased] = Lease6(location, leased, duid, iaid, ends_at, name, b"", is_declined)
             elif ends_at is None or ends_at > now:
                 model.note(location, leased[0], NO_TEMPORARY, Severity.SERVICE)

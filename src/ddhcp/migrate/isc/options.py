@@ -29,7 +29,8 @@ from ..options import (
 from ..rules import UNSET, Parameters, Rule, Suboption, combine, encapsulate, first_set, spaces_of
 from .syntax import Quoted, Statement
 
-VENDOR_SPACE, SITE_SPACE = "vendor-option-space", "site-option-space"
+VENDOR_SPACE = "vendor-option-space"
+SITE_SPACE = "site-option-space"
 _TYPES = {Kind.ADDRESS: "ip-address", Kind.ADDRESSES: "array of ip-address", Kind.STRING: "text"}
 _SPECIAL_TYPES = {VENDOR_CLASS: "string", 78: "boolean, array of ip-address", 79: "boolean, text"}
 _AGENT_CODES = {"agent-id": 3, "docsis-device-class": 4, "link-selection": 5, "subscriber-id": 6, "relay-port": 19}
@@ -45,7 +46,8 @@ class Space(NamedTuple):
     length_bytes: int = 1
 
 
-DHCPV6_SPACE, _BY_ENTERPRISE = Space(2, 2), Space(4, 1)
+DHCPV6_SPACE = Space(2, 2)
+_BY_ENTERPRISE = Space(4, 1)
 
 
 class Options:
@@ -69,7 +71,9 @@ class Options:
 
     def define(self, statement: Statement) -> None:
         """Read dhcpd's option definition ``option NAME code N = TYPE``. Raises ValueError."""
-        name, code, kind = statement.words[1].lower(), int(statement.words[3]), statement.text(5).lower()
+        name = statement.words[1].lower()
+        code = int(statement.words[3])
+        kind = statement.text(5).lower()
         space = name.rpartition(".")[0]
         if not 0 <= code < (limit := 1 << 8 * self.space(space).code_bytes):
             raise ValueError(f"option codes range from 0 to {limit - 1}")
@@ -105,7 +109,8 @@ class Options:
     def field(self, name: str) -> int | str:
         """Return the field of a request that an expression reads as an option. Raises ValueError."""
         name = name.removeprefix("dhcp.")
-        space, codes = name.rpartition(".")[0], [self.code(name)]
+        space = name.rpartition(".")[0]
+        codes = [self.code(name)]
         if not space:
             return codes[0]
         if space == "agent":
@@ -148,9 +153,11 @@ class Options:
         """Encode the sub-options of each dhcpd option space into its encapsulating option, such as option 43."""
         for space in sorted(self._containers, key=lambda each: -len(self._around(each))):
             if space in spaces_of(parameters):
-                outer, packed = self._containers[space], encapsulate(parameters, space, *self.space(space))
+                outer = self._containers[space]
+                packed = encapsulate(parameters, space, *self.space(space))
                 parameters[outer] = first_set(parameters.get(outer, UNSET), packed)
-        vendor, site = parameters.pop(VENDOR_SPACE, UNSET), parameters.pop(SITE_SPACE, UNSET)
+        vendor = parameters.pop(VENDOR_SPACE, UNSET)
+        site = parameters.pop(SITE_SPACE, UNSET)
         for space in spaces_of(parameters):
             chosen = combine(partial(_if_selected, space), vendor, encapsulate(parameters, space, *self.space(space)))
             parameters[VENDOR_SPECIFIC] = first_set(parameters.get(VENDOR_SPECIFIC, UNSET), chosen)

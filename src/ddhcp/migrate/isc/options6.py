@@ -7,7 +7,9 @@ from ..rules import Rule
 from .options import DHCPV6_SPACE, encode_word, space_of, typed_words
 from .syntax import Statement
 
-TOP, _ENTERPRISES = "dhcp6", "vsio"  # the codes of the second space are enterprise numbers
+# the codes of the second space are enterprise numbers
+TOP = "dhcp6"
+_ENTERPRISES = "vsio"
 _TYPES = {
     options.ADDRESSES: "array of ip6-address", options.ADDRESS: "ip6-address", options.DOMAINS: "domain-list",
     options.DOMAIN: "domain-name", options.TEXT: "text", options.SECONDS: "unsigned integer 32",
@@ -39,8 +41,11 @@ class Options6:
 
     def define(self, statement: Statement) -> None:
         """Read dhcpd's option definition ``option NAME code N = TYPE``. Raises ValueError."""
-        name, code, kind = statement.words[1].lower(), int(statement.words[3]), statement.text(5).lower()
-        space, inner = name.rpartition(".")[0], kind.removeprefix("encapsulate ").strip('"')
+        name = statement.words[1].lower()
+        code = int(statement.words[3])
+        kind = statement.text(5).lower()
+        space = name.rpartition(".")[0]
+        inner = kind.removeprefix("encapsulate ").strip('"')
         self._defined[name] = code, kind
         if not kind.startswith("encapsulate "):
             return

@@ -35,14 +35,19 @@ class Reader:
     """The base of the readers for one address family, which add to ``_handlers``."""
 
     def __init__(self, model: ImportModel, files: Files, dialect: Dialect) -> None:
-        self._model, self._files, self._dialect = model, files, dialect
+        self._model = model
+        self._files = files
+        self._dialect = dialect
         self.omapi_at: Location | None = None  # with OMAPI, the lease file may declare hosts
         self._ddns_at: Location | None = None  # the statement that switches updates on
         self._global = Scope(Location(""))
         self._pools: dict[Scope, PoolScope] = {}  # by the scope that has the range statements
         self._classes: dict[str, ClassScope] = {}
         # The position of the statement being read.
-        self._file, self._scope, self._condition, self._depth = "", self._global, ALWAYS, 0
+        self._file = ""
+        self._scope = self._global
+        self._condition = ALWAYS
+        self._depth = 0
         self._handlers: dict[str, Callable[[Statement], None]] = {
             **dict.fromkeys(("allow", "deny", "ignore"), self._allow_or_deny), "switch": self._switch,
             "group": self._group, "shared-network": self._group, "interface": self._interface,
@@ -57,7 +62,8 @@ class Reader:
 
     def read_statements(self, statements: list[Statement], name: str) -> None:
         """Read parsed dhcpd.conf statements of the file ``name`` into the current scope."""
-        outer, self._file = self._file, name
+        outer = self._file
+        self._file = name
         try:
             self._block(statements, self._scope)
         finally:
@@ -131,7 +137,8 @@ class Reader:
             raise ValueError("the branch has no block")
         is_else = statement.keyword == "else"
         test = ALWAYS if is_else and len(statement.words) == 1 else self._test(statement, 2 if is_else else 1)
-        rules, end = self._scope.rules, len(self._scope.rules)
+        rules = self._scope.rules
+        end = len(self._scope.rules)
         self._block(statement.block, self._scope, all_of(remaining, test))
         # Branches exclude each other, so their order is free. Reversed, "else" becomes the default value.
         rules[start:] = rules[end:] + rules[start:end]
@@ -172,7 +179,8 @@ class Reader:
         self._set(statement.keyword, INFINITE_S if text == "infinite" else int(text) & INFINITE_S)
 
     def _allow_or_deny(self, statement: Statement) -> None:
-        whom, is_allowed = statement.text(1).lower().replace("-", " "), statement.keyword == "allow"
+        whom = statement.text(1).lower().replace("-", " ")
+        is_allowed = statement.keyword == "allow"
         if isinstance(self._scope, PoolScope) and statement.keyword != "ignore":
             permits = self._scope.allowed if is_allowed else self._scope.denied
             permits.append(self._class_named(statement, 3) if whom.startswith("members of") else _permit(whom))
@@ -221,7 +229,9 @@ class Reader:
         if statement.words[1].lower() == "if":
             scope.test = self._test(statement, 2)
             return
-        test, scope.test = scope.test, UNSUPPORTED  # stays so if the selector cannot be evaluated
+        # stays so if the selector cannot be evaluated
+        test = scope.test
+        scope.test = UNSUPPORTED
         scope.spawns = statement.keyword == "spawn"
         scope.selector = self._dialect.evaluate(statement.expression(2 if scope.spawns else 1))
         if scope.spawns and test is None:
@@ -232,10 +242,8 @@ class Reader:
         parent = self._class_named(statement, 1)
         if parent.selector is None:
             raise ValueError("its class has no match statement that ddhcp can evaluate")
-        condition, scope = (
-            self._dialect.equals(parent.selector, octets(statement.words[2])),
-            Scope(parent.location, parent),
-        )
+        condition = self._dialect.equals(parent.selector, octets(statement.words[2]))
+        scope = Scope(parent.location, parent)
         parent.subclasses.append((condition, scope))
         self._block(statement.block, scope)
 
@@ -266,7 +274,8 @@ class Reader:
         self._model.ddns.keys[argument(statement)] = given.get("algorithm", ""), given.get("secret", "")
 
     def _zone(self, statement: Statement) -> None:
-        zone, ddns = Zone(self._location(statement), argument(statement)), self._model.ddns
+        zone = Zone(self._location(statement), argument(statement))
+        ddns = self._model.ddns
         for each in statement.block or ():
             if each.keyword in ("primary", "primary6"):
                 zone.server = each.words[1]

@@ -12,7 +12,8 @@ from ..options import HOST_NAME
 from ..rules import UNSET, Decisions, Key, Parameters, combine, first_set
 
 VARIABLE = "variable "  # begins the keys of parameters that exist only to be referred to
-DECLARED_NAME, RESERVED_NAME = f"{VARIABLE}host-decl-name", f"{VARIABLE}config-option host-name"
+DECLARED_NAME = f"{VARIABLE}host-decl-name"
+RESERVED_NAME = f"{VARIABLE}config-option host-name"
 _MAX_DEPTH = 8  # of values that refer to others
 
 

@@ -26,8 +26,12 @@ from ..rules import (
 )  # fmt: skip
 
 LEASE_TIMES = ("default-lease-time", "min-lease-time", "max-lease-time")
-DENY_UNKNOWN, NAME_HOSTS, DDNS_UPDATES = "deny-unknown", "use-host-decl-names", "ddns-updates"
-_DEFAULT_LEASE_S, _DEFAULT_MIN_S, _DEFAULT_MAX_S = 43200, 300, 86400
+DENY_UNKNOWN = "deny-unknown"
+NAME_HOSTS = "use-host-decl-names"
+DDNS_UPDATES = "ddns-updates"
+_DEFAULT_LEASE_S = 43200
+_DEFAULT_MIN_S = 300
+_DEFAULT_MAX_S = 86400
 
 
 @dataclass(eq=False)
@@ -122,7 +126,8 @@ def link_of(scope: Scope) -> tuple[str, str]:
 
 def class_scopes(scope: Scope, classes: dict[ClassScope, Condition]) -> list[list[Rule]]:
     """Return the rules of dhcpd's classes in the subnet of ``scope``, lowest precedence first."""
-    chain, found = scope.chain(), list[list[Rule]]()
+    chain = scope.chain()
+    found = list[list[Rule]]()
     # The first class wins. A class is global even if declared in a subnet, and takes that subnet's options along.
     for each, condition in reversed(classes.items()):
         repeated = scope.repeated if scope in each.chain() else ()

@@ -97,12 +97,14 @@ def parse(text: str, name: str) -> list[Statement]:
             current.block = []
             found.append(current)
             around.append(found)
-            found, current = current.block, Statement(line)
+            found = current.block
+            current = Statement(line)
         elif word == "}":
             if not around:
                 raise ImportFailed(f"{name}:{line}: unmatched }}; remove it or add its {{")
             found += [current] if current.words else []
-            found, current = around.pop(), Statement(line)
+            found = around.pop()
+            current = Statement(line)
         elif word == ";":
             if current.words:
                 found.append(current)

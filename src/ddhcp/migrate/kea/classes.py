@@ -14,7 +14,8 @@ from ..rules import Rule
 from .syntax import Node
 
 LATE = "late "  # in a shared network, a reservation's classes are assigned only after the lease
-_VENDOR_PREFIX, _HA_PREFIX = "VENDOR_CLASS_", "HA_"
+_VENDOR_PREFIX = "VENDOR_CLASS_"
+_HA_PREFIX = "HA_"
 
 
 @dataclass
@@ -38,12 +39,14 @@ class ClientClasses:
     """The classes of one Kea server. ``names`` receives the name of each condition."""
 
     def __init__(self, model: ImportModel, names: dict[Condition, str]) -> None:
-        self._model, self._names = model, names
+        self._model = model
+        self._names = names
         self._classes: dict[str, ClientClass] = {}
 
     def add(self, node: Node, dialect: Callable[[Callable[[str], Condition]], Dialect], *rules: list[Rule]) -> None:
         """Read a class. ``dialect`` gets the lookup of class names. ``rules``: options, parameters and lifetimes."""
-        name, text = node.text("name"), node.text("test")
+        name = node.text("name")
+        text = node.text("test")
         test = UNSUPPORTED if text or node.values.get("template-test") else NEVER
         if text:
             try:

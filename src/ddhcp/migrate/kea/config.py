@@ -55,7 +55,8 @@ class Kea4(KeaServer):
     def read(self, root: Node) -> None:
         """Read the section "Dhcp4"."""
         model = self._model
-        model.derive, model.pools_of_reserved = _derive, _pools_of_reserved
+        model.derive = _derive
+        model.pools_of_reserved = _pools_of_reserved
         for each in root.children("interfaces-config"):
             model.interfaces += [name.partition("/")[0] for name in each.items("interfaces", str)]
         self._identifiers = root.items("host-reservation-identifiers", str) or self._identifiers
@@ -136,7 +137,8 @@ class Kea4(KeaServer):
         classes = self._classes.memberships(levels)[::-1]
         # Late and additional classes are assigned after the lease has been allocated.
         lifetimes = self._classes.memberships([])[::-1]
-        suffix, sends_updates = self._suffix(chain), inherited(chain, "ddns-send-updates", bool) is not False
+        suffix = self._suffix(chain)
+        sends_updates = inherited(chain, "ddns-send-updates", bool) is not False
         return [
             [
                 Rule(DENY, True, self._classes.member("DROP")),
@@ -168,7 +170,8 @@ class Kea4(KeaServer):
         A subnet's reservation overrides a global one. On other links than that of its address, a global reservation
         still gives its name, options and classes.
         """
-        identity, variants = host.identity, dict[tuple[str, IPv4Address | None], list[Subnet]]()
+        identity = host.identity
+        variants = dict[tuple[str, IPv4Address | None], list[Subnet]]()
         home = [each for each in subnets if host.address and host.address in each.network]
         away = [each for each in subnets if home and each.link != home[0].link]
         for subnet in [*home, *away] or subnets:

@@ -108,7 +108,8 @@ class Kea6(KeaServer):
     # --- subnets and hosts ---
 
     def _subnet(self, chain: list[Node]) -> None:
-        networks, node = chain[1:], chain[-1]
+        networks = chain[1:]
+        node = chain[-1]
         subnet = Subnet6(node.location, _network(node.text("subnet")))
         subnet.shared_network = f"{networks[0].text('name')} {networks[0].location}" if len(networks) > 1 else ""
         subnet.interface = inherited(networks, "interface", str) or ""
@@ -172,7 +173,8 @@ class Kea6(KeaServer):
 def _configured_duid(node: Node) -> bytes:
     """Return the DUID that a server-id spells out; b"" if Kea generates a part of it. Raises ValueError."""
     kinds = {"LLT": server_duid.LINK_LAYER_AND_TIME, "EN": server_duid.ENTERPRISE, "LL": server_duid.LINK_LAYER}
-    kind, time_s = kinds.get(node.text("type")), node.get("time", int) or 0
+    kind = kinds.get(node.text("type"))
+    time_s = node.get("time", int) or 0
     if kind is None or not node.text("identifier") or (kind == server_duid.LINK_LAYER_AND_TIME and not time_s):
         return b""
     return server_duid.build(
@@ -195,15 +197,18 @@ def _network(text: str) -> IPv6Network:
 def _address_pool(node: Node, condition: Condition, *, is_iterative: bool) -> Pool6:
     text = node.text("pool")
     if "/" in text:
-        first, last = _network(text)[0], _network(text)[-1]
+        first = _network(text)[0]
+        last = _network(text)[-1]
     else:
         low, _, high = text.partition("-")
-        first, last = IPv6Address(low.strip()), IPv6Address(high.strip())
+        first = IPv6Address(low.strip())
+        last = IPv6Address(high.strip())
     return Pool6(node.location, first, last, condition=condition, is_sequential=is_iterative)
 
 
 def _prefix_pool(node: Node, condition: Condition) -> Pool6:
-    network, length = _network(f"{node.text('prefix')}/{node.get('prefix-len', int)}"), node.get("delegated-len", int)
+    network = _network(f"{node.text('prefix')}/{node.get('prefix-len', int)}")
+    length = node.get("delegated-len", int)
     if length is None:
         raise ValueError("the pool has no delegated-len")
     if not node.get("excluded-prefix-len", int):

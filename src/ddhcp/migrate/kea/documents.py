@@ -19,7 +19,8 @@ class Kea:
     """Reads the configuration files of one Kea installation."""
 
     def __init__(self, model: ImportModel, files: Files) -> None:
-        self._model, self._files = model, files
+        self._model = model
+        self._files = files
         self._servers = {4: Kea4(model).read, 6: Kea6(model).read}
 
     def read(self, text: str, name: str) -> None:
@@ -27,7 +28,8 @@ class Kea:
         parsed = parse(text, name, self._files)
         top = parsed[0] if isinstance(parsed, list) and len(parsed) == 1 else parsed
         document = top.get("arguments", Node) or top if isinstance(top, Node) else Node(Location(name))
-        roots, ddns = _roots(document), document.get("DhcpDdns", Node)
+        roots = _roots(document)
+        ddns = document.get("DhcpDdns", Node)
         if not roots and ddns is None:
             raise ImportFailed(f'{name} has no "Dhcp4" or "Dhcp6"; pass the configuration of kea-dhcp4 or kea-dhcp6')
         for version, root in roots.items():
@@ -51,7 +53,8 @@ class Kea:
         for direction in (*root.children("forward-ddns"), *root.children("reverse-ddns")):
             for zone in direction.children("ddns-domains"):
                 for server in zone.children("dns-servers"):
-                    key, port = server.text("key-name") or zone.text("key-name"), server.get("port", int)
+                    key = server.text("key-name") or zone.text("key-name")
+                    port = server.get("port", int)
                     ddns.zones.append(Zone(zone.location, zone.text("name"), server.text("ip-address"), key, port))
 
 

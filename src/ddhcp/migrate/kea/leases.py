@@ -23,8 +23,13 @@ _ROUNDED = re.compile(r"[0-9][.,]?[0-9]*E\+[0-9]+", re.IGNORECASE)
 _GROUPED = re.compile(r"[0-9]{1,3}(?:[., ][0-9]{3})+")
 _NEEDED = ("address", "hwaddr", "client_id", "valid_lifetime", "expire")
 _NEEDED6 = ("address", "duid", "valid_lifetime", "expire", "lease_type", "iaid", "prefix_len")
-_IA_NA, _IA_TA, _IA_PD = ("0", "IA_NA"), ("1", "IA_TA"), ("2", "IA_PD")  # as a number, or by name in older dumps
-_DECLINED, _ENDED = "1", ("2", "3")  # expired-reclaimed, released
+# as a number, or by name in older dumps
+_IA_NA = ("0", "IA_NA")
+_IA_TA = ("1", "IA_TA")
+_IA_PD = ("2", "IA_PD")
+# expired-reclaimed, released
+_DECLINED = "1"
+_ENDED = ("2", "3")
 _REGISTERED = "4"  # an address that the client has chosen itself (RFC 9686)
 _STATES = {"default": "0", "declined": "1", "expired-reclaimed": "2", "released": "3"}  # in dumps before Kea 2.1
 _ESCAPED = re.compile(r"&#x([0-9a-f]{2})", re.IGNORECASE)
@@ -68,10 +73,12 @@ def read(text: str, name: str, model: ImportModel, now: float) -> None:
 
 
 def _add(row: dict[str, str], location: Location, model: ImportModel, now: float) -> None:
-    hardware, client_id = _octets(row["hwaddr"]), _octets(row["client_id"])
+    hardware = _octets(row["hwaddr"])
+    client_id = _octets(row["client_id"])
     if len(hardware) > 16:
         raise ValueError
-    address, is_declined = IPv4Address(row["address"]), _state(row) == _DECLINED
+    address = IPv4Address(row["address"])
+    is_declined = _state(row) == _DECLINED
     lease = Lease(address, 1, hardware, client_id, _end(row, now), _hostname(row), is_declined)
     if row["valid_lifetime"] == "0":
         model.leases.pop(address, None)  # it was deleted
@@ -80,7 +87,9 @@ def _add(row: dict[str, str], location: Location, model: ImportModel, now: float
 
 
 def _add6(row: dict[str, str], location: Location, model: ImportModel, now: float) -> None:
-    kind, state, ends_at = row["lease_type"].upper(), _state(row), _end(row, now)
+    kind = row["lease_type"].upper()
+    state = _state(row)
+    ends_at = _end(row, now)
     if kind not in (*_IA_NA, *_IA_TA, *_IA_PD):
         raise ValueError
     leased = IPv6Network((row["address"], int(row["prefix_len"]) if kind in _IA_PD else ADDRESS_BITS))
@@ -89,7 +98,8 @@ def _add6(row: dict[str, str], location: Location, model: ImportModel, now: floa
     elif kind in _IA_TA:
         model.note(location, leased[0], NO_TEMPORARY, Severity.SERVICE)
     else:
-        duid, mac = _octets(row["duid"]), _octets(row.get("hwaddr", ""))
+        duid = _octets(row["duid"])
+        mac = _octets(row.get("hwaddr", ""))
         model.dhcp6.leases[leased] = Lease6(
             location, leased, duid or b"\0", _number(row["iaid"]) & 0xFFFFFFFF, ends_at, _hostname(row),
             mac if len(mac) == 6 else b"", is_declined=state == _DECLINED,

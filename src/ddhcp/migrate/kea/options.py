@@ -68,7 +68,9 @@ class Options:
 
     def define(self, node: Node) -> None:
         """Read an element of Kea's option-def. Raises ValueError."""
-        space, code, kind = node.text("space") or _TOP, node.get("code", int), node.text("type")
+        space = node.text("space") or _TOP
+        code = node.get("code", int)
+        kind = node.text("type")
         if code is None:
             raise ValueError("the definition has no code")
         record = tuple(each.strip() for each in node.text("record-types").split(","))
@@ -86,9 +88,13 @@ class Options:
 
     def rules(self, node: Node) -> list[Rule]:
         """Read an element of Kea's option-data. Raises ValueError."""
-        space, name, code = node.text("space") or _TOP, node.text("name"), node.get("code", int)
+        space = node.text("space") or _TOP
+        name = node.text("name")
+        code = node.get("code", int)
         code = self.code(name, space) if code is None else code
-        text, is_csv, is_top = node.text("data"), node.get("csv-format", bool) is not False, space == _TOP
+        text = node.text("data")
+        is_csv = node.get("csv-format", bool) is not False
+        is_top = space == _TOP
         forced = [Rule(AlwaysSend(code), True)] if node.get("always-send", bool) and is_top else []
         if node.get("never-send", bool):
             return [Rule(Suboption(SUPPRESSED, code), True) if is_top else option_rule(code, None, space)]

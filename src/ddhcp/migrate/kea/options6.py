@@ -10,7 +10,9 @@ from ..rules import AlwaysSend, Rule, Suboption
 from .options import SUPPRESSED, octets, split_values
 from .syntax import Node
 
-_TOP, _NTP, _CABLE = "dhcp6", "v6-ntp-server-suboptions", "vendor-4491"
+_TOP = "dhcp6"
+_NTP = "v6-ntp-server-suboptions"
+_CABLE = "vendor-4491"
 # From std_option_defs.h and docsis3_option_defs.h.
 _SUBOPTIONS = (
     (_NTP, "ntp-server-address", options.NTP_ADDRESS, ADDRESS),
@@ -37,7 +39,9 @@ class Options6:
 
     def define(self, node: Node) -> None:
         """Read an element of Kea's option-def. Raises ValueError."""
-        space, code, kind = node.text("space") or _TOP, node.get("code", int), node.text("type")
+        space = node.text("space") or _TOP
+        code = node.get("code", int)
+        kind = node.text("type")
         if code is None:
             raise ValueError("the definition has no code")
         record = tuple(each.strip() for each in node.text("record-types").split(","))
@@ -51,9 +55,11 @@ class Options6:
 
     def rules(self, node: Node) -> list[Rule]:
         """Read an element of Kea's option-data. Raises ValueError."""
-        space, text = node.text("space") or _TOP, node.text("data")
+        space = node.text("space") or _TOP
+        text = node.text("data")
         code, form = self._definition(space, node.text("name"), node.get("code", int))
-        is_csv, inner = node.get("csv-format", bool) is not False, "" if space == _TOP else space
+        is_csv = node.get("csv-format", bool) is not False
+        inner = "" if space == _TOP else space
         outer = self.containers.get(inner, options.VENDOR_OPTIONS) if inner else code
         forced = [Rule(AlwaysSend(outer), True)] if node.get("always-send", bool) else []
         if node.get("never-send", bool):

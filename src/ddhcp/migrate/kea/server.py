@@ -60,7 +60,8 @@ class KeaServer:
 
     def _ddns_client(self, root: Node) -> bool:
         """Read the DDNS settings, and return whether updates are on."""
-        ddns, node = self._model.ddns, next(iter(root.children("dhcp-ddns")), Node(root.location))
+        ddns = self._model.ddns
+        node = next(iter(root.children("dhcp-ddns")), Node(root.location))
         is_on = bool(node.get("enable-updates", bool))
         ddns.enabled_at = ddns.enabled_at or (node.location if is_on else None)
         ddns.ttl_s = root.get("ddns-ttl", int) or ddns.ttl_s

@@ -59,7 +59,8 @@ class Duplicate:
     @property
     def cause(self) -> str:
         """The classic (ddhcpd) node's mistake behind a duplicate lease, or "" if none was involved."""
-        first, second = self.first_then, self.second_then
+        first = self.first_then
+        second = self.second_then
         if not second.is_by_classic:
             return LEFT_BEHIND if first.is_by_classic else ""
         if second.client_state != "requesting":
@@ -106,12 +107,10 @@ class AddressChecker:
         is_by_classic = host.realm.is_classic(granter)
         binding = holders.get(client)
         if binding is not None and binding.until > now:
-            binding.until, binding.host, binding.granter, binding.client_state = (
-                until,
-                host.number,
-                granter,
-                client_state,
-            )
+            binding.until = until
+            binding.host = host.number
+            binding.granter = granter
+            binding.client_state = client_state
             binding.is_by_classic = is_by_classic
             return
         binding = Binding(client, address, now, until, host.number, granter, is_by_classic, client_state)

@@ -32,7 +32,8 @@ class Configurations:
 
     def edit(self, node: int, version: int) -> None:
         """Record that a node has got another version."""
-        former, self._of_node[node] = self._of_node[node], version
+        former = self._of_node[node]
+        self._of_node[node] = version
         self.edited_at = self._replaced_at[node, former] = self._observer.engine.now
         for client, new in self._versions[version].items():
             old = self._versions[former][client]

@@ -40,7 +40,8 @@ class LeaseChecker:
 
     def check_supply(self, clients: Iterable[Client]) -> None:
         """Check that no client waits while an address is free. Call once the waits after every fault are over."""
-        setup, now = self._observer.setup, self._observer.engine.now
+        setup = self._observer.setup
+        now = self._observer.engine.now
         free_by = now - MAX_WAIT_S - setup.lease_s  # a restarted node restores a lease for up to twice its time
         for client in clients:
             if client.is_served or client.state is ClientState.OFF or client.waiting_since is None:

@@ -129,7 +129,8 @@ class IdleChecker:
 
     def begin(self) -> None:
         """Start the idle period in which the simulated nodes' multicasts are counted."""
-        self._shortest, self._prefixes = {}, {}
+        self._shortest = {}
+        self._prefixes = {}
         now = self._observer.engine.now
         self._held = {
             (number, index)

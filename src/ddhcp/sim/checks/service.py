@@ -48,7 +48,8 @@ class OfferChecker:
         self._check(client, is_still_waiting=True)
 
     def _check(self, client: Client, *, is_still_waiting: bool) -> None:
-        stable_at, since = self.stable_at, client.discovered_at
+        stable_at = self.stable_at
+        since = client.discovered_at
         if stable_at is None or since is None:
             return
         waited_s = self._observer.engine.now - max(since, stable_at)

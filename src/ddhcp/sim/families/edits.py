@@ -32,15 +32,18 @@ def narrow_range(segment: Segment, usable: range, rng: random.Random) -> Segment
 
 def widen_range(segment: Segment, usable: range, rng: random.Random) -> Segment:
     """Add addresses at both ends of the range."""
-    addresses, most = segment.addresses, len(segment.addresses) // 2
+    addresses = segment.addresses
+    most = len(segment.addresses) // 2
     step = addresses.step
-    start, stop = addresses.start - step * rng.randint(0, most), addresses.stop + step * rng.randint(0, most)
+    start = addresses.start - step * rng.randint(0, most)
+    stop = addresses.stop + step * rng.randint(0, most)
     return replace(segment, addresses=range(max(usable.start, start), min(usable.stop, stop), step))
 
 
 def move_range(segment: Segment, usable: range, rng: random.Random) -> Segment:
     """Move the range, so that it overlaps the old one or not."""
-    size, step = len(segment.addresses), usable.step
+    size = len(segment.addresses)
+    step = usable.step
     start = segment.addresses.start + step * round(size * rng.choice((-1.0, -0.5, 0.5, 1.0)))
     start = max(usable.start, min(usable.stop - step * size, start))
     return replace(segment, addresses=range(start, start + step * size, step))
@@ -48,7 +51,8 @@ def move_range(segment: Segment, usable: range, rng: random.Random) -> Segment:
 
 def replace_pool(segment: Segment, usable: range, rng: random.Random) -> Segment:
     """Halve or double a prefix pool, or move it to the neighbouring prefix."""
-    size, first = len(segment.addresses), usable.index(segment.addresses.start)
+    size = len(segment.addresses)
+    first = usable.index(segment.addresses.start)
     first, size = rng.choice(((first, max(SMALLEST_RANGE, size // 2)), (first, 2 * size), (first ^ size, size)))
     first &= -size
     return replace(segment, addresses=usable[first : first + size] or segment.addresses)
@@ -56,7 +60,8 @@ def replace_pool(segment: Segment, usable: range, rng: random.Random) -> Segment
 
 def change_length(segment: Segment, usable: range, rng: random.Random) -> Segment:
     """Delegate halves or pairs of the present prefixes, from the same pool. Reservations get the new length too."""
-    old, count = as_prefix(segment.addresses.start), len(segment.addresses)
+    old = as_prefix(segment.addresses.start)
+    count = len(segment.addresses)
     length = old.length + (rng.choice((-1, 1)) if count > SMALLEST_RANGE and old.length > DELEGATED_LENGTH - 2 else 1)
     count = count * 2 if length > old.length else count // 2
     clients = {leasable(around(as_prefix(x).first, length).first, length): client for client, x in segment.reservations}
@@ -66,7 +71,8 @@ def change_length(segment: Segment, usable: range, rng: random.Random) -> Segmen
 
 def add_reservation(segment: Segment, usable: range, rng: random.Random) -> Segment:
     """Reserve an address for a client, or change its reservation. Another client may hold that address."""
-    client, address = rng.choice(segment.clients), rng.choice(rng.choice((segment.addresses, usable)))
+    client = rng.choice(segment.clients)
+    address = rng.choice(rng.choice((segment.addresses, usable)))
     if address == segment.static_address:
         return add_reservation(segment, usable, rng)
     others = tuple(each for each in segment.reservations if each[0] != client and each[1] != address)
@@ -85,7 +91,8 @@ def change_class(segment: Segment, usable: range, rng: random.Random) -> Segment
     """Give a class addresses of its own, inside the range or anywhere, or remove that class."""
     if segment.class_addresses:
         return replace(segment, class_addresses=range(0))
-    within, size = rng.choice((segment.addresses, usable)), max(2, len(segment.addresses) // 4)
+    within = rng.choice((segment.addresses, usable))
+    size = max(2, len(segment.addresses) // 4)
     start = rng.randint(0, len(within) - size)
     return replace(segment, class_addresses=within[start : start + size])
 
@@ -111,7 +118,8 @@ def renumber(link: list[Segment], rng: random.Random) -> list[Segment]:
     numbering = rng.choice([each for each in range(NUMBERINGS) if each != old.numbering])
     deprecated = old.numbering if old.is_followed and rng.random() < 0.5 else None
     steps = numbering - old.numbering
-    of_hosts, of_routers = leasable(steps << 64, 0), leasable(rng.choice((0, steps)) << SITE_BITS, 0)
+    of_hosts = leasable(steps << 64, 0)
+    of_routers = leasable(rng.choice((0, steps)) << SITE_BITS, 0)
     moved = [_moved(x, of_routers if x.has_prefixes else of_hosts) for x in link]
     return [replace(x, numbering=numbering, deprecated=deprecated) for x in moved]
 
@@ -136,7 +144,8 @@ def edited(
 ) -> tuple[Segment, ...]:
     """Apply one of these edits to a segment of a LAN. An IPv6 one gets its counterpart, or is renumbered."""
     segment = segments[rng.randrange(len(segments))]
-    link, usable = [x for x in segments if x.shares_subnet(segment)], segment.usable(servers)
+    link = [x for x in segments if x.shares_subnet(segment)]
+    usable = segment.usable(servers)
     if not segment.clients:
         return segments
     edit = rng.choice(edits)
@@ -186,7 +195,8 @@ def draw_mesh_edits(seed: int, fixed: Fixed) -> Setup:
         loss=rng.choice((0.0, 0.0, 0.05)), behaviour=behaviour, has_oddities=True, join_s=30.0, looks_for_leaks=False,
     )  # fmt: skip
     (segment,) = setup.segments
-    usable, at = segment.addresses, setup.settled_s + 60.0
+    usable = segment.addresses
+    at = setup.settled_s + 60.0
     edits: list[tuple[Segment, ...]] = []
     script: list[Fault] = []
     for _ in range(MESH_EDITS):

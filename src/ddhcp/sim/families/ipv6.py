@@ -56,10 +56,12 @@ def _with_range(segment: Segment, addresses: range, usable: range, rng: random.R
 
 def draw_dual_stack_mesh(seed: int, fixed: Fixed) -> Setup:
     """Generate an ordinary mesh in which a third of the clients ask for IPv6 addresses, and a third for prefixes."""
-    rng, setup = random.Random(f"{seed}/mesh-ipv6"), draw_setup(seed, fixed)
+    rng = random.Random(f"{seed}/mesh-ipv6")
+    setup = draw_setup(seed, fixed)
     setup = setup if "clients" in fixed else setup.replaced(clients=max(6, setup.clients))
     link = replace(setup.segments[0], has_subnet=True, is_in_mesh=True)
-    hosts, routers = setup.clients // 3, 2 * setup.clients // 3
+    hosts = setup.clients // 3
+    routers = 2 * setup.clients // 3
     tight = 1 << (routers - hosts + (setup.nodes << setup.block_bits)).bit_length()
     addresses = rng.choice((leasables(link.network6, 1 << 64), leasables(link.network6 + 0x100, tight)))
     prefixes = leasables(DELEGATED, rng.choice((tight, 1 << 16)), DELEGATED_LENGTH)

@@ -14,7 +14,8 @@ from .family import Fixed, chosen
 from .ipv6 import with_ipv6
 from .outages import Outage, Script
 
-HOUR_S, DAY_S = 3600, 86400
+HOUR_S = 3600
+DAY_S = 86400
 LEASES_S = (HOUR_S, HOUR_S, 2 * HOUR_S, 12 * HOUR_S, DAY_S, 7 * DAY_S)
 RANGE_SIZES = {10: 30, 16: 30, 25: 25, 50: 11, 100: 3, 250: 1}  # with weights: small ranges fail alike, and faster
 HEARTBEATS_PER_LEASE = 40  # heartbeats at the default interval would be nearly all events of a run

@@ -91,8 +91,10 @@ class Script:
 
     def clock_step(self) -> None:
         """Schedule a forward step of one server's wall clock, as by NTP, while another server is down."""
-        server, length_s = self._server(), self._length()
-        at, step_s = self.at + length_s * self._rng.random(), self._setup.lease_s * self._rng.choice((0.1, 1.5, 100))
+        server = self._server()
+        length_s = self._length()
+        at = self.at + length_s * self._rng.random()
+        step_s = self._setup.lease_s * self._rng.choice((0.1, 1.5, 100))
         self._faults.append(Fault("clock-step", at, at, ((server + 1) % self._setup.nodes,), step_s))
         self._outage("crash", server, length_s)
 
@@ -133,7 +135,8 @@ class Script:
 
     def server_link_failure(self) -> None:
         """Schedule a partition of the server link, during which clients still reach all servers."""
-        server, length_s = self._server(), self._length()
+        server = self._server()
+        length_s = self._length()
         kind = self._rng.choice(("link-down", "partition") if self._lan.has_sync_cable else ("partition", "one-way"))
         if kind == "link-down":
             self._drop_peer_carrier(server, self.at + length_s)
@@ -164,13 +167,15 @@ class Script:
 
     def death_during_cut(self) -> None:
         """Schedule a partition in which new clients get leases, and that ends as their server loses power."""
-        server, lead_s = self._server(), min(self._setup.lead_time_s, self._setup.lease_s)
+        server = self._server()
+        lead_s = min(self._setup.lead_time_s, self._setup.lease_s)
         self._outage(self._rng.choice(("partition", SPLIT)), server, lead_s * self._rng.choice((0.2, 0.9)))
         self._outage("crash", server, self._setup.lease_s * self._rng.choice((1.2, 3.5)))
 
     def restless_survivor(self) -> None:
         """Schedule a long power loss, during which another server restarts more often than the peer-down timer."""
-        server, length_s = self._server(), self._beyond_timer_s()
+        server = self._server()
+        length_s = self._beyond_timer_s()
         at = self.at
         while (at := at + self._calm_s + self._setup.lease_s * self._rng.uniform(1.0, 1.9)) < self.at + length_s - 60:
             self._add(self._rng.choice(("stop", "crash")), self._others(server)[0], at, 5.0)
@@ -195,7 +200,8 @@ class Script:
 
     def stale_server_boots_first(self) -> None:
         """Schedule a blackout after which a server that was declared down starts up to 100 s before the others."""
-        server, began_at = self._server(), self.at
+        server = self._server()
+        began_at = self.at
         self._add(PEER_DOWN, server, self.at + self._calm_s)
         self.at += 2 * self._calm_s + min(self._setup.lead_time_s, self._setup.lease_s)
         self._pass(self._setup.lease_s * self._rng.choice((0.2, 1.5)))
@@ -210,7 +216,8 @@ class Script:
     def new_macs(self) -> None:
         """Schedule new MACs for one server or all: while they run, or across a restart."""
         servers = self._rng.choice(((self._server(),), tuple(range(self._setup.nodes))))
-        kind, length_s = self._rng.choice((None, "stop", "crash")), self._length(BELOW_TIMER)
+        kind = self._rng.choice((None, "stop", "crash"))
+        length_s = self._length(BELOW_TIMER)
         for server in servers:
             if kind is not None:
                 self._add(kind, server, self.at, STOP_S + length_s)
@@ -219,7 +226,8 @@ class Script:
 
     def replacement_by_clone(self) -> None:
         """Schedule the death of a server, its replacement by a copy of another, and its retirement before or after."""
-        server, length_s = self._server(), 2 * self._calm_s + self._length(BELOW_TIMER)
+        server = self._server()
+        length_s = 2 * self._calm_s + self._length(BELOW_TIMER)
         back_at = self.at + length_s
         self._faults.append(
             Fault(CLONE, back_at - 1.0, back_at - 1.0, (server, self._rng.choice(self._others(server))))
@@ -237,7 +245,8 @@ class Script:
 
     def edit(self) -> None:
         """Schedule an edit of the configuration by reload or restart, on all servers at once or in turn."""
-        rng, nodes = self._rng, self._setup.nodes
+        rng = self._rng
+        nodes = self._setup.nodes
         pause_s = rng.choice((0.0, 2.0, 2 * self._calm_s, self._calm_s + self._length(BELOW_TIMER)))
         faults = roll_out(
             self._edited(OF_ANYTHING), rng.sample(range(nodes), nodes), self.at, pause_s, by_restart=rng.random() < 0.3
@@ -248,8 +257,10 @@ class Script:
 
     def missed_edit(self) -> None:
         """Schedule an edit while a server is off. It returns with the old configuration, and gets the new one later."""
-        server, length_s = self._server(), self._length(BELOW_TIMER)
-        version, at = self._edited(OF_ADDRESSES), self.at + length_s * self._rng.random()
+        server = self._server()
+        length_s = self._length(BELOW_TIMER)
+        version = self._edited(OF_ADDRESSES)
+        at = self.at + length_s * self._rng.random()
         self._faults.append(Fault(EDIT, at, at, self._others(server), version))
         self._outage("crash", server, length_s)
         self._pass(self._length(BELOW_TIMER))

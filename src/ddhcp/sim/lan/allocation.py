@@ -16,7 +16,9 @@ from .availability import Availability
 
 MAX_WAIT_S = 100.0  # five DISCOVERs
 FAIR_SHARE = 0.5  # of an even split of the free addresses, which a survivor must be able to allocate
-KEPT_SHARE, KEPT_AT_LEAST = 0.15, 8  # of the range, by a server that stops cleanly, since it may return alone
+# of the range, by a server that stops cleanly, since it may return alone
+KEPT_SHARE = 0.15
+KEPT_AT_LEAST = 8
 SLACK = 2  # addresses that may be tied up in offers or lost to rounding
 
 
@@ -36,7 +38,8 @@ class AllocationChecker:
         self._availability = availability
         self._configurations = configurations
         self._segment = segment
-        self._shortest_s, self._longest_s = min(leases_s), max(leases_s)
+        self._shortest_s = min(leases_s)
+        self._longest_s = max(leases_s)
         self._lead_s = min(setup.lead_time_s, setup.longest_lease_s)
         self._timer_s = 2 * setup.longest_lease_s + 100
         self._recovery_s = setup.longest_lease_s + self._lead_s + availability.sync_s
@@ -117,14 +120,16 @@ class AllocationChecker:
 
         The Reservations rule makes that exception.
         """
-        reserved, segments = self._segment.reserved_for(client.number), self._configurations.in_force(client.number)
+        reserved = self._segment.reserved_for(client.number)
+        segments = self._configurations.in_force(client.number)
         if reserved is None or self._parted_alike or self._availability.is_settled:
             return reserved
         return None if any(reserved in x.addresses or reserved in x.class_addresses for x in segments) else reserved
 
     def checkpoint(self) -> None:
         """Record the free addresses if no outage is under way. Call before connectivity changes."""
-        availability, now = self._availability, self._observer.engine.now
+        availability = self._availability
+        now = self._observer.engine.now
         self._note_declarations()
         if availability.is_complete:
             is_heard = now - self._configurations.edited_at >= availability.sync_s
@@ -136,7 +141,9 @@ class AllocationChecker:
             self._bound_since.clear()
 
     def _note_declarations(self) -> None:
-        availability, now, lan = self._availability, self._observer.engine.now, self._observer.setup.lan
+        availability = self._availability
+        now = self._observer.engine.now
+        lan = self._observer.setup.lan
         self._declared_at = max([self._declared_at, *availability.declared_down_at.values()])
         self._outage_since = math.inf if availability.is_complete else min(self._outage_since, availability.changed_at)
         timer_s = 2 * self._shortest_s + 100
@@ -145,7 +152,8 @@ class AllocationChecker:
 
     def waiting(self, client: Client, servers: list[int]) -> None:
         """Check a simulated client that still has no address and can reach these servers."""
-        availability, now = self._availability, self._observer.engine.now
+        availability = self._availability
+        now = self._observer.engine.now
         if (
             client.waiting_since is None
             or now - max(client.waiting_since, self._lost_at.get(client.number, 0.0)) < MAX_WAIT_S
@@ -174,7 +182,8 @@ class AllocationChecker:
 
     def _usable(self, client: Client, ready: list[int]) -> float:
         """Return how many addresses the ``ready`` servers must be able to allocate now."""
-        availability, now = self._availability, self._observer.engine.now
+        availability = self._availability
+        now = self._observer.engine.now
         self.checkpoint()
         free = self._free(self._complete_at)
         missing = [host.number for host in availability.hosts if host.number not in ready]
@@ -197,7 +206,8 @@ class AllocationChecker:
 
     def _usable_after_stops(self, ready: list[int]) -> float:
         """Return how many addresses must be usable if all missing servers were stopped cleanly, and still count so."""
-        availability, now = self._availability, self._observer.engine.now
+        availability = self._availability
+        now = self._observer.engine.now
         missing = {host.number for host in availability.hosts}.difference(ready)
         is_clean = availability.stopped == missing and availability.failed_until < self._complete_at
         if not missing or not is_clean or self._is_recovering() or not availability.are_connected(ready):
@@ -214,7 +224,8 @@ class AllocationChecker:
 
     def _down_at(self, number: int) -> float:
         """Return when the others must have declared a missing server down; infinity if they need not."""
-        availability, lan = self._availability, self._observer.setup.lan
+        availability = self._availability
+        lan = self._observer.setup.lan
         by_operator = availability.declared_down_at.get(number, math.inf)
         if lan is None or not lan.has_peer_down_timer or lan.is_routed or not availability.is_all_current:
             return by_operator
@@ -245,7 +256,8 @@ class AllocationChecker:
 
     def _over_at(self, address: int) -> float:
         """Return when a lease is over. After a failure, a server knows only a bound on its last renewal."""
-        ends_at, availability = self._ends_at[address], self._availability
+        ends_at = self._ends_at[address]
+        availability = self._availability
         is_exact = availability.failed_until + availability.sync_s < ends_at - self._longest_s
         margin_s = 0.02 * self._longest_s + availability.sync_s
         free_at = ends_at + (margin_s if is_exact else self._longest_s)

@@ -64,7 +64,9 @@ class ContinuityChecker:
 
     def _must_be_believed(self, client: Client, servers: list[int]) -> bool:
         """Return whether a rebinding client must keep its address even if none of these servers has a record of it."""
-        availability, setup, grant = self._availability, self._observer.setup, self._grants.get(client.number)
+        availability = self._availability
+        setup = self._observer.setup
+        grant = self._grants.get(client.number)
         if client.state is not ClientState.REBINDING or grant is None or grant.chaddr != client.chaddr:
             return False
         lost_at = max([availability.upgraded_at, *availability.disk_lost_at.values()])
@@ -131,7 +133,9 @@ class ContinuityChecker:
 
     def _is_edited_away(self, client: Client, sender: int) -> bool:
         """Return whether an edit justifies a NAK. It does not while the partner that alone granted it allows it."""
-        grant, configurations, availability = self._grants[client.number], self._configurations, self._availability
+        grant = self._grants[client.number]
+        configurations = self._configurations
+        availability = self._availability
         last_at = grant.known_since.get(grant.granter, -math.inf)
         if self._granted_at.get((sender, grant.chaddr), -math.inf) > last_at - SAME_REQUEST_S:
             return configurations.may_be_moved(client.number, grant.address)
@@ -181,7 +185,8 @@ class ContinuityChecker:
 
     def check_releases(self) -> None:
         """Check that no server lists a released lease once all have synchronised. Call before connectivity changes."""
-        availability, now = self._availability, self._observer.engine.now
+        availability = self._availability
+        now = self._observer.engine.now
         for address, (chaddr, server, at) in list(self._released.items()):
             if now < at + STARTUP_S and availability.working_since.get(server, math.inf) > at:
                 del self._released[address]  # the server may have failed before its commit

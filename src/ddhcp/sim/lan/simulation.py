@@ -134,7 +134,8 @@ class LanSimulation(Site):
             self._note_loss(client)
 
     def transmit(self, client: Client, message: Message, destination: int) -> None:
-        segment, servers = self._segments[client.number], self._reachable(client)
+        segment = self._segments[client.number]
+        servers = self._reachable(client)
         self._asked_at[client.number] = self.now
         if destination != c.BROADCAST_ADDRESS:
             servers = [number for number in servers if segment.server_address(number) == destination]

@@ -79,7 +79,8 @@ class Site(World):
         return bool(self._lan.loss) and self._link_rng.random() < self._lan.loss
 
     def _carry(self, client: Client, message: Message, destination: int, servers: list[int]) -> None:
-        segment, source = self._segments[client.number], message.ciaddr
+        segment = self._segments[client.number]
+        source = message.ciaddr
         if destination == c.BROADCAST_ADDRESS and segment.is_relayed:
             source = message.giaddr = segment.router
             message.hops = 1

@@ -34,7 +34,9 @@ def _outcomes(options: argparse.Namespace, layout: Layout) -> Iterable[Outcome]:
 
 def main() -> int:
     """Run the command; returns 1 if a promise was broken, and 2 for an event that cannot happen."""
-    options, progress, status = build_parser().parse_args(), output.Progress(is_quiet=False), 0
+    options = build_parser().parse_args()
+    progress = output.Progress(is_quiet=False)
+    status = 0
     for name in options.layout or LAYOUTS:
         layout = LAYOUTS[name]._replace(servers=options.servers, without=tuple(options.without))
         played = failed = excused = 0
@@ -42,7 +44,8 @@ def main() -> int:
             for outcome in _outcomes(options, layout):
                 played, excused = played + 1, excused + bool(outcome.excused)
                 if outcome.violations:
-                    failed, status = failed + 1, 1
+                    failed = failed + 1
+                    status = 1
                     progress.clear()
                     print(f"{name}: {' '.join(outcome.events)}: {outcome.violations[0]}", flush=True)
                 progress.update(f"{name}: {played} sequences, {failed} failed")

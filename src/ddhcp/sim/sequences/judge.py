@@ -72,10 +72,13 @@ class Judge:
 
     def acknowledged(self, address: int, chaddr: bytes, until: float, server: int, witnesses: set[int]) -> None:
         """Record an ACK, and check that no other client holds the address."""
-        held, now, stored_until = self.leases.get(address), self._observer.engine.now, {server: until}
+        held = self.leases.get(address)
+        now = self._observer.engine.now
+        stored_until = {server: until}
         if held is not None and held.until > now:
             if held.chaddr == chaddr:
-                stored_until, witnesses = held.stored_until | stored_until, held.witnesses | witnesses
+                stored_until = held.stored_until | stored_until
+                witnesses = held.witnesses | witnesses
             elif not held.witnesses:  # to the servers, the address looks like one that was never leased
                 self.excused += 1
             else:
@@ -93,7 +96,8 @@ class Judge:
         self._warned_until.clear()
         for lease in self.leases.values():
             if lease.stored_until and self._observer.engine.now > lease.granted_at + REPLICATED_S:
-                lease.stored_until, lease.witnesses = dict.fromkeys(servers, lease.until), set(servers)
+                lease.stored_until = dict.fromkeys(servers, lease.until)
+                lease.witnesses = set(servers)
 
     def disk_lost(self, server: int, *, has_evidence: bool) -> None:
         """Record that a server no longer stores what it has acknowledged."""
@@ -108,7 +112,8 @@ class Judge:
 
     def unanswered(self, address: int, chaddr: bytes, servers: Iterable[int]) -> None:
         """Check a client whose request for its running lease has reached these servers in vain."""
-        lease, now = self.leases.get(address), self._observer.engine.now
+        lease = self.leases.get(address)
+        now = self._observer.engine.now
         if lease is None or lease.chaddr != chaddr:
             return
         if storing := [server for server in servers if lease.stored_until.get(server, now) > now]:

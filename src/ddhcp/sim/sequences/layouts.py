@@ -19,12 +19,18 @@ RANGES = (range(PREFIX + 64, PREFIX + 104), range(PREFIX + 88, PREFIX + 128))  #
 WAVE = 4  # visitors on each side at a time
 
 # The clients of the first network, by number. Each further network has one that is awake, a sleeper, and visitors.
-AWAKE, ROAMER, SLEEPER = range(3), 2, 3
+AWAKE = range(3)
+ROAMER = 2
+SLEEPER = 3
 RESERVED_LATER = range(4, 8)
 VISITORS = range(8, 8 + 2 * WAVE)
-PRINTER, FILE_SERVER = VISITORS.stop, VISITORS.stop + 1  # reserved from the beginning, in a lived-in network
+# reserved from the beginning, in a lived-in network
+PRINTER = VISITORS.stop
+FILE_SERVER = VISITORS.stop + 1
 
-ONE_LINK, CABLE, ROUTED = ("one-link", "cable", "routed")
+ONE_LINK = "one-link"
+CABLE = "cable"
+ROUTED = "routed"
 
 
 class Layout(NamedTuple):

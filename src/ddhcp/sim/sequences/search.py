@@ -48,7 +48,9 @@ def play_one(layout: Layout, events: Sequence[str], trace: Sink | None = None) -
 
 def play_sample(layout: Layout, length: int, seed: int) -> Outcome:
     """Play a sequence that is drawn at random."""
-    stage, rng, events = _begin(layout), random.Random(f"{seed}/{layout}"), []
+    stage = _begin(layout)
+    rng = random.Random(f"{seed}/{layout}")
+    events = []
     for _ in range(length):
         events.append(rng.choice(list(possible(stage))))
         play(stage, events[-1])

@@ -26,7 +26,8 @@ from .layouts import CABLE, LEAD_S, ONE_LINK, ROUTED, WAVE, Layout
 
 NOTICED_S = 25.0  # a failure, after a heartbeat and the retransmissions
 ANSWERED_S = 3.0  # a client, after a claim and a probe
-LAN, SERVER_LINK = "lan", "sync"
+LAN = "lan"
+SERVER_LINK = "sync"
 _CLIENT_IDS = (0, 1, 255)  # the types of option 61 that the devices of a lived-in network send in turn
 
 
@@ -168,7 +169,8 @@ class Stage(Site):
             self.foreign_disks.clear()
 
     def transmit(self, client: Client, message: Message, destination: int) -> None:
-        segment, servers = self._segments[client.number], self._reachable(client)
+        segment = self._segments[client.number]
+        servers = self._reachable(client)
         if destination != c.BROADCAST_ADDRESS:
             servers = [number for number in servers if segment.server_address(number) == destination]
         self.observer.client_sent(client.number, servers, message)

@@ -105,7 +105,8 @@ class Admission(Component):
 
     def _note_arrival(self, request: Message, link: ClientLink, now: float) -> None:
         self._context.absence.broadcast_heard_at = now
-        arrivals, plan = self._decisions.arrivals, self._leases.plan
+        arrivals = self._decisions.arrivals
+        plan = self._leases.plan
         if not request.giaddr:
             arrivals.on_link(link.name).note(now)
         elif request.message_type in (c.DISCOVER, c.INFORM):  # some relays send a REQUEST to its server alone

@@ -56,7 +56,8 @@ class _Misses:
 
     def forget_before(self, instant: float) -> None:
         if instant > self.since:
-            self.count, self.since = 0, instant
+            self.count = 0
+            self.since = instant
 
 
 @dataclass(slots=True)
@@ -211,7 +212,8 @@ class LoadBalancer(Component):
 
     def _preferred(self, servers: list[Peer], device: bytes, now: float) -> list[Peer]:
         """Return the running servers that outrank this node for a client by rendezvous hashing, highest first."""
-        own, heartbeat_s = _rank(self._context.node_id, device), self._context.config.heartbeat_s
+        own = _rank(self._context.node_id, device)
+        heartbeat_s = self._context.config.heartbeat_s
         # Behind a broken sync cable a partner keeps its clients: only it knows the leases that it grants meanwhile.
         higher = [
             peer

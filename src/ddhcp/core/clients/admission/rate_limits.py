@@ -25,7 +25,8 @@ class RateLimits(Component):
     def configure(self) -> None:
         """Apply the configured DISCOVER and INFORM rate limits."""
         limits = self._context.config.policy.limits
-        per_s, burst = limits.discover_per_s, limits.discover_burst
+        per_s = limits.discover_per_s
+        burst = limits.discover_burst
         self._request_rate = RateLimiter(per_s, burst, limits.total_discover_per_s, limits.total_discover_burst)
         self._inform_rate = RateLimiter(per_s, burst, INFORMS_PER_S, INFORM_BURST)
 

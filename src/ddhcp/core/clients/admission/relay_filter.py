@@ -54,7 +54,8 @@ class RelayFilter(Component):
 
     def is_neighbour(self, giaddr: Address, name: str) -> bool:
         """Return whether a relay's address is that of a host in the subnet of the link ``name``."""
-        link, network = self._policies.links.get(name), self._leases.plan.network_at(giaddr)
+        link = self._policies.links.get(name)
+        network = self._leases.plan.network_at(giaddr)
         if link is None or not is_on_link(giaddr, link) or not is_unicast_on(giaddr, link):
             return False
         is_network_address = any(giaddr == own >> (32 - length) << (32 - length) for own, length in link.addresses)

@@ -85,7 +85,8 @@ class ReservedOffers(Component):
         index = self._context.pool.index_of(address)
         if not self._authority.state(index, now).is_serving or self._authority.node_for(address, now) == SELF:
             return False
-        replicas, owner = self._replica_sets.at(address), self._authority.owner_address(index)
+        replicas = self._replica_sets.at(address)
+        owner = self._authority.owner_address(index)
         # A member's first claim may overtake the news that it has founded the set.
         is_founding = not replicas.epoch and any(x.address == owner and not x.is_unreachable for x in replicas.peers)
         return replicas.syncing_since is not None or is_founding

@@ -63,7 +63,8 @@ class WaitQueue(Component):
         is_new = not self._rate_limits.is_known(exchange.chaddr, scope)
         kind = _RESERVED if exchange.policy.reserved is not None else _NEW if is_new else _KNOWN
         clients = self._queues.setdefault((scope, kind), {})
-        since, is_first = now, exchange.key not in clients
+        since = now
+        is_first = exchange.key not in clients
         if not is_first:
             since = clients.pop(exchange.key).since
         elif is_new and self._demand.total >= MAX_WAITING:
@@ -78,7 +79,8 @@ class WaitQueue(Component):
         self._decisions.note(exchange.chaddr, now, "DISCOVER", "waiting", reason)
         self._decisions.note_scope(exchange.chaddr, self._leases.plan.address_in(scope))
         self._decisions.note_name(exchange.chaddr, exchange.name())
-        self._borrow_at, self._borrow_every_s = now, BORROW_EVERY_S
+        self._borrow_at = now
+        self._borrow_every_s = BORROW_EVERY_S
         return True
 
     def update(self, exchange: Exchange) -> None:
@@ -106,7 +108,8 @@ class WaitQueue(Component):
     def served_elsewhere(self, exchange: Exchange, now: float) -> None:
         """Dequeue a client that got an address from a peer, and borrow one for the next waiting client at once."""
         self.remove(exchange)
-        self._borrow_at, self._borrow_every_s = now, BORROW_EVERY_S
+        self._borrow_at = now
+        self._borrow_every_s = BORROW_EVERY_S
 
     def serve(self, offer: Callable[[Exchange, float], bool], now: float) -> None:
         """Call ``offer`` for the waiting clients in order. It returns whether it found an address."""

@@ -33,7 +33,8 @@ class WishedBlocks(Component):
 
     def await_claim(self, exchange: Exchange, address: Address, now: float) -> bool:
         """Claim the block of a dynamic address if it is free. Returns whether the message waits for that."""
-        leases, index = self._leases, self._context.pool.index_of(address)
+        leases = self._leases
+        index = self._context.pool.index_of(address)
         # In a mesh, each client that comes back with an old address would tie up a block at some node.
         is_lan = len(self._peers) == len(self._peers.partners)
         if not is_lan or not self._context.link_up or leases.plan.scope_at(address) != exchange.scope:

@@ -104,7 +104,8 @@ def _other_keys(request: Message, relay: Mapping[int, bytes] | None) -> list[byt
     client_id = request.client_id or bytes((request.htype,)) + request.hardware_address
     keys = [CLIENT_ID + client_id, DUID + (request.duid or b"")]
     if relay:
-        circuit_id, remote_id = relay.get(c.RELAY_CIRCUIT_ID, b""), relay.get(c.RELAY_REMOTE_ID, b"")
+        circuit_id = relay.get(c.RELAY_CIRCUIT_ID, b"")
+        remote_id = relay.get(c.RELAY_REMOTE_ID, b"")
         keys += [PORT + port_key(circuit_id, remote_id), PORT + port_key(circuit_id, b"")]
         keys.append(PORT + port_key(b"", remote_id))
     return [*keys, NAME + request.name.lower()]

@@ -84,7 +84,8 @@ class ArpProbes(Component):
 
     def can_probe_client(self, exchange: Exchange) -> bool:
         """Return whether ARP probes reach a client's link. They do also if a relay agent is on the server's own."""
-        giaddr, policy = exchange.relay, exchange.policy
+        giaddr = exchange.relay
+        policy = exchange.policy
         return (not giaddr or giaddr in policy.network) and self.can_probe_scope(policy.scope)
 
     def can_probe_offer(self, exchange: Exchange, address: Address) -> bool:

@@ -73,7 +73,9 @@ class EarlyProbes(Component):
                         yield address
 
     def _check(self, scope: ScopeNumber, now: float) -> None:
-        waiting, claiming, pool = self._demand.in_scope(scope), self._table.claiming, self._context.pool
+        waiting = self._demand.in_scope(scope)
+        claiming = self._table.claiming
+        pool = self._context.pool
         probed = self._probed[scope] = OrderedDict(
             (x, None) for x in self._probed.get(scope, ()) if pool.index_of(x) in claiming or self._leases.is_free(x)
         )

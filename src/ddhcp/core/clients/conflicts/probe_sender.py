@@ -42,7 +42,8 @@ class ProbeSender(Component):
             # A second may begin at the end of one batch and end at the beginning of another.
             self._gap_s = 1 / (per_s // self._batch - 1)
         else:
-            self._batch, self._gap_s = BATCH, BATCH_GAP_S
+            self._batch = BATCH
+            self._gap_s = BATCH_GAP_S
         self._left = min(self._left, self._batch)
 
     def room(self, now: float) -> int:
@@ -84,7 +85,8 @@ class ProbeSender(Component):
         if not self._queue:
             return None
         if now >= self._batch_ends_at:
-            self._batch_ends_at, self._left = now + self._gap_s, self._batch
+            self._batch_ends_at = now + self._gap_s
+            self._left = self._batch
         if not self._left:
             return None
         self._left -= 1

@@ -71,7 +71,8 @@ class ProbedAddresses(Component):
         self.early.configure()
         self._stocks.clear()
         self._short.clear()
-        self._next_batch, self._expiries = Timers(), Timers()
+        self._next_batch = Timers()
+        self._expiries = Timers()
         self._is_enabled = self._context.config.policy.conflicts.probe is Probe.ALWAYS
         self._min_stock = min(MAX_BURST, max(MIN_STOCK, self._context.config.spare_leases))
 

@@ -116,5 +116,6 @@ class ProxyArpDetector(Component):
         for mac, device in list(self._tested.items()):
             if device.until <= now:
                 del self._tested[mac]
-                device.samples, device.until = set(), math.inf
+                device.samples = set()
+                device.until = math.inf
                 device.suspicious_at = 2 * len(device.answered)

@@ -88,7 +88,8 @@ class IaExchange(Exchange):
         return self if self._owner.transactions.is_current(self._transaction) else None
 
     def log_fields(self, address: Address) -> dict[str, object]:
-        transaction, association = self._transaction, self._association
+        transaction = self._transaction
+        association = self._association
         text = self._owner.text_of(association, address) if address else "-"
         return client_fields6(text, transaction.duid, association.ia.iaid, transaction.mac)
 
@@ -270,7 +271,8 @@ class Associations(Component):
         if pool is None or self._is_over_limit(transaction, association, now):
             self._refuse(transaction, association, unavailable(association), now)
             return
-        association.pool, association.attempts = pool, max(1, association.attempts)
+        association.pool = pool
+        association.attempts = max(1, association.attempts)
         exchange = self._exchange(transaction, association, "DISCOVER", pool, reserved)
         exchange.requested = hint or None
         if not self._context.stopping and self._admission.check_rate(exchange, "discover-rate", now):
@@ -315,7 +317,8 @@ class Associations(Component):
             other = self._leases.other_binding(slot, association.identity)
             association.former = other.address if other is not None and other.state is LEASED else NO_ADDRESS
         if is_selecting:
-            exchange.is_selecting, exchange.requested = True, slot
+            exchange.is_selecting = True
+            exchange.requested = slot
         else:
             exchange.in_use = slot
         self._requests.handle(exchange, now)
@@ -393,7 +396,8 @@ class Associations(Component):
         self, transaction: Transaction, association: Association, slot: Address, lease_s: int, now: float
     ) -> None:
         """Advertise what was offered to an IA, or request it if the message commits."""
-        was_waiting, association.is_waiting = association.is_waiting, False
+        was_waiting = association.is_waiting
+        association.is_waiting = False
         if transaction.commits:
             step = partial(self._request, transaction, association, slot, is_selecting=True)
             self._context.internal_events.append(Continuation(step))
@@ -401,7 +405,8 @@ class Associations(Component):
         if was_waiting and self._is_over_limit(transaction, association, now):
             self._refuse(transaction, association, unavailable(association), now)
             return
-        association.slot, association.lease_s = slot, lease_s
+        association.slot = slot
+        association.lease_s = lease_s
         self.holders.count(transaction, association, slot)
         self.transactions.finish(transaction, association, now)
 
@@ -409,7 +414,9 @@ class Associations(Component):
         self, transaction: Transaction, association: Association, slot: Address, lease_s: int, now: float
     ) -> None:
         """Put what was granted into the Reply. Anything else that a renewing IA names is withdrawn."""
-        association.slot, association.lease_s, association.is_granted = slot, lease_s, True
+        association.slot = slot
+        association.lease_s = lease_s
+        association.is_granted = True
         if transaction.request.kind in (c.RENEW, c.REBIND):
             address, length = self._slots.leased_at(slot)
             others = [x for x in _named(association.ia) if x.address != address or x.length != length]
@@ -452,7 +459,8 @@ class Associations(Component):
 
     def give_back(self, transaction: Transaction, association: Association, lease: IaLease, now: float) -> bool:
         """Release or decline an address or prefix. Returns False if it is known not to be bound to the IA."""
-        slot, pool = slot_of(lease.address, lease.length), self._context.pool
+        slot = slot_of(lease.address, lease.length)
+        pool = self._context.pool
         if slot not in pool:
             return False
         index = pool.index_of(slot)

@@ -160,13 +160,15 @@ class Policies6(Component):
     def _make(
         self, link: ClientLink6, subnets: tuple[int, ...], hosts: tuple[Reservation, ...], memberships: int
     ) -> Client:
-        here, host = [self._policy.subnets6[x] for x in subnets], hosts[0] if hosts else None
+        here = [self._policy.subnets6[x] for x in subnets]
+        host = hosts[0] if hosts else None
         classes = tuple(
             each
             for each in self._classes.named(memberships)
             if not (each.subnets or each.subnets6) or any(_is_among(subnet, each.subnets6) for subnet in here)
         )
-        client, slots = Client(link, subnets, host, denial(host, classes)), self._policy.slots
+        client = Client(link, subnets, host, denial(host, classes))
+        slots = self._policy.slots
         if slots is None or not subnets:
             client.terms[NO_SUBNET] = self.terms(link, _ANY_SUBNET, classes, host)
             return client
@@ -228,7 +230,8 @@ class Policies6(Component):
         """Return the policy of one of a client's IAs. ``reserved``: the slot that is reserved for this IA."""
         policy = client.policies.get((pool, reserved))
         if policy is None:
-            terms, slots = self.terms_of(client, pool), self._policy.slots
+            terms = self.terms_of(client, pool)
+            slots = self._policy.slots
             host = slots.reserved[reserved] if slots is not None and reserved is not None else None
             policy = client.policies[pool, reserved] = ClientPolicy(
                 link=ClientLink(client.link.name, NO_ADDRESS, 0, client.link.mac),
@@ -271,7 +274,8 @@ def _reserved_slots(host: Reservation, subnets: tuple[int, ...], slots: SlotPlan
         subnet = slots.subnets[number]
         here = host.in_prefix(subnet.network) if host.has_suffix and subnet.is_followed else host
         if here.address6 is not None and here.address6 in subnet.network:
-            is_at_home, slot = True, slots.slot_of(here.address6, BITS)
+            is_at_home = True
+            slot = slots.slot_of(here.address6, BITS)
             if slot is not None and slots.reserved.get(slot) == here:
                 found[_group_of(slots, number)] = slot
     if host.prefix6 is not None and (slot := slots.slot_of(host.prefix6.first, host.prefix6.length)) is not None:

@@ -45,7 +45,8 @@ class FormerPrefixes(Component):
             self._scan(now)
 
     def _scan(self, now: float) -> None:
-        self._scanned_at, self._version = now, self._leases.strays_version
+        self._scanned_at = now
+        self._version = self._leases.strays_version
         slots = self._leases.plan.slots
         if slots is None or all(run.length == BITS for run in slots.runs):
             self._address_space.withhold(set())
@@ -56,7 +57,8 @@ class FormerPrefixes(Component):
             self._address_space.withhold(_overlapped(slots, former))
 
     def _former_prefixes(self, slots: SlotPlan) -> AddressSet:
-        pool, found = self._context.pool, []
+        pool = self._context.pool
+        found = []
         for index in (*self._leases.own_indices, *self._leases.replica_indices):
             first = pool.first_address(index)
             run = slots.run_at(first)

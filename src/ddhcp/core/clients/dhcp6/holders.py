@@ -67,7 +67,8 @@ class Holders(Component):
 
     def has_too_many(self, transaction: Transaction, association: Association) -> bool:
         """Return whether the DUID or the machine has its limit of other IAs of this type."""
-        identity, per_mac = association.identity, self._context.config.policy.limits.identities_per_mac
+        identity = association.identity
+        per_mac = self._context.config.policy.limits.identities_per_mac
         if self._is_full(self._of_duids, transaction.duid, identity, MAX_IAS_PER_CLIENT):
             return True
         return per_mac > 0 and self._is_full(self._of_devices, transaction.sender.device, identity, per_mac)

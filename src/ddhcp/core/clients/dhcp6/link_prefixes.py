@@ -37,7 +37,8 @@ class LinkPrefixes(Component):
     def update(self, link: ClientLink6, now: float) -> bool:
         """Note the addresses of a link. Returns whether a prefix has come into use or gone out of it."""
         known = self._links.setdefault(link.name, _OfLink())
-        known.ends, before = _ends_of(link), known.in_use
+        known.ends = _ends_of(link)
+        before = known.in_use
         preferred = [prefix for prefix, ends in known.ends.items() if ends[0] > now]
         chosen = sorted(preferred, key=lambda each: each not in before)[:MAX_IN_USE]
         known.in_use = sorted(chosen, key=lambda each: (not is_unique_local(each.first), each.first))
@@ -46,7 +47,8 @@ class LinkPrefixes(Component):
         known.newest_first = arrived + [each for each in known.newest_first if each in chosen]
         former = dict.fromkeys([*known.retired, *before, *(each for each in known.ends if each not in preferred)])
         retired = [each for each in former if each not in known.in_use][-MAX_RETIRED:]
-        has_changed, known.retired = known.in_use != before or retired != known.retired, retired
+        has_changed = known.in_use != before or retired != known.retired
+        known.retired = retired
         if known.in_use != before and self._context.config.policy.follower(link.name) is not None:
             texts = [",".join(map(str, each)) or "none" for each in (known.in_use, before)]
             self._context.log(logging.INFO, "dhcp6-prefixes-changed", link=link.name, now=texts[0], before=texts[1])
@@ -58,7 +60,8 @@ class LinkPrefixes(Component):
         derived: dict[Prefix, Subnet6] = {}
         for is_retired in (False, True) if policy.followed6 else ():
             for name in sorted(self._links):
-                follower, known = policy.follower(name), self._links[name]
+                follower = policy.follower(name)
+                known = self._links[name]
                 prefixes = [x for x in (known.retired if is_retired else known.in_use) if x not in derived]
                 free = [x for x in prefixes if not any(x.overlaps(each.network) for each in written)]
                 for prefix in free if follower is not None else ():

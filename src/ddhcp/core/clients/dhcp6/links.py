@@ -100,7 +100,8 @@ class Links6(Component):
 
     def alternatives(self) -> list[list[ScopeNumber]]:
         """Return, for each link and each group of its pools, the scopes of which an IA gets one lease."""
-        slots, first = self.slots, self._leases.plan.ipv4_scopes
+        slots = self.slots
+        first = self._leases.plan.ipv4_scopes
         if slots is None:
             return []
         links = [set(each) for each in self._on_links.values()]
@@ -157,7 +158,8 @@ class Links6(Component):
 
     def select(self, request: Message, link: str, source: int) -> tuple[int, ...]:
         """Return the subnets of a client's link; none if they are not served, or not for this relay."""
-        slots, address = self.slots, request.link_address
+        slots = self.slots
+        address = request.link_address
         if not address:  # the relay, if any, is a bridge on the link (RFC 6221)
             return self.subnets_on(link)
         if slots is None:
@@ -169,7 +171,8 @@ class Links6(Component):
         innermost = next(each.link_address for each in reversed(request.relays) if each.link_address)
         if innermost != address and (listed := self._behind(innermost)):
             return tuple(sorted(listed))
-        found, containing = self._behind(address), slots.subnet_at(address)
+        found = self._behind(address)
+        containing = slots.subnet_at(address)
         if containing is None:
             return tuple(sorted(found or self._behind(source)))
         if self._admits(containing, address, source):
@@ -193,7 +196,8 @@ class Links6(Component):
 
         Any host can forge one. A listed relay whose source address passes is believed about the links behind it.
         """
-        address, slots = request.link_address, self.slots
+        address = request.link_address
+        slots = self.slots
         if not address or event.link in self._context.config.policy.relay_interfaces:
             return False
         if event.source in event.astray:

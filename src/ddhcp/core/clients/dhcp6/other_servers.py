@@ -63,7 +63,8 @@ class OtherServers(Component):
         self._context.internal_events.append(chosen)
 
     def _may_be_from_peer(self, lease: IaLease, now: float) -> bool:
-        slot, pool = slot_of(lease.address, lease.length), self._context.pool
+        slot = slot_of(lease.address, lease.length)
+        pool = self._context.pool
         if self._leases.plan.scope_at(slot) is None:
             return any(peer.serves(slot) for peer in self._peers.partners.values())
         if self._narrow.is_left_to_them(pool.index_of(slot), now):

@@ -85,7 +85,8 @@ class PoolChoice(Component):
         self, transaction: Transaction, association: Association, hint: Address, reserved: Address | None
     ) -> int | None:
         """Return the pool from which to offer an IA an address or prefix; None if none serves it."""
-        slots, pools = self._slots, transaction.client.pools[association.group]
+        slots = self._slots
+        pools = transaction.client.pools[association.group]
         if reserved is not None:
             return slots.pool_at(reserved)
         if association.ia.kind == c.OPT_IA_PD and self._peers.partners:

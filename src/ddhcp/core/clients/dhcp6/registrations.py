@@ -61,7 +61,8 @@ class Registrations(Component):
 
     def _is_on_link(self, transaction: Transaction, address: int) -> bool:
         """Return whether an address is in a subnet of its link, or in a prefix of a router, server or relay there."""
-        client, subnets = transaction.client, self._context.config.policy.subnets6
+        client = transaction.client
+        subnets = self._context.config.policy.subnets6
         if transaction.event.is_advertised or any(address in subnets[number].network for number in client.subnets):
             return True
         own = [around(each, ANY_LINK.length) for each, _ in client.link.addresses]
@@ -71,7 +72,8 @@ class Registrations(Component):
         return any(address in prefix for prefix in own)
 
     def _is_delegated(self, transaction: Transaction, address: int) -> bool:
-        client, slots = transaction.client, self._leases.plan.slots
+        client = transaction.client
+        slots = self._leases.plan.slots
         lengths = {slots.pools[pool].length for pool in client.pools[c.OPT_IA_PD]} if slots is not None else set()
         held = [slot_of(around(address, length).first, length) for length in lengths]
         for slot in (*held, *client.reserved.values()):
@@ -84,8 +86,10 @@ class Registrations(Component):
 
     def register(self, transaction: Transaction, now: float) -> None:
         """Record, refresh or end the registration in a message."""
-        wanted, fqdn = transaction.request.registered, transaction.request.fqdn
-        slot, identity = slot_of(wanted.address, BITS), ia_identity(c.OPT_IA_ADDRESS, 0, transaction.duid)
+        wanted = transaction.request.registered
+        fqdn = transaction.request.fqdn
+        slot = slot_of(wanted.address, BITS)
+        identity = ia_identity(c.OPT_IA_ADDRESS, 0, transaction.duid)
         before = self.by_slot.get(slot)
         is_its_own = before is not None and before.identity == identity
         if not wanted.valid_s:
@@ -100,7 +104,8 @@ class Registrations(Component):
         if fqdn is not None and fqdn.labels:
             row.hostname, row.fqdn_flags = fqdn.labels[0], fqdn.effective_flags
         elif before is not None and is_its_own:
-            row.hostname, row.fqdn_flags = before.hostname, before.fqdn_flags
+            row.hostname = before.hostname
+            row.fqdn_flags = before.fqdn_flags
         self._add(row, transaction.sender.device, now)
         link = transaction.event.link
         self._context.log(logging.INFO, "dhcp6-address-registered", **self._note(row), seconds=valid_s, link=link)
@@ -113,7 +118,9 @@ class Registrations(Component):
     def _add(self, row: StoredLease, device: bytes, now: float) -> None:
         self._remove(row.address)
         slots = self._of_device.setdefault(device, {})
-        self.by_slot[row.address], self._devices[row.address], slots[row.address] = row, device, None
+        self.by_slot[row.address] = row
+        self._devices[row.address] = device
+        slots[row.address] = None
         self._ends.set(row.address, row.expires_at)
         self._address_space.set_registered(row.address, True)
         self._in_order = None
@@ -156,7 +163,8 @@ class Registrations(Component):
 
     def take_changes(self) -> list[StoredLease]:
         """Return the registrations that began, were refreshed or ended since the last call, in that order."""
-        changes, self._changes = self._changes, []
+        changes = self._changes
+        self._changes = []
         return changes
 
     def from_slot(self, first: int, limit: int) -> list[StoredLease]:

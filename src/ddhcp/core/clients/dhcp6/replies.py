@@ -33,7 +33,8 @@ class Replies6(Component):
         super().__init__(state)
         self._policies = policies
         self._prefixes = prefixes
-        self._duid, self._duid_of = b"", NO_PEER
+        self._duid = b""
+        self._duid_of = NO_PEER
         self._retries = Retries()
 
     @property
@@ -46,7 +47,8 @@ class Replies6(Component):
 
     def bindings(self, transaction: Transaction, now: float) -> None:
         """Answer a Solicit, Request, Renew or Rebind with the IAs that have been decided."""
-        request, client = transaction.request, transaction.client
+        request = transaction.request
+        client = transaction.client
         bound = [each for each in transaction.associations if each.slot]
         ias, given = self._ias(transaction, bool(bound), now)
         terms = self._policies.terms_of(client, bound[0].pool if bound else 0)
@@ -82,7 +84,8 @@ class Replies6(Component):
                 leases.append(self._lease(each, terms, now))
                 given.append((each, leases[0]))
                 timers = _timers_s(terms, leases[0])
-                t1_s, t2_s = min(t1_s, timers[0]), min(t2_s, timers[1])
+                t1_s = min(t1_s, timers[0])
+                t2_s = min(t2_s, timers[1])
             if each.withdrawn:
                 leases += each.withdrawn
             if leases or each.status is not None:
@@ -94,7 +97,8 @@ class Replies6(Component):
             if len(transaction.client.relative) > 1 and ia.kind == c.OPT_IA_PD:
                 ia.leases.sort(key=self._precedence)
             if any(lease.valid_s for lease in ia.leases):
-                ia.t1_s, ia.t2_s = t1_s, t2_s
+                ia.t1_s = t1_s
+                ia.t2_s = t2_s
         return ias, given
 
     def _add_preference(
@@ -115,7 +119,8 @@ class Replies6(Component):
         valid_s = association.lease_s
         if valid_s != INFINITE_LEASE_S and association.is_granted:  # the reply may have waited for another IA
             valid_s = max(1, valid_s - int(now - association.decided_at))
-        address, preferred_s = run.address_at(association.slot), terms.preferred_s or valid_s
+        address = run.address_at(association.slot)
+        preferred_s = terms.preferred_s or valid_s
         limits_s = self._prefixes.lifetimes_s(address, now) if self._context.config.policy.followed6 else None
         if limits_s is not None:
             preferred_s = min(preferred_s, limits_s[0])
@@ -159,7 +164,8 @@ class Replies6(Component):
         self, transaction: Transaction, kind: int, ias: list[Ia], options: dict[int, bytes], status: int | None = None,
         granted: list[Association] | None = None,
     ) -> None:  # fmt: skip
-        request, event = transaction.request, transaction.event
+        request = transaction.request
+        event = transaction.event
         inherited = b"" if self._peers.partners else self._context.config.server_duid  # Advertises must differ
         payload = build_reply(request, kind, request.server_id or inherited or self.server_id, ias, options, status)
         self._context.count("dhcp6.send_pkg")
@@ -186,7 +192,8 @@ def _add(ias: list[Ia], ia: Ia) -> None:
 def _timers_s(terms: Terms, lease: IaLease) -> tuple[int, int]:
     """Return T1 and T2: as configured, else 0.5 and 0.8 times the preferred lifetime (RFC 8415 21.4)."""
     preferred_s = lease.preferred_s
-    t1_s, t2_s = max(1, preferred_s // 2), max(1, preferred_s * 4 // 5)
+    t1_s = max(1, preferred_s // 2)
+    t2_s = max(1, preferred_s * 4 // 5)
     is_cut = preferred_s < min(lease.valid_s, terms.preferred_s or lease.valid_s)  # to the lifetime of its prefix
     if (terms.t1_s or terms.t2_s) and not (is_cut and max(terms.t1_s, terms.t2_s) >= preferred_s):
         is_shortened = lease.valid_s < terms.valid_s

@@ -27,7 +27,8 @@ class Retries:
 
     def t1_s(self, transaction: Transaction, usual_s: int, now: float) -> int:
         """Return the T1 of a Reply that grants something. The client waits as long as it has waited already."""
-        t1_s, longest_s = usual_s, max(UNSERVED_RETRY_S, usual_s // RETRIES_PER_T1)
+        t1_s = usual_s
+        longest_s = max(UNSERVED_RETRY_S, usual_s // RETRIES_PER_T1)
         for each in transaction.associations:
             key = each.identity, each.group
             if each.loses_lease:  # the next Renew confirms the refusal, which frees that address for other clients

@@ -92,7 +92,8 @@ class Server6(Component):
 
     def on_link_up(self, link: ClientLink6, now: float) -> bool:
         """Note the state of a link. Returns whether more has changed than lifetimes, which advertisements renew."""
-        before, self.links.links[link.name] = self.links.links.get(link.name), link
+        before = self.links.links.get(link.name)
+        self.links.links[link.name] = link
         return self.prefixes.update(link, now) or before is None or replace(before, lifetimes=link.lifetimes) != link
 
     def restore(self, rows: list[StoredLease], now: float) -> None:
@@ -140,7 +141,8 @@ class Server6(Component):
 
     def _transaction(self, request: Message, event: Dhcp6Received, link: ClientLink6, now: float) -> Transaction:
         """Place and classify the client of a message."""
-        sender, subnets = Sender(request, event), self.links.select(request, event.link, event.source)
+        sender = Sender(request, event)
+        subnets = self.links.select(request, event.link, event.source)
         port = self.links.trusted_port(request, subnets, event.source)
         if self.links.is_elsewhere(request, event):
             client = Client(link, (), None, "relay-elsewhere")
@@ -189,7 +191,8 @@ class Server6(Component):
         )  # fmt: skip
 
     def _admit(self, transaction: Transaction, now: float) -> None:
-        request, client = transaction.request, transaction.client
+        request = transaction.request
+        client = transaction.client
         self._note_arrival(transaction, now)
         server_id = request.server_id
         if server_id and server_id not in (self._replies.server_id, self._context.config.server_duid):
@@ -244,7 +247,8 @@ class Server6(Component):
         return self._query_rate.allows(device, now, is_priority=is_known)
 
     def _note_arrival(self, transaction: Transaction, now: float) -> None:
-        request, arrivals = transaction.request, self._decisions.arrivals6
+        request = transaction.request
+        arrivals = self._decisions.arrivals6
         if not request.link_address:
             arrivals.on_link(transaction.event.link).note(now)
         elif not request.server_id:  # a relay may send the others to their server alone
@@ -273,7 +277,8 @@ class Server6(Component):
             self._on_binding(self._transactions.joined(transaction), now)
 
     def _on_binding(self, transaction: Transaction, now: float) -> None:
-        request, plan = transaction.request, self._leases.plan
+        request = transaction.request
+        plan = self._leases.plan
         if self._is_for_all_partners(request) and transaction.is_preferred and transaction.began_at == now:
             client = transaction.client
             pools = [pool for pools in client.pools.values() for pool in pools]

@@ -76,7 +76,8 @@ class Transaction:
 
     def discard_message(self) -> None:
         """Keep only what names the client. The queue for free addresses may refer to this for another half minute."""
-        event, self.size = self.event, 0
+        event = self.event
+        self.size = 0
         self.request = Message(self.request.kind, self.request.xid)
         self.event = Dhcp6Received(event.link, b"", event.source, event.port, event.is_multicast)
 

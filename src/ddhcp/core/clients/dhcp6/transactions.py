@@ -58,11 +58,13 @@ class Transactions(Component):
         """Review a message from time to time until it is answered."""
         if not transaction.associations:
             return
-        key, size = transaction.key, len(transaction.event.data)
+        key = transaction.key
+        size = len(transaction.event.data)
         if (earlier := self._open.get(key)) is not None and earlier is not transaction:
             self._close(earlier)
         self._open[key] = transaction
-        self._open_bytes, transaction.size = self._open_bytes + size - transaction.size, size
+        self._open_bytes = self._open_bytes + size - transaction.size
+        transaction.size = size
         self._reviews.set(key, min(now + REVIEW_S, self._reviews.at(key)))
         while self._open_bytes > MAX_OPEN_BYTES:
             self._context.count("dhcp6.drop.too-many-waiting")
@@ -70,7 +72,8 @@ class Transactions(Component):
 
     def finish(self, transaction: Transaction, association: Association, now: float) -> None:
         """Note that an IA has its outcome, and reply if it was the last."""
-        association.is_done, association.is_waiting = True, False
+        association.is_done = True
+        association.is_waiting = False
         if association.slot or association.withdrawn:
             association.decided_at = now
         if all(each.is_done for each in transaction.associations):
@@ -123,7 +126,8 @@ class Transactions(Component):
             # A lease that is left out of the Reply goes on, and the client asks again (RFC 8415 18.2.10.1).
             is_given_up = now >= reply_at and (each.is_waiting or not is_renewal)
             if not each.is_done and (is_exhausted or is_given_up):
-                each.status, each.is_done = unavailable(each), True
+                each.status = unavailable(each)
+                each.is_done = True
         if now >= reply_at or all(each.is_done for each in transaction.associations):
             self._reply(transaction, now)
         else:

@@ -42,7 +42,8 @@ def make_server(
         PoolChoice(state, subnet_exchange), Transactions(state, waits, policies, replies),
         ForwardedGrants(state, granting), Holders(state), prefixes,
     )  # fmt: skip
-    links, former_prefixes = Links6(state, address_space), FormerPrefixes(state, address_space)
+    links = Links6(state, address_space)
+    former_prefixes = FormerPrefixes(state, address_space)
     registrations = Registrations(state, address_space)
     return Server6(
         state, load_balancer, links, policies, replies, associations, former_prefixes, prefixes, registrations

@@ -42,7 +42,8 @@ class DiscoverHandler(Component):
 
     def handle(self, exchange: Exchange, now: float) -> None:
         """Answer an admitted DISCOVER, first asking peers if the client may have a lease elsewhere."""
-        policy, hint = exchange.policy, exchange.requested
+        policy = exchange.policy
+        hint = exchange.requested
         reservation = self._leases.plan.reservation(hint) if hint is not None else None
         if reservation is not None and reservation is not policy.reservation:
             exchange.requested = None  # reserved for another host

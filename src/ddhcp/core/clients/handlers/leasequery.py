@@ -43,14 +43,18 @@ class LeaseQueryHandler(Component):
             x for x in self._leases_of(query) if x.state is LEASED and x.expires_at > now and x.address < FIRST_SLOT
         ]
         if leases:
-            kind, reply = c.LEASEACTIVE, self._active(query, leases, link, now)
+            kind = c.LEASEACTIVE
+            reply = self._active(query, leases, link, now)
         else:  # echo only the query's keys
             is_ours = query.ciaddr in context.pool and self._is_serving(query.ciaddr, now)
             kind = c.LEASEUNASSIGNED if is_ours else c.LEASEUNKNOWN
             reply = Message(ciaddr=query.ciaddr, htype=query.htype, hlen=query.hlen, chaddr=query.chaddr)
             if query.client_id is not None:
                 reply.options[c.OPT_CLIENT_ID] = query.client_id
-        reply.op, reply.xid, reply.flags, reply.giaddr = c.BOOTREPLY, query.xid, query.flags, query.giaddr
+        reply.op = c.BOOTREPLY
+        reply.xid = query.xid
+        reply.flags = query.flags
+        reply.giaddr = query.giaddr
         fixed = {c.OPT_MESSAGE_TYPE: bytes((kind,)), c.OPT_SERVER_ID: link.address.to_bytes(4, "big")}
         reply.options = fixed | reply.options
         payload = reply.encode(min_size=MIN_REPLY)

@@ -104,9 +104,11 @@ class RequestHandler(Component):
 
     def handle(self, exchange: Exchange, now: float) -> None:
         """Answer a REQUEST from a client in the SELECTING, INIT-REBOOT, RENEWING or REBINDING state."""
-        address, is_selecting = exchange.requested or exchange.in_use, exchange.is_selecting
+        address = exchange.requested or exchange.in_use
+        is_selecting = exchange.is_selecting
         if not address:
-            address, is_selecting = self._implied_address(exchange, now), False
+            address = self._implied_address(exchange, now)
+            is_selecting = False
         if address:
             self._check(address, SELECTING if is_selecting else _request_type(exchange), exchange, now)
 
@@ -276,7 +278,8 @@ class RequestHandler(Component):
 
     def _route(self, exchange: Exchange, address: Address, is_selecting: bool, now: float) -> None:
         """Forward a REQUEST to the node that decides about the address, or wait until there is one."""
-        index, owner = self._context.pool.index_of(address), self._authority.node_for(address, now)
+        index = self._context.pool.index_of(address)
+        owner = self._authority.node_for(address, now)
         if self._authority.state(index, now) is SETTLING:
             self._exchanges.await_owner(index, exchange)
         elif owner is not None:

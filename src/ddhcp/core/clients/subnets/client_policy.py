@@ -107,7 +107,8 @@ class PolicyResolver(Component):
 
     def replan(self) -> None:
         """Apply a changed address plan. Call :meth:`refresh` afterwards."""
-        policy, plan = self._policy, self._leases.plan
+        policy = self._policy
+        plan = self._leases.plan
         self._plan = plan
         self.subnets.configure()
         self._hosts = ReservationIndex(policy.hosts, plan.network_at) if policy.reservations else None
@@ -134,7 +135,8 @@ class PolicyResolver(Component):
 
     def _warn_missing_options(self, view: NetworkView) -> None:
         """Warn once if a network's clients get no router or DNS server and this was not configured."""
-        lacking, place = "", (view.interface, view.network)
+        lacking = ""
+        place = (view.interface, view.network)
         if self.links[view.interface].surroundings is not None:
             lacking = ", ".join(option_name(code) for code in EXPECTED if code not in view.options)
         if lacking != self._lacking.get(place, ""):
@@ -211,7 +213,8 @@ class PolicyResolver(Component):
             for network in networks:
                 found = self._hosts.of(request, network, relay)
                 if found is not None:
-                    reservation, reserved = found, self._reserved(found, network)
+                    reservation = found
+                    reserved = self._reserved(found, network)
                 if reserved is not None:
                     break
         memberships = self.subnets.classes.memberships(request, reservation, relay)
@@ -260,7 +263,8 @@ class PolicyResolver(Component):
 
     def _is_in_subnet_of(self, address: Address, scope: ScopeNumber) -> bool:
         """Return whether an address is in a scope or in another of its subnet, such as a class's range."""
-        found, scopes = self._plan.scope_at(address), self._plan.scopes
+        found = self._plan.scope_at(address)
+        scopes = self._plan.scopes
         return found is not None and scopes[found].network == scopes[scope].network
 
     def _network(self, link: ClientLink | None, scope: ScopeNumber) -> Network:
@@ -284,7 +288,8 @@ class PolicyResolver(Component):
         """Return whether the global routers are meant for every subnet although they are outside it."""
         if self.node_options.get(c.OPT_SUBNET_MASK) == HOST_MASK:
             return True
-        plan, routers = self._plan, addresses_in(self.node_options.get(c.OPT_ROUTER, b""))
+        plan = self._plan
+        routers = addresses_in(self.node_options.get(c.OPT_ROUTER, b""))
         if not routers or self._policy.serves_links:  # their network may yet appear with an interface
             return False
         return not any(plan.scope_at(x) is not None or any(x in each for each in plan.networks) for x in routers)
@@ -312,7 +317,8 @@ class PolicyResolver(Component):
         lease_s = most_specific(layers, "lease_time_s", None) or self._context.lease_time_s
         reserved = reservation.address if reservation is not None else None
         source = own_address(link, network)
-        boot_file, server_name = _boot(layers, "boot_file"), _boot(layers, "server_name")
+        boot_file = _boot(layers, "boot_file")
+        server_name = _boot(layers, "server_name")
         boot_server = default_boot_server(boot_file, server_name, options, source)
         return ClientPolicy(
             link=link,

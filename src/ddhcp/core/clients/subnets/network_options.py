@@ -62,7 +62,8 @@ def network_options(
 
 def replaced_options(network: Network, configured: Mapping[int, bytes]) -> list[int]:
     """Return the codes of the global options that describe another network, so that a subnet's own replace them."""
-    mask, broadcast = configured.get(c.OPT_SUBNET_MASK), configured.get(c.OPT_BROADCAST)
+    mask = configured.get(c.OPT_SUBNET_MASK)
+    broadcast = configured.get(c.OPT_BROADCAST)
     if mask == HOST_MASK:
         return []
     replaced = [c.OPT_SUBNET_MASK] if mask and mask != _mask(network) else []

@@ -262,7 +262,9 @@ class SubnetSelector(Component):
 
     def _may_supply(self, index: BlockIndex, scope: ScopeNumber) -> bool:
         """Return whether a block is being claimed or replicated, or a partner can pass on addresses of its scope."""
-        block, replicas, partners = self._table.get(index), self._replica_sets.get(index), self._peers.partners
+        block = self._table.get(index)
+        replicas = self._replica_sets.get(index)
+        partners = self._peers.partners
         if block is None:
             return False
         if block.state is BlockState.CLAIMING or (block.state is BlockState.TENTATIVE and partners):

@@ -130,7 +130,9 @@ class AdvertisementWatch:
     def _on_advertised(self, now: float) -> None:
         if self.fault:
             self._log.write(logging.INFO, "router-advertisement-heard", {"interface": self._interface.name})
-        self.fault, self._solicited, self._has_heard_any = "", 0, False
+        self.fault = ""
+        self._solicited = 0
+        self._has_heard_any = False
         self.due_at = now + SILENT_AFTER_S
         self._close_tap()
 

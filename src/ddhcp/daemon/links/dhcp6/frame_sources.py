@@ -48,7 +48,8 @@ class FrameSources:
             if not count:
                 return
             if len(self._recent) >= MAX_REMEMBERED:
-                self._older, self._recent = self._recent, {}
+                self._older = self._recent
+                self._recent = {}
             addresses = list(_SOURCE_ADDRESS.iter_unpack(slots.payload[: count * _SOURCE_ADDRESS.size]))
             for index, mac in enumerate(slots.socket_addresses(count, _SOURCE_MAC)):
                 self._recent[addresses[index][0]] = mac[0]

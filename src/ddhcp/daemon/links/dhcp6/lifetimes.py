@@ -10,9 +10,12 @@ from typing import Final
 
 from ..interfaces import NetlinkClient, read_attributes
 
-_RTM_NEWADDR, _RTM_GETADDR = 20, 22
+_RTM_NEWADDR = 20
+_RTM_GETADDR = 22
 _NLM_F_DUMP: Final = 0x300
-_IFA_ADDRESS, _IFA_LOCAL, _IFA_CACHEINFO = 1, 2, 6
+_IFA_ADDRESS = 1
+_IFA_LOCAL = 2
+_IFA_CACHEINFO = 6
 _ADDRESS_INFO: Final = struct.Struct("=B3xi")  # of ifaddrmsg: family, index
 _CACHE_INFO: Final = struct.Struct("=II")  # of ifa_cacheinfo: the seconds for which it stays preferred, and valid
 _FOREVER: Final = 0xFFFFFFFF

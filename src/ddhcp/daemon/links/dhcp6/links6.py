@@ -277,7 +277,8 @@ class Links6:
             self._changed[link.name] = link
 
     def _feed_reports(self, now: float) -> None:
-        links, self._changed = list(self._changed.values()), {}
+        links = list(self._changed.values())
+        self._changed = {}
         if links:
             self._reported.update({link.name: link for link in links})
             self._feed(e.ClientLink6Up(links[0], tuple(links[1:])), now)
@@ -315,7 +316,8 @@ def _datagram(effect: SendDhcp6) -> bytes:
 
 def _send_as_frame(port: ServerSocket, effect: SendDhcp6) -> bool:
     """Answer a host at its MAC address, as no route may lead to its prefix. Returns False if that is not possible."""
-    source, destination = port.interface.link_local, effect.address.to_bytes(16, "big")
+    source = port.interface.link_local
+    destination = effect.address.to_bytes(16, "big")
     if source is None or port.frames is None or not (mac := port.frames.mac_of(destination)):
         return False
     packet = ipv6_packet(source, destination, socket.IPPROTO_UDP, _datagram(effect))

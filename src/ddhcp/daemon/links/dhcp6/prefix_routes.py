@@ -102,7 +102,9 @@ class PrefixRoutes:
     def follow(self, interfaces: Iterable[Interface], now: float) -> None:
         """Take note of the client interfaces, after a change of any interface or of the policy."""
         policy = self._policy()
-        self._links, self._own_links, self._link_of = [], set(), {}
+        self._links = []
+        self._own_links = set()
+        self._link_of = {}
         for interface in interfaces:
             self._own_links.add(interface.index)
             if interface.is_up:

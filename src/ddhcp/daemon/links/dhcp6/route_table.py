@@ -12,9 +12,17 @@ from ..interfaces import NetlinkClient, read_attributes
 
 PROTOCOL: Final = 147  # marks the routes; not assigned in <linux/rtnetlink.h> or by routing daemons
 METRIC: Final = 1547  # above the default of 1024: a static route for the same prefix wins, and is never replaced
-_RTM_NEWROUTE, _RTM_DELROUTE, _RTM_GETROUTE = 24, 25, 26
-_NLM_F_ACK, _NLM_F_REPLACE, _NLM_F_DUMP, _NLM_F_CREATE = 0x4, 0x100, 0x300, 0x400
-_RTA_DST, _RTA_OIF, _RTA_GATEWAY, _RTA_PRIORITY = 1, 4, 5, 6
+_RTM_NEWROUTE = 24
+_RTM_DELROUTE = 25
+_RTM_GETROUTE = 26
+_NLM_F_ACK = 0x4
+_NLM_F_REPLACE = 0x100
+_NLM_F_DUMP = 0x300
+_NLM_F_CREATE = 0x400
+_RTA_DST = 1
+_RTA_OIF = 4
+_RTA_GATEWAY = 5
+_RTA_PRIORITY = 6
 _RT_TABLE_MAIN = 254
 _RTN_UNICAST = 1
 _ROUTE_INFO = struct.Struct("=BBxxBBxB4x")  # rtmsg: family, prefix length, table, protocol, type

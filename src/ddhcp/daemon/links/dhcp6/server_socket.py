@@ -61,7 +61,8 @@ class ServerSocket:
         self._source = b""
 
     def _bind(self) -> bool:
-        udp, index = self.udp, self.interface.index
+        udp = self.udp
+        index = self.interface.index
         udp.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, self.interface.name.encode())
         udp.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 1)
         udp.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_RECVPKTINFO, 1)
@@ -75,7 +76,9 @@ class ServerSocket:
 
     def receive(self) -> list[Dhcp6Received]:
         """Read up to ``BATCH`` pending datagrams. Raises OSError."""
-        slots, name, frames = self._incoming, self.interface.name, self.frames
+        slots = self._incoming
+        name = self.interface.name
+        frames = self.frames
         received = slots.receive(self._descriptor)
         sources = slots.socket_addresses(len(received), _NAME)
         infos = slots.ancillary_data(len(received), _RECEIVED_INFO)
@@ -89,7 +92,9 @@ class ServerSocket:
             else:
                 data = slots.datagram(index, length)
                 _, port, source = sources[index]
-                late_s, mac, sender = 0.0, b"", _number(source, "big")
+                late_s = 0.0
+                mac = b""
+                sender = _number(source, "big")
                 header, to = infos[index]
                 if control_size < _RECEIVED_BYTES or header != _PACKET_INFO_HEADER:
                     to = _ANY

@@ -34,7 +34,8 @@ def _answer(zones: Zones, query: Query, max_bytes: int) -> bytes:
         return wire.write_response(query, wire.REFUSED)
     if not records.exists and not zones.is_complete:
         return wire.write_response(query, wire.SERVFAIL)
-    answers, authorities = [], []
+    answers = []
+    authorities = []
     for rdtype in (SOA, NS, A, AAAA, PTR) if query.rdtype == ANY else (query.rdtype,):
         for data in _values(query, rdtype, records, authority.name_server):
             answers.append(wire.write_record(wire.point_to(query, query.name), rdtype, TTL_S, data))

@@ -148,7 +148,8 @@ class DnsServer:
         self._selector.close()
 
     def _answer(self, query: bytes, source: bytes, *, is_tcp: bool = False) -> bytes | None:
-        response, earlier = None, self._queries.get(source, 0)
+        response = None
+        earlier = self._queries.get(source, 0)
         has_room = earlier or len(self._queries) < MAX_SOURCES
         if has_room and earlier < MAX_QUERIES_PER_S and len(query) <= MAX_QUERY_BYTES:
             self._queries[source] = earlier + 1
@@ -177,7 +178,8 @@ class DnsServer:
 
     def _answer_stream(self, connection: socket.socket, now: float) -> bool:
         """Answer the complete queries on a TCP connection (RFC 7766 8). Returns whether to keep it open."""
-        state, data = self._connections[connection], connection.recv(MAX_QUERY_BYTES)
+        state = self._connections[connection]
+        data = connection.recv(MAX_QUERY_BYTES)
         state.received += data
         while len(state.received) >= 2:
             size = int.from_bytes(state.received[:2], "big")

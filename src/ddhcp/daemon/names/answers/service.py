@@ -105,7 +105,8 @@ class DnsAnswers:
         self._zones.publish(changes)
         with contextlib.suppress(OSError):  # the next call reads the interfaces again
             self._follow_interfaces()
-        before, self._own = self._own, self._exchange.server_name()
+        before = self._own
+        self._own = self._exchange.server_name()
         if self._own != before or domains is not self._domains:
             self._on_loop(partial(self.survey, now))
             self._domains = domains

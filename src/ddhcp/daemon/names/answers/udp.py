@@ -21,7 +21,8 @@ class UdpQueries:
     """
 
     def __init__(self, listener: socket.socket, answer: Callable[[bytes, bytes], bytes | None]) -> None:
-        self._descriptor, self._answer = listener.fileno(), answer
+        self._descriptor = listener.fileno()
+        self._answer = answer
         # On a wildcard socket, too, the response must come from the address that was asked. Routing picks the
         # interface, so its index in struct in_pktinfo or in6_pktinfo is left zero.
         if listener.family == socket.AF_INET6:
@@ -38,7 +39,8 @@ class UdpQueries:
 
     def serve(self, now: float) -> None:
         """Answer up to ``BATCH`` waiting queries. A response that cannot be sent is lost alone. Raises OSError."""
-        slots, name_size = self._queries, self._name.size
+        slots = self._queries
+        name_size = self._name.size
         received = slots.receive(self._descriptor)
         sources = slots.socket_addresses(len(received), self._name)
         destinations = slots.ancillary_data(len(received), self._pktinfo)

@@ -11,10 +11,31 @@ from dataclasses import dataclass
 
 Labels = tuple[bytes, ...]  # a domain name in lower case, without the root
 
-A, NS, SOA, PTR, AAAA, OPT, TSIG, IXFR, AXFR, ANY = 1, 2, 6, 12, 28, 41, 250, 251, 252, 255  # types
+# types
+A = 1
+NS = 2
+SOA = 6
+PTR = 12
+AAAA = 28
+OPT = 41
+TSIG = 250
+IXFR = 251
+AXFR = 252
+ANY = 255
 IN = 1  # class
-NOERROR, FORMERR, SERVFAIL, NXDOMAIN, NOTIMP, REFUSED, BADVERS = 0, 1, 2, 3, 4, 5, 16
-QR, OPCODE, AA, TC, RD = 0x8000, 0x7800, 0x0400, 0x0200, 0x0100  # in the header's flags
+NOERROR = 0
+FORMERR = 1
+SERVFAIL = 2
+NXDOMAIN = 3
+NOTIMP = 4
+REFUSED = 5
+BADVERS = 16
+# in the header's flags
+QR = 0x8000
+OPCODE = 0x7800
+AA = 0x0400
+TC = 0x0200
+RD = 0x0100
 
 MAX_UDP_BYTES = 1232  # with EDNS; avoids fragmentation
 PLAIN_UDP_BYTES = 512
@@ -23,7 +44,8 @@ _MAX_QUERY_RECORDS = 2  # an OPT record, and the SOA record of an IXFR
 _MAX_SCANNED = 32  # questions and records, in search of the OPT record; bounds the cost of parsing
 _DO = 0x8000  # in the TTL of an OPT record
 _UPDATE = 5 << 11  # opcode
-_MAX_LABEL_BYTES, _MAX_NAME_BYTES = 63, 255
+_MAX_LABEL_BYTES = 63
+_MAX_NAME_BYTES = 255
 _POINTER = 0xC000
 _QUESTION = struct.Struct("!HH")  # after the name: type and class
 _RECORD = struct.Struct("!HHIH")  # after the name: type, class, TTL, and the size of the data
@@ -58,7 +80,9 @@ class Query:
 def read_query(message: bytes) -> Query:
     """Parse a request that has a whole header. EDNS options, such as cookies, are ignored (RFC 6891 6.1.2)."""
     number, flags, questions, answers, authorities, additional = HEADER.unpack_from(message)
-    query, records, end = Query(number, flags), answers + authorities + additional, HEADER.size
+    query = Query(number, flags)
+    records = answers + authorities + additional
+    end = HEADER.size
     try:
         if questions == 1:
             end = _read_question(message, query)
@@ -93,7 +117,8 @@ def _skip_name(message: bytes, start: int) -> int:
 
 def _read_labels(message: bytes, start: int) -> tuple[Labels, int]:
     """Return the labels of a name, and the position of the root label or the pointer that ends it."""
-    labels, at = [], start
+    labels = []
+    at = start
     while 0 < (size := message[at]) <= _MAX_LABEL_BYTES:
         labels.append(message[at + 1 : (at := at + 1 + size)])
     if 0 < size < _POINTER >> 8 or at - start >= _MAX_NAME_BYTES:
@@ -107,7 +132,8 @@ def _read_record(message: bytes, start: int, query: Query, *, is_additional: boo
     rdtype, rdclass, ttl, size = _RECORD.unpack_from(message, at)
     if rdtype == OPT:
         query.is_malformed |= not is_additional or bool(message[start]) or query.edns_version >= 0
-        query.edns_version, query.edns_flags = ttl >> 16 & 0xFF, ttl & _DO
+        query.edns_version = ttl >> 16 & 0xFF
+        query.edns_flags = ttl & _DO
         query.udp_bytes = max(PLAIN_UDP_BYTES, min(MAX_UDP_BYTES, rdclass))
     elif rdtype == TSIG:
         query.is_malformed = True  # a signature that cannot be verified

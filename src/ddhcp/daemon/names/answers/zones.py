@@ -13,7 +13,8 @@ from .wire import Labels
 
 Address = IPv4Address | IPv6Address
 _IN_ADDR = (b"in-addr", b"arpa")
-_IP6, _IP6_DIGITS = (b"ip6", b"arpa"), 32
+_IP6 = (b"ip6", b"arpa")
+_IP6_DIGITS = 32
 _DIGITS = frozenset(b"%x" % digit for digit in range(16))
 _OCTETS = {str(number).encode(): number for number in range(256)}
 

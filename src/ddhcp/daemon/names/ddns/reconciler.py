@@ -115,12 +115,15 @@ class Reconciler:
 
     def _take_changes(self) -> None:
         with self._lock:
-            changes, self._inbox, is_complete = self._inbox, {}, self._is_complete
+            changes = self._inbox
+            self._inbox = {}
+            is_complete = self._is_complete
         for address, name in changes.items():
             self._set_desired(address, self._registration(address, name) if name is not None else None)
         if not self._is_loaded:
             self._note_journalled(self._journal.load())
-            self._inherited, self._is_loaded = set(self._journalled), True
+            self._inherited = set(self._journalled)
+            self._is_loaded = True
         # Until the peers have been polled, a lease that they renewed while this node was down looks expired.
         if is_complete:
             self._pending.update((each, _Retry()) for each in self._inherited if not self._is_desired(each))
@@ -187,7 +190,8 @@ class Reconciler:
         return batch
 
     def _send_batch(self, now: float) -> bool:
-        batch, removed = self._due(now), []
+        batch = self._due(now)
+        removed = []
         try:
             for registration in batch:
                 if not self._attempt(registration, now):
@@ -220,7 +224,8 @@ class Reconciler:
         """Add or remove a DNS registration. Returns False after scheduling a retry. Raises :class:`Unreachable`."""
         self._verified_at.pop(registration, None)
         retry = self._pending.setdefault(registration, _Retry())
-        is_desired, sibling = self._is_desired(registration), self._sibling(registration)
+        is_desired = self._is_desired(registration)
+        sibling = self._sibling(registration)
         try:
             if is_desired:
                 self._updates.add(registration, is_dynamic=self._is_dynamic(registration.address), sibling=sibling)

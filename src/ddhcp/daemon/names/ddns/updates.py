@@ -72,7 +72,8 @@ class DnsUpdates:
         raise UpdateError(str(next(error for error in errors if not isinstance(error, NoZone))))
 
     def _add_forward(self, server: DnsClient, registration: Registration, *, sibling: Registration | None) -> None:
-        name, address = dns.name.from_text(registration.fqdn), _address_record(registration)
+        name = dns.name.from_text(registration.fqdn)
+        address = _address_record(registration)
         dhcid = _find_dhcid(server, name, registration, sibling)
         if dhcid is None:  # RFC 4703 5.3.1
             update = server.new_update(name)
