@@ -30,7 +30,7 @@ LEASE_S = 20  # renewal after 10 s keeps the demo short
 TENTATIVE_S = 2
 NODE_ARGUMENTS = ("-L", "-t", str(TENTATIVE_S), "-b", "3", "-o", f"51:4:0.0.0.{LEASE_S}")
 
-_BLOCK_TIMEOUT_S = TENTATIVE_S + 8.0
+_BLOCK_TIMEOUT_S = 60.0  # in a fresh clone, each node first compiles its modules
 _LEASE_TIMEOUT_S = 10.0
 _RENEW_TIMEOUT_S = LEASE_S + 5.0
 _SHOWN_LOG_LINES = 15
