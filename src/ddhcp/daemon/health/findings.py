@@ -569,7 +569,7 @@ CHECK_FINDINGS: Final = (
         "directory-writable",
         "Directory open to others",
         "Other users can write to a directory with a server's settings, secrets or leases.",
-        "Run `chmod go-w` on the directory, and inspect its files.",
+        "Let only the directory's owner write to it, and inspect its files.",
         Impact.NONE,
     ),
     Finding(
