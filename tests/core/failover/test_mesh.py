@@ -59,10 +59,22 @@ def test_a_reboot_does_not_forget_which_addresses_an_island_has(has_disk: bool) 
     assert len(set(mesh.held().values())) == 32
 
 
-def test_the_address_of_a_device_that_has_roamed_to_an_island_is_not_reused() -> None:
+def test_a_diskless_node_is_told_which_free_blocks_an_island_has() -> None:
+    mesh = settled(3, [0] * 16, replace(QUICK, pool=Pool(0x0A000000, 26, 4)))
+    mesh.split(0)
+    mesh.live(RELEASED_S)
+    mesh.reboot(1, 2, has_disk=False)
+    mesh.live(20)
+    mesh.arrive(*[1] * 24, gap_s=2)
+    mesh.live(10)
+    assert len(set(mesh.held().values())) == 40
+
+
+@pytest.mark.parametrize("before_split_s", [0, 20])
+def test_the_address_of_a_device_that_has_roamed_to_an_island_is_not_reused(before_split_s: int) -> None:
     mesh = settled(3, [1], QUICK)
     mesh.devices[0].node = 0
-    mesh.live(20)
+    mesh.live(before_split_s)
     mesh.split(0)
     mesh.live(TAKEN_OVER_S)
     mesh.arrive(*[1] * 8)

@@ -63,8 +63,10 @@ class PeerDiscovery(Component):
             served=context.served, name=context.config.name, subnets=context.subnets_digest,
         )  # fmt: skip
 
-    def _multicast(self, hello: Hello, now: float) -> None:
-        self._context.multicast_extension(hello, for_ddhcp=not self._peers.older.need_classic_group(now))
+    def _multicast(self, hello: Hello, now: float, *, durable: bool = False) -> None:
+        self._context.multicast_extension(
+            hello, for_ddhcp=not self._peers.older.need_classic_group(now), durable=durable
+        )
 
     def discover_peers(self, now: float) -> None:
         """Multicast a HELLO message to which all ddhcp peers reply, in order to discover them."""
@@ -97,7 +99,8 @@ class PeerDiscovery(Component):
         for address in [*self._peers.partners] * 2 if hands_over else []:
             self._context.send_extension(address, replace(hello, hands_over=True), durable=True)
         if self._context.link_up and not (hands_over and len(self._peers) == len(self._peers.partners)):
-            self._multicast(hello, now)
+            # The last announcement waits for a commit. If it arrived later, the peers would take it for a return.
+            self._multicast(hello, now, durable=self._context.can_commit)
 
     def identify(self, peer: Peer, now: float) -> None:
         """Ask an unidentified peer to identify itself (HELLO), with exponential backoff."""

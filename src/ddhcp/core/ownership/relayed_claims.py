@@ -9,7 +9,7 @@ import math
 from collections.abc import Iterable
 from itertools import islice
 
-from ...primitives.identifiers import Address, BlockIndex, NodeIdentity
+from ...primitives.identifiers import Address, BlockIndex
 from ...swarm import HeardClaim, Redirect
 from ..compat.capabilities import follows_redirects
 from ..identity.peer import Peer
@@ -18,6 +18,7 @@ from ..membership.startup_learning import Learning
 from ..safeguards import Safeguard
 from ..state.blocks import UNKNOWN_ADDRESS, ZERO_ID, Block, BlockState
 from ..state.component import Component, State
+from ..state.limits import RateLimiter
 from .claim_announcements import CLAIMS_PER_MESSAGE, Announcer, send_claims
 from .claim_arbitration import ClaimArbitration
 from .claims import Claims
@@ -41,7 +42,7 @@ class RelayedClaims(Component):
         self._arbitration = arbitration
         self._announcer = announcer
         self._orphans = orphans
-        self._replied_at: dict[NodeIdentity, float] = {}
+        self._replies = RateLimiter(1 / REPLY_PAUSE_S, 1)
 
     # --- requests ---------------------------------------------------------------------------------
 
@@ -56,17 +57,26 @@ class RelayedClaims(Component):
                 self._announcer.reply_soon(peer, now)
             elif has_claims:
                 self._announcer.refresh_soon(now)
-            self._relay_silent_owners(peer, now)
+            if self._replies.allows(peer.address, now):
+                self._relay_silent_owners(peer, now)
+                self._relay_lost_claims(peer, now)
+
+    def _relay_lost_claims(self, peer: Peer, now: float) -> None:
+        """Tell a mesh node that has just started which free blocks an island may use, by claims that expire at once."""
+        if self._context.has_partner or now > peer.joined_at + self._context.config.block_timeout_s:
+            return
+        claims = [
+            HeardClaim(index, 1, owner.node_id, owner.address)
+            for index, owner in self._silences.lost_claims(now)
+            if index in self._table.free and self._arbitration.is_relay_for(index, peer, now)
+        ]
+        send_claims(self._context, peer, claims[:MAX_REPORTED])
 
     def _relay_silent_owners(self, peer: Peer, now: float) -> None:
         """Send a new peer the block claims of unreachable owners, and its own if it may have lost its lease store."""
-        if now - self._replied_at.get(peer.address, -math.inf) < REPLY_PAUSE_S:
-            return
         has_forgotten = peer.claimed_until > now and peer.claims_at < peer.restarted_at
         if not has_forgotten and not self._table.counts[BlockState.ORPHAN] and not self._peers.is_any_missing(now):
             return
-        self._replied_at = {address: at for address, at in self._replied_at.items() if now - at < REPLY_PAUSE_S}
-        self._replied_at[peer.address] = now
 
         def is_new(block: Block) -> bool:
             is_its_own = has_forgotten and block.owner_address == peer.address and block.state is BlockState.CLAIMED

@@ -314,6 +314,6 @@ class Context:
         """Send a message of ddhcp's protocol extension to one peer."""
         self.unicast(self.codec.write(message), destination, _KINDS[type(message)], durable)
 
-    def multicast_extension(self, message: ExtensionMessage, *, for_ddhcp: bool) -> None:
+    def multicast_extension(self, message: ExtensionMessage, *, for_ddhcp: bool, durable: bool = False) -> None:
         """Multicast an extension message. ``for_ddhcp``: use the group without classic and version 0.1 nodes."""
-        self.multicast(self.codec.write(message), _KINDS[type(message)], for_ddhcp=for_ddhcp)
+        self.multicast(self.codec.write(message), _KINDS[type(message)], durable, for_ddhcp=for_ddhcp)

@@ -19,6 +19,7 @@ from collections import OrderedDict
 from typing import Final
 
 from ...primitives.identifiers import Address, BlockIndex, NodeIdentity
+from ..identity.peer import Peer
 from .blocks import MAX_FREED, UNKNOWN_ADDRESS, Block, BlockState
 from .context import Context
 from .lease import SELF, TAKE_OVER, LeaseState
@@ -31,6 +32,7 @@ from .subnet_leases import TRUSTED
 
 SILENT_SHARE: Final = -1e300
 CLAIMED_NOW: Final = math.inf
+TOLD_FOR_S: Final = 86400.0  # for which a starting node is told of a silent one
 
 
 class Silences:
@@ -68,6 +70,15 @@ class Silences:
         owner, lost_at = self._lost_claims.get(index, (SELF, 0.0))
         return owner if owner != UNKNOWN_ADDRESS and self._heard_at(owner) <= lost_at else SELF
 
+    def lost_claims(self, now: float) -> list[tuple[BlockIndex, Peer]]:
+        """Return the blocks of the nodes that this node has heard within a day, and that are silent now."""
+        silent = {x.address: x for x in self._peers if now < x.heard_at + TOLD_FOR_S and not Peers.is_alive(x, now)}
+        if not silent:
+            return []
+        return [
+            (index, silent[owner]) for index in self._lost_claims if (owner := self._unheard_owner(index)) in silent
+        ]
+
     def of_block(self, index: BlockIndex, now: float) -> float:
         """Return since when a node is silent that may be leasing any address of a block."""
         if self._other_sizes.is_claimed(index):
@@ -87,7 +98,10 @@ class Silences:
             suspects += [node for node in former if not replicas.has_live(node)]
         ended = self._leases.at(address)
         if ended is not None and ended.state is LeaseState.EXPIRED:
-            suspects.append(ended.place)  # its client may still be renewing there
+            # Its client may still be renewing where it was last, or at a member that has not agreed to the end.
+            began_at = -math.inf if ended.since is None else ended.since
+            lost = [x for x in replicas.members.values() if x.lost_at is not None and x.lost_at >= began_at]
+            suspects += [ended.place, *[member.node for member in lost]]
         return max([self.of_node(node, now) for node in suspects], default=TRUSTED)
 
     def review(self, replicas: ReplicaSet, now: float) -> None:
