@@ -15,6 +15,23 @@ from ddhcp.sim.evaluation.mesh import Mesh, Run
 from ddhcp.sim.evaluation.scenarios import SCENARIOS
 
 
+@pytest.mark.slow
+def test_a_lived_in_mesh_has_no_avoidable_duplicate_and_serves_better_than_classic_nodes() -> None:
+    seeds = (3, 4, 5)
+    ours = [SCENARIOS["short"](Run("ours", 5, seed=seed)) for seed in seeds]
+    classic = [SCENARIOS["short"](Run("classic", 5, seed=seed)) for seed in seeds]
+    for seed, figures in zip(seeds, ours, strict=True):
+        assert figures[OWNED_BLOCK] == figures[NO_SPLIT] == 0, f"seed {seed}"
+    for harm in ("duplicates", "renumbered", "long waits", "seconds waited", "multicasts"):
+        assert sum(figures[harm] for figures in ours) <= sum(figures[harm] for figures in classic), harm
+
+
+@pytest.mark.slow
+def test_newcomers_get_unused_addresses_at_once_on_both_sides_of_a_long_split() -> None:
+    figures = SCENARIOS["island"](Run("ours", 4))
+    assert figures["duplicates"] == figures["renumbered"] == figures["long waits"] == 0
+
+
 def test_the_judge_does_not_excuse_a_duplicate_after_all_timers_have_run_out() -> None:
     mesh = Mesh(Run("classic", 2, clients=11), pool_prefix_len=28)  # each side needs the whole pool
     mesh.start()

@@ -7,6 +7,7 @@ import json
 import sys
 from collections.abc import Sequence
 
+from ...console import output
 from .mesh import KINDS, Run
 from .scenarios import SCENARIOS
 
@@ -50,4 +51,8 @@ def _print_table(name: str, columns: dict[str, dict[str, float]]) -> None:
 
 
 if __name__ == "__main__":
-    main()
+    try:
+        main()
+    except BrokenPipeError:
+        output.discard()
+        sys.exit(output.EXIT_BROKEN_PIPE)
