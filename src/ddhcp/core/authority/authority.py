@@ -1,4 +1,11 @@
-"""Decide which node may grant an address."""
+"""Decide which node may grant an address.
+
+The members of a block's replica set all renew its leases, but each free address has one *allocator*. A node *believes*
+a client if it grants the address that the client requests, although it has no lease for that client.
+
+A comment at a condition gives the sequence of events that would go wrong without the condition. Capitalised words such
+as Rank, Return and Belief name the rules of the protocol.
+"""
 
 from __future__ import annotations
 
@@ -33,7 +40,7 @@ def _hosts_digest(policy: Policy) -> int:
 
 
 def _reassigned(before: dict[Address, Reservation], after: dict[Address, Reservation]) -> list[Address]:
-    """Return the addresses that are now reserved for another host, of the reservations that nodes compare."""
+    """Return the addresses that are now reserved for another host. Edits of a shared reservation do not count."""
     found = []
     for address, new in after.items():
         old = before.get(address, new)
@@ -90,7 +97,7 @@ class Authority(Component):
                 return states.RIVAL_CLAIM
             if self._claim_ends_at(block) <= now:
                 return states.UNCLAIMED
-        elif replicas.epoch:  # a set without one stores single leases, and no address in it has an allocator
+        elif replicas.epoch:  # a set without an epoch stores single leases, and no address in it has an allocator
             return states.UNCLAIMED
 
         # Return: this node hangs and is declared down; the partner leases its free addresses; after a power cut
@@ -127,12 +134,18 @@ class Authority(Component):
         return self._standing.is_in_doubt or now < self._waits.for_missed_leases(index).ends_at
 
     def is_held(self, index: BlockIndex) -> bool:
-        """Return whether outsiders may have leased addresses in a block, even if an earlier state applies too."""
+        """Return whether nodes outside a block's replica set may have leased addresses in the block.
+
+        The answer does not depend on :meth:`state`, in which other states take precedence over ``HELD``.
+        """
         replicas = self._replica_sets.get(index)
         return replicas is not None and (replicas.unknown_leases_until is not None or replicas.adopted_at is not None)
 
     def _claim_ends_at(self, block: Block) -> float:
-        """Return when a block's claim expires unless its owner refreshes it, if this node must look out for that."""
+        """Return when a block's claim expires unless its owner refreshes it.
+
+        A peer's claim counts only if this node's clock has stopped during the claim; otherwise the result is infinity.
+        """
         if block.state is BlockState.OURS:
             return block.expires_at if self._context.has(Safeguard.FENCING) else math.inf
         return block.expires_at - block.clock_stopped_s if block.clock_stopped_s else math.inf
@@ -157,7 +170,7 @@ class Authority(Component):
         return math.inf
 
     def review(self, index: BlockIndex, now: float) -> AuthorityState:
-        """Derive a stored block's state, and let the index of free addresses follow it."""
+        """Return a stored block's state, and open or close the block for allocation accordingly."""
         state = self.state(index, now)
         if state.is_allocating and not self._leases.is_open(index):
             self._context.internal_events.append(AddressesFree())
@@ -167,7 +180,11 @@ class Authority(Component):
     # --- clients without a record -----------------------------------------------------------------
 
     def believes(self, address: Address, now: float) -> bool:
-        """Return whether to renew an address for its user, although this node may not allocate it (Belief)."""
+        """Return whether to grant a client the address that it says it has, without a lease to prove that (Belief).
+
+        Example: the partner leases one of its free addresses, and dies before it has replicated the lease. The client
+        then rebinds at this node, and keeps its address.
+        """
         leases = self._leases
         index = self._context.pool.index_of(address)
         state = self.state(index, now)
@@ -184,6 +201,10 @@ class Authority(Component):
             return self.may_have_expired(holder, now) and self._may_be_superseded(holder, replicas, now)
         if allocator == SELF:
             return state is states.UNCONFIRMED or state is states.RECOVERING
+        return self._believes_in_place_of(allocator, replicas, now)
+
+    def _believes_in_place_of(self, allocator: NodeIdentity, replicas: ReplicaSet, now: float) -> bool:
+        """Return whether to believe a client about a free address that this node does not allocate."""
         # The allocator dies; this node believes a client beyond a partition; the senior member takes the address over.
         sets = self._replica_sets
         others = [peer.address for peer in replicas.peers if peer.address != allocator and allocator != NOBODY]
@@ -197,7 +218,10 @@ class Authority(Component):
         return self._partners.believes(None if allocator == NOBODY else allocator, now)
 
     def _may_be_superseded(self, ended: Lease, replicas: ReplicaSet, now: float) -> bool:
-        """Return whether a partner may have renewed an ended binding, or freed and reassigned its address, unheard."""
+        """Return whether a binding that has ended here may be out of date.
+
+        Unknown to this node, a partner may have renewed the binding, or given the address to another client.
+        """
         was_absent = not self._standing.state.is_confirmed
         partners = self._partners
         if keys.is_former_host(ended.identity):
@@ -209,7 +233,10 @@ class Authority(Component):
         return (was_absent or is_left) and partners.believes(None, now)
 
     def may_believe(self, address: Address) -> bool:
-        """Return whether anything but the state of its block and of the partners rules out belief about an address."""
+        """Return whether this node and the address meet the preconditions for believing a client.
+
+        :meth:`believes` also checks the state of the block and of the partners.
+        """
         context = self._context
         is_able = context.can_commit and not context.transport.is_checking and self._standing.state is not DEMOTED
         is_dynamic = self._leases.plan.is_dynamic(address) and not self._leases.is_reserved(address)
@@ -251,7 +278,10 @@ class Authority(Component):
         return allocator if allocator and replicas.has_live(allocator) else None
 
     def may_have_expired(self, lease: Lease, now: float) -> bool:
-        """Return whether a lease has expired, or would have if a step of the wall clock was a stop of this machine."""
+        """Return whether a lease has expired, or may have.
+
+        A step of the wall clock may mean that this machine was suspended, so the step counts as time that has passed.
+        """
         frozen_s = self._context.absence.missed_since(lease.renewed_at)
         return lease.state is KEPT or (frozen_s > 0 and lease.state is LEASED and lease.expires_at - frozen_s <= now)
 
@@ -303,7 +333,7 @@ class Authority(Component):
         return ended
 
     def note_hosts(self) -> None:
-        """Have the partners told which addresses this node has reserved."""
+        """Put a digest of this node's reservations into its ledger row, which the partners receive."""
         self._ledger.own.hosts_digest = _hosts_digest(self._context.config.policy)
         self._ledger.note_changed()
 
@@ -328,7 +358,10 @@ class Authority(Component):
         return is_safe or now >= self._waits.for_reservation(address).ends_at
 
     def is_reserved_at_partners(self, address: Address, replicas: ReplicaSet | None) -> bool:
-        """Like :meth:`is_reserved_everywhere`, but only for the present stores of the nodes that it has met."""
+        """Return whether the partners and a block's members know the reservation of ``address``.
+
+        Unlike :meth:`is_reserved_everywhere`, this ignores lost stores, and servers that this node has never met.
+        """
         plan = self._leases.plan
         if plan.reservation(address) is None or (
             replicas is not None and replicas.syncing_since is not None and not replicas.has_active(SELF)

@@ -1,4 +1,13 @@
-"""Keep the ledger: judge the loss of a server or of its store, and merge what partners tell (``model/terms.pml``)."""
+"""Record until when each lost server could grant leases (``model/terms.pml``).
+
+The *ledger* has a row for each lease store, and partners exchange their ledgers. These words are used here:
+
+* *Terms*: the lease times and the lead time under which a store's server grants leases.
+* *Loss* or *verdict*: the record that a server was declared down, or that its store was replaced.
+* *Witness*: a server that has been in contact with a store, and so has its row at first hand.
+* *Stand-in*: a row that this node writes for a store whose real row has not arrived.
+* *Hold*: the time after a loss in which unknown leases may run, so that addresses are withheld.
+"""
 
 from __future__ import annotations
 
@@ -29,7 +38,11 @@ def _is_same(one: Loss | None, other: Loss | None) -> bool:
 
 
 class Losses(Component):
-    """A witness judges a loss by itself. Any other server follows a witness, and assumes the worst without one."""
+    """Records when each lost server last could grant leases.
+
+    The lost server's partners know that. A server that joined later copies their answer, or assumes the latest time if
+    no partner is left to ask.
+    """
 
     def __init__(self, state: State, standing: Standing) -> None:
         super().__init__(state)
@@ -53,7 +66,10 @@ class Losses(Component):
     # --- verdicts ---------------------------------------------------------------------------------
 
     def on_down(self, peer: Peer, off_since: float, now: float) -> None:
-        """Record the loss of a partner. ``off_since``: until then it may have served in this node's absence."""
+        """Record that a partner was declared down.
+
+        If this node was absent, the partner may have served alone until ``off_since``.
+        """
         row = self._partner_row(peer)
         if row.is_partner or row.loss is None:
             self._judge(row, off_since, now)
@@ -75,7 +91,10 @@ class Losses(Component):
         self._set_loss(row, self._verdict_on(row, off_since, now))
 
     def _verdict_on(self, row: Row, off_since: float, now: float) -> Loss:
-        """Decide whether a loss is covered: whether the running servers know all full-length leases of that store."""
+        """Return the loss to record for a store.
+
+        The loss says whether the store may have full-length leases that no running server knows.
+        """
         is_confirmed = self._standing.state.is_confirmed
         if not row.is_partner:
             return Loss(now, -math.inf if row.has_stopped and is_confirmed else now)
@@ -89,7 +108,10 @@ class Losses(Component):
         return Loss(at, alone_until, WITNESSED if is_sure else IN_DOUBT, lacks_copy=lacks_copy)
 
     def _has_copies(self, row: Row) -> bool:
-        """Return whether the running servers know all that a lost partner has replicated. Its replicas are partners."""
+        """Return whether the running servers have every lease that a lost partner has replicated.
+
+        A partner replicates only to partners, so no other peer is considered.
+        """
         peer = self._peers.get(row.node)
         others = []
         missing = []
@@ -112,7 +134,7 @@ class Losses(Component):
         return math.inf if row is None else row.lost_at()
 
     def allows_for_service(self, peer: Peer, until: float) -> bool:
-        """Return whether a partner's hold covers what that partner grants until then."""
+        """Return whether a partner's recorded loss already covers the leases that it grants up to ``until``."""
         row = self._ledger.present(peer.address)
         return row is not None and row.loss is not None and row.loss.heard_until >= until
 
@@ -123,7 +145,10 @@ class Losses(Component):
         self._set_loss(row, Loss(until, alone_until, IN_DOUBT, heard_until=until))
 
     def on_synchronised(self, peer: Peer, *, is_confirmed: bool) -> None:
-        """End the hold for a store whose leases are back. That store may also be the copy that another loss lacked."""
+        """After a synchronisation with a peer, clear the loss of its store, whose leases are known again.
+
+        The peer may also have had the missing copy of another lost server's leases, so those losses are judged again.
+        """
         for row in self._ledger.rows.values():
             if (loss := row.loss) is None:
                 continue
@@ -149,9 +174,14 @@ class Losses(Component):
     # --- lost stores ------------------------------------------------------------------------------
 
     def _replace(self, row: Row, now: float) -> None:
-        """Record that a store is lost. An earlier verdict stays, since the new store knows no more than this node."""
+        """Record that a server no longer has the store of ``row``.
+
+        An earlier loss of that row is not cleared, since the new store knows no more than this node.
+        """
         if row.loss is None:  # after its handover, a server could serve alone only by declaring this node down
-            self._judge(row, -math.inf if row.has_stopped and not self._standing.is_back_from_stop else now, now)
+            never_served_alone = row.has_stopped and not self._standing.is_back_from_stop
+            off_since = -math.inf if never_served_alone else now
+            self._judge(row, off_since, now)
         elif row.loss.heard_until > -math.inf and row.is_partner:  # the beacons may have come from the new store
             row.loss = Loss(now, row.loss.alone_until)
             self._judge(row, now if row.loss.alone_until == -math.inf else -math.inf, now)
@@ -162,12 +192,16 @@ class Losses(Component):
         self._set_loss(row, row.loss)
 
     def on_replaced_after_handover(self, peer: Peer) -> None:
-        """Record that a partner has a new store, and had handed over all that the former one held."""
+        """Record that no lease is missing: a partner has a new store, but handed over before it lost the old one."""
         if (row := self._ledger.present(peer.address)) is not None:
             self._set_loss(row, NOTHING_MISSING)
 
     def on_own_store_lost(self, lost_at: float, now: float, *, is_rolled_back: bool) -> None:
-        """Close this node's row after a rollback. A new store has yet to be told its predecessor's row."""
+        """Record the loss of this node's own store.
+
+        After a rollback, the present row gets the loss, and a new row begins. An empty store does not know its
+        predecessor's row, so a stand-in gets the loss until a partner sends that row.
+        """
         ledger = self._ledger
         if is_rolled_back:
             row = self._ledger.begin_row(self._context.incarnation, now)
@@ -177,7 +211,7 @@ class Losses(Component):
         ledger.add_own_loss(row, lost_at)
 
     def on_cloned(self, original: NodeIdentity, now: float) -> None:
-        """Make this node a newcomer, which the servers in its copy of the ledger have never met."""
+        """When this node turns out to be a clone, make it a newcomer that no server in its copied ledger has met."""
         self._ledger.begin_row(self._context.incarnation, now)
         for row in self._ledger.rows.values():
             row.node = row.node or original
@@ -245,7 +279,10 @@ class Losses(Component):
                 self._set_loss(row, told.loss)
 
     def _follow(self, row: Row, told: Row) -> None:
-        """Take the word of a server's partner on its fate, or else that of any node that knows more."""
+        """Copy from a peer's row ``told`` whether a server that is not this node's partner has stopped or is lost.
+
+        The peer is trusted if it is that server's partner, or knows more than this node.
+        """
         if row.has_stopped != told.has_stopped and (told.is_partner or (told.has_stopped and row.loss is None)):
             row.has_stopped = told.has_stopped
             self._ledger.note_changed()
@@ -284,7 +321,10 @@ class Losses(Component):
         ledger.needs_review = False
 
     def _agree(self) -> None:
-        """Begin to use this node's terms once every partner has stored them. One that is down may return."""
+        """Begin to use this node's new terms once every partner has stored them.
+
+        A partner that is down counts too, because it may return.
+        """
         ledger = self._ledger
         terms = self._ledger.own.terms.seconds
         partners = [peer for peer in self._peers.partners.values() if peer.address not in self._peers.retired]
@@ -307,7 +347,7 @@ class Losses(Component):
             self._ledger.note_changed()
 
     def _partner_row(self, peer: Peer) -> Row:
-        """Return a partner's row, and write it if that partner has not."""
+        """Return a partner's row. If the partner has sent none, create the row."""
         row = self._ledger.present(peer.address)
         if row is None:
             row = self._ledger.add(Row(row_id(peer.address), peer.address))
@@ -317,7 +357,10 @@ class Losses(Component):
         return row
 
     def _review_stand_ins(self) -> None:
-        """Keep a row for each member that this node knows only from the replica sets, as beside version 0.6."""
+        """Keep a stand-in row for each member that this node knows only from the replica sets.
+
+        Such members occur, for example, beside a partner of version 0.6, which sends no ledger.
+        """
         ledger = self._ledger
         sets = self._replica_sets
         for node, lost_at in sets.unmet_members().items():
@@ -332,7 +375,10 @@ class Losses(Component):
                 ledger.note_changed()
 
     def _is_abandoned(self, row: Row) -> bool:
-        """Return whether no witness can be expected to tell of the loss of a server that this node has never met."""
+        """Return whether this node must itself record the loss of a server that it has never met.
+
+        That is so if the server was declared down, or if neither this node nor a reachable witness watches it.
+        """
         if self._is_declared_down(row.node):
             return True
         is_watched = row.node in self._peers.partners or bool(self._replica_sets.shared_with(row.node))
@@ -346,7 +392,7 @@ class Losses(Component):
         )
 
     def _assume_terms(self, row: Row, now: float) -> None:
-        """Let the row of a server that tells no terms have the highest that this node has seen until its loss."""
+        """If a server does not send its terms, assume the highest terms that this node has seen before the loss."""
         peer = self._peers.partners.get(row.node)
         is_untold = row.is_stand_in or (peer is not None and not tells_terms(peer))
         is_open = bool(self._context.served) and (row.loss is None or row.is_stand_in or not row.terms.seconds)
@@ -370,7 +416,7 @@ class Losses(Component):
         ledger.note_changed()
 
     def restore_older_loss(self, peer: Peer, stored: StoredPeer, now: float) -> None:
-        """Enter a loss of which a store from before version 0.7 has only the end."""
+        """Rebuild a partner's loss from a store older than version 0.7, which recorded only when the wait ends."""
         is_lost = peer.is_down or stored.protected_until is not None
         if not is_lost or not peer.partner_address or self._ledger.of(peer.address):
             return

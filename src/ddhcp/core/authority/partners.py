@@ -1,4 +1,12 @@
-"""The state of each partner, and what this node may do without that partner."""
+"""The state of each partner, and what this node may do without that partner.
+
+A partner is normal, interrupted, stopped or down. Partners that cannot reach each other send *beacons* on the client
+link. A beacon shows that its sender runs, and carries the sender's *rank*: how far it has gone in serving alone. The
+node with the lower rank leaves new clients to the other.
+
+To *believe* a client is to grant the address that it requests, without a lease to prove its right. The *timer* declares
+a silent peer down without the operator.
+"""
 
 from __future__ import annotations
 
@@ -37,7 +45,7 @@ HEARS_NO_CLIENT: Final = 2  # nor has any client's message for a lead time
 
 
 class Reuse(enum.Enum):
-    """Whether a node ends an expired lease alone if its partner cannot have that lease."""
+    """Whether a node may free the address of an expired lease alone, if the partner never learned of that lease."""
 
     NO = "when both agree"
     # In a partition, a client may change sides and be believed there.
@@ -76,7 +84,7 @@ PARTNER_STATES: Final = [NORMAL, INTERRUPTED, STOPPED, DOWN]
 
 
 class Partners(Component):
-    """Derives each partner's row, makes the transitions between rows, and answers what the row decides."""
+    """Tracks each partner's ``PartnerState``, and answers what this node may do in that state."""
 
     def __init__(self, state: State, standing: Standing, losses: Losses) -> None:
         super().__init__(state)
@@ -86,7 +94,7 @@ class Partners(Component):
         self.was_replaced = False  # a partner has a ``takeover_rank``
 
     def state(self, peer: Peer) -> PartnerState:
-        """Return the row of a partner or replica."""
+        """Return the state of a partner or replica."""
         if peer.is_down:
             return DOWN
         if peer.has_handed_over:
@@ -105,7 +113,8 @@ class Partners(Component):
 
     def is_heard(self, peer: Peer, now: float) -> bool:
         """Return whether a peer that cannot be reached shows, on any link, that it runs."""
-        heard_at = peer.heard_at if peer.heard_at > peer.failed_at + LATE_S and not peer.has_left else -math.inf
+        is_heard_since_failure = peer.heard_at > peer.failed_at + LATE_S and not peer.has_left
+        heard_at = peer.heard_at if is_heard_since_failure else -math.inf
         return now - max(heard_at, peer.beacon_at) < MISSED_BEACONS * self._context.config.heartbeat_s
 
     # --- what this node may do without a partner ----------------------------------------------------
@@ -119,12 +128,18 @@ class Partners(Component):
         return peer.has_handed_over
 
     def has_not_run_since_handover(self, peer: Peer, restarted_at: float) -> bool:
-        """Return whether this node has listened from a partner's clean stop to its restart, and has heard no beacon."""
+        """Return whether a partner is sure to have been off between its clean stop and ``restarted_at``.
+
+        That is so if this node ran all the time, and heard no beacon from the partner.
+        """
         has_listened = self._context.has_clock_run_since(peer.stopped_at)
         return self.is_stopped(peer) and has_listened and peer.back_at > restarted_at - LATE_S
 
     def believes(self, allocator: NodeIdentity | None, now: float) -> bool:
-        """Return whether a client may have got an address from a partner that cannot answer. None stands for any."""
+        """Return whether a client may have got an address from a partner that now cannot answer.
+
+        ``allocator`` is the partner in question, or None for any partner.
+        """
         for peer in self._peers.partners.values():
             state = self.state(peer)
             # After a start, a partner counts as reachable until it has failed to answer.
@@ -145,7 +160,11 @@ class Partners(Component):
         return any(peer.is_down and now < peer.gone_at for peer in self._peers.partners.values())
 
     def known_term_s(self, address: Address) -> int:
-        """Return the longest lease that all partners would wait for, or can be told of before its ACK."""
+        """Return the longest lease time that the partners allow for at ``address``; ``NEVER`` if there is no limit.
+
+        If this node fails, a partner waits only for the lease times that it knows. A longer lease is safe only if all
+        partners can be told before the ACK.
+        """
         is_capped = self._ledger.agreed is not self._ledger.own.terms.seconds
         renewal_s = NEVER
         for peer in self._peers.partners.values():
@@ -170,7 +189,10 @@ class Partners(Component):
         return max(peer.gone_at, self._losses.ends_at(peer.address))
 
     def cannot_have(self, peer: Peer, lease: Lease, replicas: ReplicaSet) -> bool:
-        """Return whether a member was out of reach for the whole of a binding, so that its end needs no agreement."""
+        """Return whether a member cannot know a binding, because the member was out of reach for all of its time.
+
+        Such a binding can end without that member's agreement.
+        """
         reuse = self.state(peer).reuse
         allocator = self._leases.allocator(lease.address)
         if not peer.is_unreachable or lease.since is None:
@@ -244,7 +266,10 @@ class Partners(Component):
         return now < peer.beacon_at + self._context.config.heartbeat_s + LATE_S
 
     def served_in_place_until(self, peer: Peer) -> float:
-        """Return when a partner can last have leased this node's addresses unheard; minus infinity if it has not."""
+        """Return until when a partner that has taken over can have leased this node's addresses.
+
+        The result is ``LONG_AGO`` if the partner has not taken over.
+        """
         return self._last_sign_at(peer) + self._context.config.heartbeat_s if peer.takeover_rank else -math.inf
 
     def _last_sign_at(self, peer: Peer) -> float:
@@ -277,7 +302,7 @@ class Partners(Component):
         self._context.internal_events.append(PeerChanged(peer))
 
     def on_return(self, peer: Peer) -> None:
-        """Forget the handover of a peer that is down and is heard again: it finds a node that has taken over."""
+        """When a peer that was declared down is heard again, forget its handover: this node has since taken over."""
         peer.has_handed_over = False
 
     def on_sync(self, peer: Peer, *, is_stopping: bool) -> None:
@@ -288,12 +313,12 @@ class Partners(Component):
             self._context.internal_events.append(PeerChanged(peer))
 
     def on_terms_stored(self, peer: Peer, terms: Seconds) -> None:
-        """Record which terms of this node a peer has stored; none while new ones are on their way."""
+        """Record which of this node's terms a peer has stored. ``terms`` is empty while new terms are in transit."""
         peer.known_terms = terms
         self._ledger.needs_review = True
 
     def compare_hosts(self, peer: Peer, now: float) -> None:
-        """Record that a peer has this node's reservations: it says so, or has had the time to fetch them."""
+        """Record that a peer knows this node's reservations, if its digest matches or it has had time to fetch them."""
         ledger = self._ledger
         row = ledger.present(peer.address)
         if row is None or row.hosts_known_at >= ledger.hosts_edited_at:
@@ -325,7 +350,10 @@ class Partners(Component):
                 self._context.internal_events.append(PeerChanged(lost))
 
     def on_beacon(self, peer: Peer, rank: int | None, flags: int, now: float) -> bool:
-        """Record that a partner runs. Returns False if it receives nothing at all, which is as good as being off."""
+        """Record a beacon, which shows that a partner runs.
+
+        Returns False if the partner misses the clients' broadcasts: it serves nobody, and so counts as off.
+        """
         if not self._note_service(peer, rank or TOGETHER, flags, now):
             return False
         if not peer.has_beacon(self._context.config.heartbeat_s, now):
@@ -346,12 +374,15 @@ class Partners(Component):
         return True
 
     def on_beacon_copy(self, peer: Peer, rank: int, flags: int, now: float) -> None:
-        """Handle a beacon on the server link, which works in one direction only if the partner is unreachable."""
+        """Handle a copy of a beacon that arrived on the server link.
+
+        The copy matters only if the partner is unreachable, which means that the link works in one direction.
+        """
         if peer.partner_address and peer.is_unreachable and self._note_service(peer, rank, flags, now):
             self._note_takeover(peer, rank, flags, now)
 
     def on_retired_by(self, peer: Peer, now: float) -> None:
-        """Handle the news that this node was retired, which is the last that an unreachable partner tells it."""
+        """Treat the news that a partner has retired this node as a beacon, since that partner will send no more."""
         self.on_beacon_copy(peer, AFTER_RETIREMENT, HEARS_NO_CLIENT if peer.idle_since < math.inf else 0, now)
 
     def _note_service(self, peer: Peer, rank: int, flags: int, now: float) -> bool:
@@ -381,7 +412,10 @@ class Partners(Component):
             self._context.internal_events.append(PeerChanged(peer))
 
     def _protect(self, peer: Peer, now: float) -> None:
-        """Allow for the renewals of a running partner that was declared down, whose leases this node would end."""
+        """When a partner that was declared down still runs, prolong the hold for its leases.
+
+        The partner goes on renewing leases, which this node would otherwise end.
+        """
         config = self._context.config
         lease_s = with_margin_s(self._context.longest_term_s)
         unnoticed_until = now + MISSED_BEACONS * config.heartbeat_s

@@ -1,4 +1,8 @@
-"""This node's standing with its partners: whether they may have carried on without it."""
+"""This node's standing with its partners: whether they may have carried on without it.
+
+While this node is off, a partner may declare it down and lease its free addresses. So after an absence the node is
+*unconfirmed*, normally until it has synchronised with its partners. The table below says what it may do meanwhile.
+"""
 
 from __future__ import annotations
 
@@ -75,7 +79,10 @@ class Standing(Component):
 
     @property
     def may_believe(self) -> bool:
-        """Whether this node may believe a silent partner's clients, which a partner it has handed over to rules out."""
+        """Whether this node may grant a silent partner's clients the addresses that they request.
+
+        At a handover, this node has promised not to.
+        """
         return not self._has_handed_over
 
     @property
@@ -89,7 +96,7 @@ class Standing(Component):
         return self.unconfirmed_at + GRACE_S if self.state is WAITING else math.inf
 
     def after_wait(self, at: float) -> float:
-        """Postpone an instant until this node has stopped waiting for its partners to boot."""
+        """Return ``at``, or the end of this node's wait for its partners to boot if that is later."""
         return max(at, self.ends_at) if self.state is WAITING else at
 
     @property
@@ -120,11 +127,14 @@ class Standing(Component):
         self.wait(now)
 
     def note_informed(self) -> None:
-        """Stop allowing for an unknown partner: a peer or the operator has told this node what there is."""
+        """Stop allowing for an unknown partner, because a peer has answered or the operator has ended the wait."""
         self._forgotten_until = None
 
     def note_synchronised(self, partners: list[NodeIdentity]) -> bool:
-        """Record that these partners have told all that they did in this node's absence. Returns whether one is new."""
+        """Record that these partners have sent all that they did in this node's absence.
+
+        Returns whether any of them had not done so before.
+        """
         is_new = not self.informed_by.issuperset(partners)
         self.informed_by.update(partners)
         return is_new
@@ -162,7 +172,7 @@ class Standing(Component):
         self._forgotten_until = node.forgotten_until
 
     def note_alive(self, now: float) -> None:
-        """Record that this node runs. Partners may take an unconfirmed node for absent, so its runs do not count."""
+        """Record that this node runs, unless it is unconfirmed: its partners may then still count it as absent."""
         if self.state.is_confirmed:
             self._alive_at = now
 

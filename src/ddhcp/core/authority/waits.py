@@ -2,6 +2,9 @@
 
 A *hold* follows from a server's terms and its loss (``FailoverTimes.hold_ends_at``). This module says which losses
 apply to which addresses. The rules that act on a wait and the views that show it read one value.
+
+A node's *share* is the unclaimed blocks that it may claim without its partner. A server is *unmet* if it has never been
+in contact with this node; an example is the server that this node replaces.
 """
 
 from __future__ import annotations
@@ -99,7 +102,7 @@ REASONS: Final = {each.name: each for each in [*WAITS, *ON_LOST_STORE.values()]}
 
 
 class Wait:
-    """A reason to withhold addresses, and its end. That is in the past if there is no wait."""
+    """A reason to withhold addresses, and when it ends. If there is no wait, ``ends_at`` is in the past."""
 
     __slots__ = ("ends_at", "reason")
 
@@ -108,7 +111,7 @@ class Wait:
         self.ends_at = ends_at
 
     def or_longer(self, other: Wait) -> Wait:
-        """Return the one of two waits for the same addresses that ends last."""
+        """Return this wait or ``other``, whichever ends later."""
         return other if other.ends_at > self.ends_at else self
 
 
@@ -143,7 +146,7 @@ class Waits(Component):
         return _longest([self._hold(row, row.loss, index) for row in rows])
 
     def _for_members(self, replicas: ReplicaSet, *, lacks_copy: bool, lease: Lease | None = None) -> Wait:
-        """Return the hold for the losses that a replica set records, and for the partners that served without it."""
+        """Return the longest hold for a set's lost members, and for lost partners that served outside the set."""
         ledger = self._ledger
         index = replicas.index
         waits = []
@@ -157,11 +160,8 @@ class Waits(Component):
                     waits.append(self._hold(row, Loss(row.lost_at(), lacks_copy=lacks_copy), index, lease))
         for row in ledger.rows.values():
             if row.loss is not None and not replicas.has_live(row.node):
-                waits.append(
-                    self._hold(
-                        row, Loss(-math.inf, row.loss.alone_until, heard_until=row.loss.heard_until), index, lease
-                    )
-                )
+                served_alone = Loss(-math.inf, row.loss.alone_until, heard_until=row.loss.heard_until)
+                waits.append(self._hold(row, served_alone, index, lease))
         return _longest(waits)
 
     # --- all free addresses -------------------------------------------------------------------------
@@ -182,7 +182,11 @@ class Waits(Component):
     # --- all unclaimed blocks -----------------------------------------------------------------------
 
     def for_own_share(self, index: BlockIndex, now: float) -> Wait:
-        """Return the wait for a block that this node may have claimed and forgotten, or a partner in its place."""
+        """Return the wait before this node may claim a block of its own share.
+
+        The block may have unknown leases: this node claimed it and then lost its store, or a partner claimed it in this
+        node's place.
+        """
         context = self._context
         ledger = self._ledger
         has_partner = context.has_partner or any(row.node != SELF for row in ledger.rows.values())
@@ -191,12 +195,15 @@ class Waits(Component):
         return self._for_rows(rows, index).or_longer(self.for_missed_leases(index))
 
     def knows_own_share(self, index: BlockIndex, now: float) -> bool:
-        """Return whether that wait is over, so that this node may speak for a block (``model/consents.pml``)."""
+        """Return whether the wait of :meth:`for_own_share` is over.
+
+        Only then may this node answer for the block (``model/consents.pml``).
+        """
         may_doubt = self._partners.was_replaced or now < self._ledger.leases_end_at
         return not may_doubt or now >= self.for_own_share(index, now).ends_at
 
     def may_claim(self, index: BlockIndex, now: float) -> bool:
-        """Return whether none of the waits runs that withhold all unclaimed blocks of a subnet."""
+        """Return whether this node may claim a block, as far as the waits for unclaimed blocks are concerned."""
         has_left_share = self._standing.is_back_from_stop and self.awaits_partner()
         return not has_left_share and self.knows_own_share(index, now)
 
@@ -224,7 +231,7 @@ class Waits(Component):
         return self._for_members(replicas, lacks_copy=self.has_lost_copies(replicas))
 
     def has_lost_copies(self, replicas: ReplicaSet) -> bool:
-        """Return whether a lease may have been on lost members only. Those that have handed over took none along."""
+        """Return whether all copies of a lease may have been lost. Members that have handed over lose no lease."""
         stopped = [x for x in replicas.uncovered() if (row := self._ledger.present(x.node)) and row.has_stopped]
         return replicas.losses() > max(1, len(stopped))
 
@@ -240,7 +247,7 @@ class Waits(Component):
         return [row for row in rows if now < self._hold(row, row.loss, index).ends_at]
 
     def may_others_wait(self, index: BlockIndex, now: float) -> bool:
-        """Return whether the witnesses of such a store may know of a longer wait."""
+        """Return whether the partners of an unmet server may still wait for its leases, even if this node does not."""
         rows = self._losses.unmet() if now < self._ledger.leases_end_at else []
         return any(now < self._times.leases_end_at(row, index, row.lost_at()) for row in rows)
 
@@ -252,7 +259,10 @@ class Waits(Component):
         return any(loss is None or loss.uncovered_until > -math.inf for loss in losses)
 
     def for_reservation(self, address: Address) -> Wait:
-        """Return the wait for the lost or unmet stores that may have taken a reserved address for a dynamic one."""
+        """Return the wait before a reserved address may go to its host.
+
+        A lost store or an unmet server may not have known the reservation, and leased the address to another client.
+        """
         reserved_at = self._ledger.reserved_at.get(address, -math.inf)
         rows = [
             x for x in self._ledger.rows.values() if x.is_replaced and x.is_partner and x.hosts_known_at < reserved_at
@@ -291,7 +301,10 @@ class Waits(Component):
     # --- the address of an ended binding ------------------------------------------------------------
 
     def for_binding(self, lease: Lease, replicas: ReplicaSet) -> Wait:
-        """Return the wait for what a server granted before it went down or lost its store."""
+        """Return the wait before the address of an ended binding may be reused.
+
+        A server may have renewed the binding just before it went down or lost its store.
+        """
         wait = NO_WAIT
         began_at = -math.inf if lease.since is None or self._partners.has_deaf_partner else lease.since - 2 * TRANSIT_S
         members = replicas.members.values()
@@ -305,7 +318,10 @@ class Waits(Component):
         return wait
 
     def _may_have_granted(self, member: StoredMember, lease: Lease, replicas: ReplicaSet) -> bool:
-        """Return whether a member is lost and can have granted a binding, after its release if there is one."""
+        """Return whether a lost member can have granted or renewed a binding.
+
+        If the client has released the binding, only a grant after the release counts.
+        """
         if member.lost_at is None or member.is_cleared:
             return False
         peer = self._peers.get(member.node)

@@ -1,4 +1,9 @@
-"""React to the event "this node may have been absent": compare records before relying on them again."""
+"""Make this node synchronise with its peers after an absence, before it relies on its tables again.
+
+An absence is any time in which the peers may have carried on without this node: it was off, paused, suspended or
+unregistered. A node whose store is empty or damaged may even have forgotten that it has partners. The standings that
+result are defined in ``authority/standing.py``.
+"""
 
 from __future__ import annotations
 
@@ -102,7 +107,7 @@ class Absences(Component):
         self.on_absence(Cause.START, now, absent_s)
 
     def on_beacon(self, now: float) -> None:
-        """Handle a beacon, which only a partner sends. Beside an empty store, it is evidence of a loss."""
+        """Handle a beacon. Only partners send beacons, so a node with an empty store must have forgotten a partner."""
         if self._standing.has_forgotten(now) or (now < self._empty_until and not self._peers.partners):
             self._was_called = True
             self.on_unknown_partner(now)
@@ -126,7 +131,7 @@ class Absences(Component):
             self.note_alive(now)
 
     def _review_forgotten(self, now: float) -> None:
-        """Trust the usual rules again once a partner has answered, or the nodes of a mesh have told their claims."""
+        """Stop waiting for a forgotten partner once a partner has synchronised, or the peers turn out to be a mesh."""
         partners = self._live_partners()
         for peer in partners:
             self._channels.greet(peer, now)
@@ -153,7 +158,7 @@ class Absences(Component):
         return [peer for peer in self._peers.partners.values() if not peer.is_down]
 
     def _doubt(self, cause: Cause, absent_s: float, now: float) -> None:
-        """Wait if a partner can have taken this node's free addresses during the absence, or it may be a clone."""
+        """After an absence, wait if a partner can have taken this node's free addresses, or if this may be a clone."""
         context = self._context
         standing = self._standing
         partners = self._live_partners()
@@ -218,15 +223,15 @@ class Absences(Component):
         are_known = bool(live) and all(self._partners.has_told_rank(peer, now) for peer in missing)
         if standing.state is WAITING and (is_vouched or are_known) and not standing.has_forgotten(now):
             standing.serve_alone(now)
-        if standing.state is WAITING:
-            return
+        if standing.state is not WAITING and self._is_confirmed(missing, now, is_vouched=is_vouched):
+            standing.become_current(now)
+
+    def _is_confirmed(self, missing: list[Peer], now: float, *, is_vouched: bool) -> bool:
+        """Return whether this node may trust its tables, although the ``missing`` partners have not synchronised."""
         if is_vouched:
             # A missing partner may still count this node as stopped, unless it has handed over itself.
-            is_confirmed = not standing.is_back_from_stop or all(map(self._partners.is_stopped, missing))
-        else:
-            is_confirmed = not missing and all(x.gone_at <= now for x in self._peers.partners.values() if x.is_down)
-        if is_confirmed:
-            standing.become_current(now)
+            return not self._standing.is_back_from_stop or all(map(self._partners.is_stopped, missing))
+        return not missing and all(x.gone_at <= now for x in self._peers.partners.values() if x.is_down)
 
     def on_verdict(self, now: float) -> None:
         """Stop waiting for partners that the operator knows to be off."""

@@ -45,7 +45,7 @@ class AddressBalancer(Component):
         self._not_before = -math.inf
         self._retry: dict[ScopeNumber, None] = {}
         self._retry_at = math.inf
-        # By scope and partner, the free addresses of all at that time.
+        # By scope and partner: the free addresses of all nodes together when that partner was last balanced.
         self._balanced: dict[tuple[ScopeNumber, NodeIdentity], int] = {}
 
     def reset(self) -> None:
@@ -77,14 +77,20 @@ class AddressBalancer(Component):
                     self._publisher.transfer(address, peer.address, now)
 
     def _is_obsolete(self, index: BlockIndex, peer: Peer) -> bool:
-        """Return whether an empty block of slots is in neither partner's pools. Each change of prefix leaves some."""
+        """Return whether a block of IPv6 slots is empty, and in neither partner's pools.
+
+        Each change of the provider's prefix leaves such blocks behind.
+        """
         first = self._context.pool.first_address(index)
         if first < FIRST_SLOT or not self._leases.is_unused(index):
             return False
         return not self._leases.plan.scopes_in(index) and not peer.knows(first)
 
     def _stands_by_for(self, peer: Peer, address: Address) -> bool:
-        """Return whether this node keeps what a partner has passed to it, in case the router's address moves here."""
+        """Return whether this node keeps an address as a partner's standby, although it may not serve the subnet yet.
+
+        This node will need the address if the router's address moves here.
+        """
         return wants_standby(peer) and self._leases.plan.is_dynamic(address) and address < FIRST_SLOT
 
     def _gets_share(self, peer: Peer, scope: ScopeNumber) -> bool:
@@ -119,7 +125,10 @@ class AddressBalancer(Component):
                 self._balance(scope, partners, now)
 
     def hand_over(self, partners: list[Peer], now: float) -> None:
-        """Pass most free addresses to the partners before a stop. The rest are for a return without them."""
+        """Before a stop, pass most free addresses to the partners.
+
+        This node keeps a few, in case it returns while the partners are off.
+        """
         for scope in self._leases.plan.scope_numbers:
             heirs = [peer for peer in partners if self._gets_share(peer, scope)]
             free = self._leases.free_in_scope(scope)
@@ -143,7 +152,7 @@ class AddressBalancer(Component):
             count = min((ours - theirs) // 2, PLENTY - theirs)
             if count <= 0 or theirs >= FAIR * ours or not self._gets_share(peer, scope):
                 continue
-            # Its own clients would wait for the claim of its other blocks if this node passed on its spare addresses.
+            # This node keeps its spare addresses, or its own clients would have to wait until it claims a block.
             at_hand = max(0, leases.free_in_scope(scope) - min(self._context.config.spare_leases, ours - count))
             lacking = count - at_hand
             passed = self._pass(scope, peer, min(count, at_hand), now) if at_hand else 0

@@ -52,10 +52,12 @@ class AddressTakeover(Component):
         return math.inf
 
     def _knows_as_much_as_partner(self, replicas: ReplicaSet) -> bool:
-        """Return whether this joining member has an active partner's records, and only unreachable members remain.
+        """Return whether this joining member has an active partner's records, and all other sources are unreachable.
 
-        A server is replaced; the survivor dies before the old one is declared down; the new one would have no address.
-        A member that was down may have lost its addresses to a missing one, unless that has stopped.
+        Example: C replaces A, and B dies before A is declared down. Without this rule, C would have no addresses.
+
+        The rule does not apply if this node was itself down, since a missing member may have taken its addresses,
+        unless all missing members have stopped cleanly.
         """
         own = replicas.members[SELF]
         missing = [x for x in replicas.peers if x.address in replicas.uncompared]

@@ -59,7 +59,9 @@ class ClaimTakeover(Component):
             return math.inf
         # Messages in flight, or a member's coming claim, would make this node join again as if it had lost the block.
         is_wanted = block is not None and block.state is BlockState.TENTATIVE and bool(replicas.peers)
-        return now + RESCAN_S if is_wanted or self._channels.has_undelivered(replicas) else replicas.joined_at + QUIET_S
+        if is_wanted or self._channels.has_undelivered(replicas):
+            return now + RESCAN_S
+        return replicas.joined_at + QUIET_S
 
     def drop(self, replicas: ReplicaSet) -> None:
         """Stop storing an abandoned address block and its leases."""

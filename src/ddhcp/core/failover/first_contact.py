@@ -24,7 +24,7 @@ MAX_HELD: Final = 4096  # messages; the clients of further ones retransmit
 
 
 class FirstContact(Component):
-    """Holds client messages back for the moment in which other servers can answer."""
+    """Delays client messages briefly, so that other servers can make themselves known first."""
 
     def __init__(
         self,
@@ -77,7 +77,10 @@ class FirstContact(Component):
         return self._until
 
     def run(self, now: float) -> None:
-        """Release the messages. A node that was wrong to think itself alone first learns the others' claims."""
+        """Release the delayed messages.
+
+        If this node thought itself alone but has found peers, learn their claims first.
+        """
         if now < self._until:
             return
         if self._was_alone and self._peers:

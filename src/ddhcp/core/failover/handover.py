@@ -37,9 +37,10 @@ class Handover(Component):
         self._has_passed = False
 
     def _heirs(self) -> list[Peer]:
-        """Return the running nodes that replicate with this one, if all are partners that can hear a handover.
+        """Return the running peers that replicate with this node; none unless all are partners that can take over.
 
-        Of two nodes that stop together, at least one sees the other stop: neither would claim a block otherwise.
+        If two nodes stop together, at least one sees the other stop, and does not hand over. If both handed over,
+        neither would claim a block afterwards.
         """
         if self._context.stopping_since < self._losses.ends_at(SELF):
             return []  # its share may have leases that it has forgotten
@@ -58,7 +59,10 @@ class Handover(Component):
         return bool(heirs) and all(self._channels.has_compared(x, self._context.stopping_since) for x in heirs)
 
     def pass_addresses(self, now: float) -> None:
-        """Pass the free addresses on once the partners have answered. One that has just died would take them along."""
+        """Pass the free addresses on once the partners have answered.
+
+        Without that check, the addresses could go to a partner that has just died, and nobody could use them.
+        """
         if not self._has_passed and self._have_answered(heirs := self._heirs()):
             self._has_passed = True
             self._balancer.hand_over(heirs, now)

@@ -1,4 +1,8 @@
-"""Stop counting a lowered lease time or lead time once no unknown lease can run under it (``model/terms.pml``)."""
+"""After a lease time or the lead time is lowered, decide when the old value stops counting (``model/terms.pml``).
+
+Example: the lease time drops from a day to an hour. If this node fails now, its partner must still wait a day for
+unknown leases. Once the partner has all the longer leases, an hour is enough.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +16,10 @@ from ..state.terms import LONGEST, Seconds
 
 
 class LoweredTerms(Component):
-    """Needs no timer: each step follows an acknowledgement or a HELLO, after which the node wakes up anyway."""
+    """Sends the partners the leases that outlast the new terms, and then marks the old terms as settled.
+
+    No timer is needed: each step follows an acknowledgement or a HELLO, after which the node wakes up anyway.
+    """
 
     def __init__(self, state: State, channels: Channels, publisher: Publisher) -> None:
         super().__init__(state)
@@ -46,7 +53,10 @@ class LoweredTerms(Component):
         self._ledger.note_changed()
 
     def _send_longer_leases(self, now: float) -> None:
-        """A comparison leaves out expiry times, and a crash may have kept a renewal from the partners."""
+        """Send the partners every lease that outlasts the present lease time.
+
+        A crash may have kept a renewal from them, and a synchronisation does not compare expiry times.
+        """
         for replicas in self._replica_sets.all():
             covered_until = now + self._times.lease_s(replicas.index)
             for lease in self._leases.in_block(replicas.index):

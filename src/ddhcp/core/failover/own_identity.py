@@ -37,7 +37,7 @@ STILL_THERE_S: Final = 60.0  # a peer that moves this soon after it was heard ma
 
 
 class OwnIdentity(Component):
-    """Decides which identity this node uses. ``IdentitySettled`` follows when it may speak under it."""
+    """Decides which identity this node uses, and raises ``IdentitySettled`` when the node may send under it."""
 
     def __init__(
         self, state: State, detector: FailureDetector, persisted_peers: PersistedPeers, peer_claims: PeerClaims,
@@ -86,7 +86,10 @@ class OwnIdentity(Component):
         self._check_at = math.inf
 
     def _settle(self, now: float, *, has_changed: bool, may_be_clone: bool = False) -> None:
-        """Keep the identity if the swarm can tell it from the address, and begin to use it."""
+        """End the check for a clone, and begin to use an identity.
+
+        A node that has moved keeps its identity only if its peers can tell an identity from an address.
+        """
         context = self._context
         transport = self._context.transport
         transport.is_checking = False
@@ -189,7 +192,10 @@ class OwnIdentity(Component):
         self._send(self._check(now), locator, now)
 
     def on_clone_check(self, data: bytes, source: NodeIdentity, locator: bytes, now: float) -> None:
-        """Answer or decide a CLONE-CHECK. Only one that names this incarnation is acted on, which defeats replays."""
+        """Answer a CLONE-CHECK, or decide which of two processes gives up the identity.
+
+        This node yields only to a message that names its present incarnation, which defeats replays.
+        """
         context = self._context
         message = self._decode(data, source)
         if message is None or context.config.has_registry or not self._mac:

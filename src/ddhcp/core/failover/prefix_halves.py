@@ -65,7 +65,7 @@ class PrefixHalves(Component):
                 self._publisher.transfer(slot, node, now)
 
     def take(self, scope: ScopeNumber, now: float) -> None:
-        """Take this node's half of one more block of a scope, of those that only its silent partner may claim."""
+        """While the partner is silent, take this node's half of one more block that only the partner may claim."""
         if len(self._peers) != 1 or not self._arbitration.halves(scope):
             return
         partner = next(iter(self._peers))
@@ -100,7 +100,10 @@ class PrefixHalves(Component):
         return [x for x in partners if x.is_unreachable and block is not None and x.failed_at <= block.claimed_since]
 
     def _may_have_taken(self, peer: Peer, replicas: ReplicaSet, now: float) -> bool:
-        """Return whether a partner may use its half, also one of an older release, which may be upgraded unheard."""
+        """Return whether a partner may be using its half of a block.
+
+        A partner of an older release counts too, since it may have been upgraded while out of contact.
+        """
         if self._partners.has_left_share(peer) or now >= self._waits.for_share(peer.address, replicas.index).ends_at:
             return False
         return peer.address in replicas.members or peer.is_unreachable or peer.is_down

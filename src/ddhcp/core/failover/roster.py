@@ -70,7 +70,7 @@ class RosterExchange(Component):
             self._update_contacts(now)
 
     def unreached(self) -> tuple[bytes, ...]:
-        """Return the named addresses if no peer at all has answered."""
+        """Return the configured peer addresses if no peer at all has answered, and otherwise none."""
         is_alone = not any(peer.is_ddhcp or peer.partner_address for peer in self._peers)
         return tuple(x for x in self._named if x not in self._own) if is_alone else ()
 
@@ -135,14 +135,14 @@ class RosterExchange(Component):
         self._send_at = [now + delay_s for delay_s in REPEATS_S]
 
     def on_peer_started(self, now: float) -> None:
-        """Repeat the roster for a peer that may have missed it. In a large swarm only the partners of a node do."""
+        """Repeat the roster for a peer that may have missed it. In a large swarm, only nodes with a partner do so."""
         has_news = self._peers.retired or self._declared_at or self._context.transport.routed()
         if has_news and (len(self._peers) <= FEW_PEERS or self._context.has_partner):
             self.announce(now)
             self._check_at = now
 
     def on_roster(self, message: Roster, sender: Peer, now: float) -> None:
-        """Apply a peer's roster. A verdict is void if its subject has been heard since."""
+        """Apply a peer's roster. Ignore that a node was declared down or retired if the node has been heard since."""
         context = self._context
         for beacon in message.beacons:
             if beacon.node == context.address:
@@ -160,10 +160,14 @@ class RosterExchange(Component):
             elif entry.verdict == IS_DECLARED_DOWN and is_silent and peer is not None:
                 self.declare_down(peer, at, now)
             elif entry.locator != NO_LOCATOR and (peer is None or not peer.is_ddhcp or peer.is_unreachable):
-                is_wanted = context.authenticator.has_key and context.transport.is_routed(entry.locator)
-                if is_wanted and len(self._introduced) < MAX_ROUTED:
-                    self._introduced[entry.locator] = now + INTRODUCED_FOR_S
-                    self._update_contacts(now)
+                self._introduce(entry.locator, now)
+
+    def _introduce(self, locator: bytes, now: float) -> None:
+        """Begin to greet a routed address that a peer has reported."""
+        is_wanted = self._context.authenticator.has_key and self._context.transport.is_routed(locator)
+        if is_wanted and len(self._introduced) < MAX_ROUTED:
+            self._introduced[locator] = now + INTRODUCED_FOR_S
+            self._update_contacts(now)
 
     def _may_answer(self, peer: Peer) -> bool:
         """Return whether this node probes a peer, and has yet to find it unreachable."""
