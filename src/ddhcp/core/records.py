@@ -127,7 +127,7 @@ class StoredLease:
 
     ``address``: IPv4, or a slot. ``identity``: the client's key (see :func:`ddhcp.dhcp.identity`). ``chaddr``: the 16
     bytes of the BOOTP field.
-    ``state``: ``"leased"``; ``"kept"`` (over here, but not yet at all replicas); ``"declined"``;
+    ``state``: ``"leased"``; ``"kept"`` (ended here, but not yet at all replicas); ``"declined"``;
     ``"released"`` or ``"expired"`` (free, with its last client); ``"free"`` (without one: the identity is a zero byte).
     ``expires_at``: end of the lease, or of a declined address's probation. ``hostname``: as the client sent it, b"" if
     it did not. ``relay_info``: option 82. ``fqdn_flags``: the flags of option 81, -1 without it. ``kept_s``: always 0.

@@ -8,7 +8,7 @@ The invariant: any member may prolong a binding, so no member may end one alone.
 writes the binding, and ``Publisher`` stores and replicates it. A lease that would outlast the hold after this
 node's loss is *pending*: ``AckGate`` delays its ACK until a replica has stored it, or shortens the lease.
 
-On expiry or release, ``Termination`` makes a binding *kept*: over here, but perhaps renewed elsewhere.
+On expiry or release, ``Termination`` makes a binding *kept*: ended at this node, but perhaps renewed elsewhere.
 ``ExpiryAgreement`` frees the address once every member that is not down has promised not to renew it, and the hold
 for the others is over.
 

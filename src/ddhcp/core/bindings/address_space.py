@@ -18,7 +18,10 @@ MAX_ON_HOLD: Final = 4096  # addresses on hold; larger exclusions belong in the 
 
 
 class _Prepared:
-    """An address plan with all that it was built from. ``pool``: the node's so far, which never shrinks."""
+    """An address plan, with the inputs from which it was built.
+
+    ``pool`` is the node's present pool. The plan's pool includes it, since a pool never shrinks.
+    """
 
     def __init__(self, pool: Pool, config: NodeConfig, networks: tuple[Network, ...]) -> None:
         self._pool = pool

@@ -60,11 +60,11 @@ class Applicant:
         return self.lease_s
 
     def reserved_address(self) -> Address | None:
-        """Return the address that is reserved for this client where it asks, if this node knows that."""
+        """Return the address that is reserved for this client in its present subnet, if this node knows of one."""
         return None
 
     def prefix_lifetime_s(self, address: Address, now: float) -> float:
-        """Return for how long the followed IPv6 prefix of an address is valid, infinity without one."""
+        """Return how long the link's IPv6 prefix of an address stays valid; infinity unless the subnet follows one."""
         return math.inf
 
     def owns(self, lease: Lease | None) -> bool:
@@ -76,7 +76,7 @@ class Applicant:
         return relation(lease, self.key, self.chaddr)
 
     def answers_as(self, mac: bytes, address: Address) -> bool:
-        """Return whether a probe of ``address`` that ``mac`` has answered can have found this client itself."""
+        """Return whether ``mac``, which answered a probe of ``address``, may stand for this client itself."""
         return self.chaddr[: len(mac)] == mac
 
     def may_be_clone_of(self, lease: Lease) -> bool:

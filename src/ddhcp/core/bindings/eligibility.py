@@ -141,7 +141,10 @@ class Eligibility(Component):
     def _check_configuration(
         self, client: Applicant, address: Address, own: Lease | None, request_type: RequestType, now: float
     ) -> Refusal | None:
-        """Step 1. For a running lease, the configuration of the node that saw the client's message counts."""
+        """Step 1. The configuration must allow the address.
+
+        If a peer forwards the request for a running lease, the peer's configuration counts instead.
+        """
         if client.peer is not None and own is not None and own.state in HELD and request_type is not LOAN:
             return None
         policy_mismatch = self.policy_mismatch(client, address)
@@ -157,7 +160,10 @@ class Eligibility(Component):
         request_type: RequestType,
         now: float,
     ) -> Refusal | None:
-        """Step 2. The records of a node that does not decide may be outdated. BOOTP has no lease to decide about."""
+        """Step 2. This node must be the one that decides about the address, or its records may be outdated.
+
+        A BOOTP client gets no lease, so there is nothing to decide if the address has a record here.
+        """
         if self._authority.node_for(address, now) != SELF and (request_type is not BOOTP or holder is None):
             return Refusal.OTHER_NODE
         is_offer = request_type is OFFER or request_type is LOAN
@@ -216,7 +222,11 @@ class Eligibility(Component):
         return self._probe_refusal(client, address, now) if holder.state in HELD else None
 
     def _check_guest(self, client: Applicant, holder: Lease, request_type: RequestType, now: float) -> Refusal | None:
-        """Tell a reserved host's next system from its containers, which ask while the host uses the address."""
+        """Decide about a client that has a reserved host's MAC address, but another client identifier.
+
+        The client may be the host after booting another system, which gets the address. Or it may be a container on the
+        host, which asks while the host still uses the address.
+        """
         if holder.state is not LEASED:
             return None
         # The host may sleep. A client that has a lease, and so runs beside it, is not its next system.
@@ -268,7 +278,10 @@ class Eligibility(Component):
         return Refusal.UNKNOWN_CLIENT if is_unknown and not self._context.config.policy.authoritative else None
 
     def _check_peer(self, client: Applicant, peer: Peer, has_title: bool, request_type: RequestType) -> Refusal | None:
-        """Return why a peer's message cannot bind an address. ``has_title``: it was the client's, or is reserved."""
+        """Return why a request that comes through a peer cannot bind an unbound address, or None.
+
+        ``has_title``: the address was last this client's, or is reserved.
+        """
         if self._context.authenticator.is_unauthenticated(peer.address):
             return Refusal.NOT_AVAILABLE
         if request_type is FORWARDED and not any(client.chaddr):
@@ -314,7 +327,7 @@ class Eligibility(Component):
         return mode is Probe.ALWAYS and is_near and not is_renewal(request_type)
 
     def _probe_refusal(self, client: Applicant, address: Address, now: float) -> Refusal | None:
-        """Return why a probe does not show that a client's own address is unused by other devices, or None."""
+        """Refuse a client its own address if a probe is still needed, or if another device has answered the probe."""
         responder = self._probes.responder(address, now)
         if responder is None and self._probes.can_probe_scope(client.scope):
             return Refusal.UNPROBED

@@ -1,4 +1,7 @@
-"""Withhold the address of an ended reservation, which a partner may have leased unheard to the former host."""
+"""When a reservation is removed or goes to another host, withhold its address for a while.
+
+A partner that missed the edit may still lease the address to the former host, unknown to this node.
+"""
 
 from __future__ import annotations
 
@@ -50,14 +53,17 @@ class EndedReservations(Component):
                 self._replica_sets.to_review[index] = None
 
     def review(self, index: BlockIndex, now: float) -> None:
-        """Protect a stored block's addresses. A partner counts as reachable for some seconds after its failure."""
+        """Once a block is stored, withhold its formerly reserved addresses if a partner may have missed the edit.
+
+        The partner must have been heard since the edit, as it counts as reachable for some seconds after a failure.
+        """
         for address, ended_at in self._unconfirmed.pop(index, {}).items():
             is_unheard = any(x.heard_at <= ended_at and not x.is_down for x in self._peers.partners.values())
             if is_unheard and self._is_unbound_and_dynamic(address):
                 self._keep_for_host(address, None, now)
 
     def on_peer_changed(self, peer: Peer, now: float) -> None:
-        """Protect the addresses in blocks that are not stored, if a partner has failed without learning of the edit."""
+        """When a partner fails before it has learned of an edit, withhold the addresses whose block is not stored."""
         if not peer.partner_address or not peer.is_unreachable:
             return
         for addresses in self._unconfirmed.values():
@@ -66,13 +72,16 @@ class EndedReservations(Component):
                     self._leave_to(peer, address, now)
 
     def _missing_partners(self) -> list[Peer]:
-        """Return those that cannot be reached and are not down, also a predecessor that this node has never met."""
+        """Return the partners that are unreachable but not down, including a predecessor that this node never met."""
         sets = self._replica_sets
         unmet = [self._peers.get(x) for x in sets.unmet_members() if self._context.has_partner and sets.shared_with(x)]
         return [x for x in [*self._peers.partners.values(), *unmet] if x and x.is_unreachable and not x.is_down]
 
     def _lost_with(self, reserved_at: float, index: BlockIndex, now: float) -> list[Row]:
-        """Return the lost stores that may have had a reservation. Only a witness knows that one was made later."""
+        """Return the lost stores that may have known a reservation that was made at ``reserved_at``.
+
+        A store that was lost earlier is left out only if this node was its partner, or can reach a server that was.
+        """
         rows = self._times.rows_with_leases(index, now) if now < self._ledger.leases_end_at else []
         lost = [row for row in rows if row.loss is not None]
         return [

@@ -43,7 +43,10 @@ class ExpiryAgreement(Component):
             self._leases.keep(lease, lease.expires_at + margin_s(lease))
 
     def release(self, lease: Lease, sent_at: float, now: float) -> None:
-        """End a suspended or declined binding early. ``sent_at``: the earliest that its client can have said so."""
+        """End a suspended or declined binding early.
+
+        ``sent_at``: the earliest time at which the client can have sent its RELEASE.
+        """
         if lease.renewed_at > sent_at:  # the client may have returned while the message was under way
             lease.peer_stamps = b""
         if lease.granted_at <= sent_at:
@@ -119,7 +122,10 @@ class ExpiryAgreement(Component):
             self.advance(lease, now)
 
     def _counts(self, lease: Lease, record: AddressRecord) -> bool:
-        """Return False for the agreement of a member that may have passed the binding to one that is out of reach."""
+        """Return whether a member's agreement counts as a vote.
+
+        It does not count if that member may have passed the binding on to a member that is now unreachable.
+        """
         peers = self._replica_sets.at(lease.address).peers
         return bool(record.flags & wire.IS_UNSHARED) or not any(peer.is_unreachable for peer in peers)
 
@@ -132,13 +138,19 @@ class ExpiryAgreement(Component):
         lease.ending = lease.ending.withdrawn().agreed(has_agreed)
 
     def uphold_release(self, lease: Lease, record: AddressRecord) -> None:
-        """Have a release proposed again. One that is in doubt is proposed only to a member that has missed it."""
+        """When a member's record does not disprove a release, have the end of the binding proposed again.
+
+        A release that is in doubt is proposed again only if the member has missed it, and still shows the lease.
+        """
         if record.state == wire.RECORD_LEASED:
             lease.ending = lease.ending.reasserted()
         self._replica_sets.to_review[self._context.pool.index_of(lease.address)] = None
 
     def on_client_returned(self, lease: Lease, until: float, now: float) -> None:
-        """Let an ended binding run again, because it runs ``until`` then at a member. An agreement stays in force."""
+        """When a member shows that an ended binding runs up to ``until``, let the binding run here too.
+
+        If this node has already agreed to the end, that agreement stays in force.
+        """
         was_proposed = lease.ending.is_proposed
         lease.ending = lease.ending.superseded()
         if lease.state is KEPT and not lease.ending.has_agreed and until > now + ROUNDING_S:

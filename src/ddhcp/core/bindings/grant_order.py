@@ -1,9 +1,13 @@
-"""Tell whether a member has granted an address again since its client gave it back here (Ending).
+"""Tell whether another member has granted an address again since its client released it here (Ending).
 
-There are two proofs that a member has not. It gives each grant that it stores a new *stamp*, and stores every grant
-but a renewal; so a stamp that was known here at the release is one proof, whatever has happened to the clocks. The
-other is the age of the member's last grant, while neither process has been interrupted. Without a proof, the ages in
-the record still give an estimate. That decides whether the lease is listed, but never frees the address.
+There are two proofs that the member has not:
+
+* The *stamp*. A member gives a new stamp to each grant that it stores, and it stores every grant but a renewal. If its
+  stamp was already known here at the release, that is a proof, whatever has happened to the clocks.
+* The age of the member's last grant, provided that neither process has been interrupted.
+
+Without a proof, the ages in the record still give an estimate. The estimate decides whether the lease is listed, but
+never frees the address.
 """
 
 from __future__ import annotations
@@ -37,20 +41,23 @@ class Order(enum.Enum):
 
 
 def expires_by_senders_grant(record: AddressRecord) -> bool:
-    """Return whether a record dates its sender's last grant, and nothing has prolonged the lease since."""
+    """Return whether a record says when its sender last granted the lease, and the expiry stems from that grant."""
     is_prolonged = record.remaining_s + record.granted_ago_ms / 1000 > record.term_s + ROUNDING_S
     return bool(record.flags & _DATES_GRANT) and not is_prolonged
 
 
 def is_granted_after(record: AddressRecord, at: float, now: float) -> bool:
-    """Return whether the sender's own clock shows that it has granted a lease after an instant, which still runs."""
+    """Return whether the sender, by its own clock, has granted a lease after ``at`` that is still running."""
     granted_at = now - record.granted_ago_ms / 1000 * (1 + DRIFT)
     is_dated = bool(record.flags & _DATES_GRANT) and not record.flags & wire.IS_AGE_OF_GRANT
     return is_dated and at < granted_at and now < granted_at + record.term_s
 
 
 def was_granted_after_decline(lease: Lease, declined: AddressRecord, now: float) -> bool:
-    """Return whether a lease is later than the sender's grant that its client declined, as beyond a partition."""
+    """Return whether a lease was granted after the grant that its client declined at another member.
+
+    Example: in a partition, the client declines on one side, and then gets the same address on the other.
+    """
     granted_at = now - declined.granted_ago_ms / 1000 * (1 + DRIFT)
     return bool(declined.flags & _DATES_GRANT) and lease.renewed_at > granted_at + PAUSE_AFTER_DECLINE_S / 2
 
@@ -72,12 +79,18 @@ class GrantOrder(Component):
         self._stamped = zlib.crc32(self._context.incarnation)
 
     def stamp(self, lease: Lease) -> None:
-        """Mark a grant that is about to be stored. Each process begins at a random stamp, so no disk can repeat one."""
+        """Give a new stamp to a grant that is about to be stored.
+
+        Each process begins at a random stamp, so a rolled-back disk does not repeat a stamp.
+        """
         self._stamped += 1
         lease.stamp = self._stamped % MAX_UINT32 + 1
 
     def learn(self, lease: Lease, record: AddressRecord, sender: NodeIdentity) -> bool:
-        """Note the stamp of a member's last grant. Returns whether it is new. A release covers no later stamp."""
+        """Record the stamp of a member's last grant, and return whether it is new.
+
+        After a release nothing is recorded, because only the stamps known at the release prove anything.
+        """
         if record.stamp <= 0 or lease.ending.is_released_here:
             return False
         entry = _entry(sender, record.stamp)
@@ -111,7 +124,10 @@ class GrantOrder(Component):
         return not record.stamp or _entry(sender, record.stamp) in _entries(lease)
 
     def _will_all_tell(self, sender: NodeIdentity, lease: Lease) -> bool:
-        """Return whether each third member can show its own grants, so that the sender's copy does not count."""
+        """Return whether all members but the sender can still report their own grants since the release.
+
+        If so, it does not matter what the sender has copied from them.
+        """
         replicas = self._replica_sets.at(lease.address)
         released_at = lease.ending.released_at
         for member in replicas.members.values():

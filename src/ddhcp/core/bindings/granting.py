@@ -152,7 +152,7 @@ class Granting(Component):
         return lease
 
     def leave_former(self, former: Address, chosen: Address, key: bytes, now: float) -> None:
-        """End the binding that an IA had, but no longer named when it asked for the slot that its Reply grants."""
+        """When a Reply grants an IA the slot ``chosen``, end its binding of ``former``, which it no longer named."""
         other = self._leases.at(former)
         if other is not None and other.identity == key:
             self._leave(other, chosen, None, now)

@@ -21,7 +21,10 @@ Reply = Callable[[Length, float], None]  # called with the lease's length and th
 
 
 class _Waiting:
-    """``replies``: to the latest request through each node. The client may await only one of them."""
+    """A binding whose ACK waits for replication.
+
+    ``replies`` has the reply to the latest request through each node, since the client may await any one of them.
+    """
 
     __slots__ = ("generation", "length", "replies", "stored_at", "until")
 

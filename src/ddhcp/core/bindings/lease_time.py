@@ -85,7 +85,10 @@ def begins_binding(client: Applicant, holder: Lease | None) -> bool:
 
 
 def _certain_rest_s(holder: Lease | None, now: float) -> float:
-    """Return for how long a lease still runs. One that is known only from the store may be shorter than its row."""
+    """Return how long a lease is certain to run.
+
+    The result is 0 for a lease that is known only from the store, whose row may overstate the expiry.
+    """
     return 0.0 if holder is None or holder.renewed_at == -math.inf else max(0.0, holder.expires_at - now)
 
 
@@ -172,7 +175,10 @@ class LeaseTimes(Component):
         return self._table.state(self._context.pool.index_of(reserved)) is BlockState.CLAIMING
 
     def is_on_trial(self, client: Applicant, address: Address, holder: Lease | None, now: float) -> bool:
-        """Return whether this is a new client's first lease while few addresses are free. Its offer decides that."""
+        """Return whether a new client gets a short first lease because few addresses are free.
+
+        That is decided at the offer, and the ACK follows the offer.
+        """
         if holder is not None and client.owns(holder):
             if holder.granted_s != FIRST_LEASE_S:
                 return False

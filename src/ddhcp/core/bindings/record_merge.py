@@ -136,7 +136,10 @@ class RecordMerger(Component):
         return ours.ending.is_released_here and self._order.of(record, sender, ours, now) is not Order.AFTER
 
     def _has_agreed_too_soon(self, ours: Lease, record: AddressRecord, now: float) -> bool:
-        """Return whether a member has accepted a release that predates its last grant; a proposal has no date."""
+        """Return whether a member has agreed to a release although it granted the lease again after that release.
+
+        The member cannot notice this itself, because a proposal does not say when the client released.
+        """
         is_plain_agreement = record.flags & (wire.HAS_AGREED | wire.IS_RELEASED) == wire.HAS_AGREED
         if not is_plain_agreement or not ours.ending.is_early:
             return False
@@ -239,7 +242,10 @@ class RecordMerger(Component):
             self._publisher.save(lease.address)
 
     def _follow_lowered_term(self, lease: Lease, record: AddressRecord, granted_at: float, expires_at: float) -> None:
-        """Shorten this copy of a lease too. Its sender lowers a term only once the client has the shorter lease."""
+        """When a member has renewed a lease for a shorter term, shorten this node's copy too.
+
+        That is safe because the member lowers a term only once the client has the shorter lease.
+        """
         if self._times.lowest_term_s(lease, min(record.remaining_s, record.term_s), granted_at) <= record.term_s:
             self._leases.bind(lease.address, lease.identity, lease.chaddr, LEASED, expires_at)
             lease.term_s = record.term_s

@@ -115,9 +115,8 @@ class Publisher(Component):
         before = lease.place
         lease.place = at
         lease.moved_at = now
-        if (at or before) in self._peers.partners or not self._leases.is_own(
-            self._context.pool.index_of(lease.address)
-        ):
+        is_between_partners = (at or before) in self._peers.partners
+        if is_between_partners or not self._leases.is_own(self._context.pool.index_of(lease.address)):
             return
         peer = self._peers.get(at)
         self._context.log_client(

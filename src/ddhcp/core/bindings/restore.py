@@ -72,7 +72,8 @@ class Restorer(Component):
         is_shared = stored is not None and len(stored.members) > 1
         is_remembered = any(row.latest_end(now) + self._context.claim_lifetime_s > now for row in leased)
         is_claimed = claim is not None and claim.promised_until > now
-        if not (is_shared or is_claimed or (is_remembered and (claim is not None or stored is not None))):
+        is_needed = is_shared or is_claimed or (is_remembered and (claim is not None or stored is not None))
+        if not is_needed:
             self._context.effects += (ForgetBlock(index), ForgetReplicaSet(index))
             self._context.effects += [ForgetLease(row.address) for row in rows]
             return
@@ -81,6 +82,10 @@ class Restorer(Component):
         if claim is not None:
             self._own_blocks.resume(claim, now)
         self._leases.restore(index, rows, [self._lease(row, now) for row in rows if row.state != FREE_ROW])
+        self._republish(leased, now, is_shared=is_shared)
+
+    def _republish(self, leased: list[StoredLease], now: float, *, is_shared: bool) -> None:
+        """Send the restored leases that no replica has stored, or that have only now got a stamp."""
         for row in leased:
             is_stamped_anew = is_shared and row.stamp == NO_STAMP  # the members need the stamp before a release
             if is_stamped_anew:
@@ -113,7 +118,10 @@ class Restorer(Component):
         return lease
 
     def change_identity(self, former: NodeIdentity, now: float, *, is_running: bool) -> None:
-        """Rejoin the replica sets as a new member. The ``former`` identity keeps its addresses, and is down or runs."""
+        """Rejoin the replica sets under a new identity. The ``former`` identity keeps its addresses.
+
+        ``is_running``: another process goes on using the former identity, which otherwise counts as down.
+        """
         sets = self._replica_sets
         leases = self._leases
         for replicas in sets.all():

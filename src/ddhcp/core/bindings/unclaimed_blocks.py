@@ -1,4 +1,7 @@
-"""Store a block that no reachable node serves, for a reservation or for a client that is believed."""
+"""Begin to store a block that no reachable node serves, in order to grant a single lease in it.
+
+The lease is for a reserved host, or for a client that renews an address which a silent partner may have granted.
+"""
 
 from __future__ import annotations
 

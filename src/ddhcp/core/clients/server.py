@@ -209,7 +209,10 @@ class Server(Component):
             self._renewals.remember(event.data, exchange.renewal)
 
     def _needs_write(self, address: Address, now: float) -> bool:
-        """Return whether a renewal comes after the stored row's slack. Such renewals are too far apart to cache."""
+        """Return whether a renewal needs a write, because the stored row no longer covers it.
+
+        Such renewals are too far apart to be worth caching.
+        """
         lease = self._leases.at(address)
         return lease is not None and now + lease.granted_s > lease.held_until
 

@@ -1,4 +1,7 @@
-"""What a peer can do, depending on its release. All tests of a peer's version are in this package."""
+"""What a peer can do, depending on its release. All tests of a peer's version are in this package.
+
+"Heard or stored" means that a test also works for a peer that is known only from the lease store.
+"""
 
 from __future__ import annotations
 
@@ -175,12 +178,18 @@ def halves_prefix_blocks(peer: Peer) -> bool:
 
 
 def economises(peer: Peer) -> bool:
-    """Return whether a peer is a mesh node that takes claims by unicast, and renewals late and unacknowledged."""
+    """Return whether a peer is a mesh node that supports two ways of saving packets.
+
+    Such a peer accepts claims by unicast, and renewals that are replicated late and without acknowledgement.
+    """
     return peer.can(CAN_ECONOMISE) and not peer.partner_address
 
 
 def tells_terms(peer: Peer) -> bool:
-    """Return whether a peer, heard or stored, keeps a ledger. An older one waits by its own settings."""
+    """Return whether a peer, heard or stored, exchanges lease times in a ledger.
+
+    An older peer computes its waits from its own settings instead.
+    """
     return bool(peer.capabilities & CAN_LEDGER)
 
 

@@ -1,4 +1,4 @@
-"""Convert the rows of slots that a program with a store of its own has kept under ddhcp 0.4."""
+"""Convert stored rows from the 32-bit slots of ddhcp 0.4, for programs that embed the core with their own store."""
 
 from __future__ import annotations
 
@@ -12,7 +12,10 @@ from .narrow_slots import SlotsByLowHalf, is_narrow
 
 
 def with_wide_slots(event: Start, pool: Pool, effects: list[f.Effect]) -> Start:
-    """Return the rows under today's slots, and append the writes that move them. Ambiguous ones stay as they are."""
+    """Return ``event`` with its 32-bit slots widened, and append the store writes that move the rows.
+
+    A slot without exactly one translation stays as it is.
+    """
     indices = [x.index for x in event.replica_sets] + [x.index for x in event.blocks] + [x.index for x in event.claims]
     if not pool.has_slots or not any(is_narrow(pool.first_address(index)) for index in indices):
         return event

@@ -121,7 +121,10 @@ class SlotPlan:
         return self._order[at] if at >= 0 and address in self.subnets[self._order[at]].network else None
 
     def source_of(self, address: int) -> Subnet6 | None:
-        """Return the subnet with whose prefix an address or delegation ends: its own, or that of its relative pool."""
+        """Return the subnet whose prefix limits the lifetime of an address or delegation.
+
+        That is the subnet that contains the address, or the one whose relative pool does.
+        """
         number = self.subnet_at(address)
         if number is not None:
             return self.subnets[number]
@@ -216,7 +219,10 @@ def _linear_runs(first: int, last: int, length: int, pool: int) -> list[Run]:
 
 
 def _address_runs(subnet: Subnet6, addresses: Range6, pool: int) -> list[Run]:
-    """Return the dynamic addresses of a range: the scattered ones of its /64 if it has them all, else its first."""
+    """Return the dynamic addresses of a range.
+
+    A range that contains all scattered addresses of its /64 uses those. Any other uses its lowest addresses.
+    """
     network = addresses.first >> 64 << 64
     if network + SCATTERED_FROM in addresses and network + 2 * SCATTERED_FROM - 1 in addresses:
         pages = [(page, scattered_page_slot(network >> 64, page)) for page in range(SCATTERED // PAGE_SIZE)]

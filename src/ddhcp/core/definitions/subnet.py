@@ -95,7 +95,10 @@ class Subnet6:
         _check_ranges(self)
 
     def with_prefix(self, network: Prefix, interface: str, *, has_pools: bool, is_retired: bool) -> Subnet6:
-        """Derive the subnet of one prefix from this ``::/64``. Only one of several ``has_pools``, the written ones."""
+        """Derive the subnet for one of a link's prefixes from this ``::/64`` subnet.
+
+        ``has_pools``: it gets the prefix pools that are not relative. Only one of the derived subnets does.
+        """
         relative = [] if is_unique_local(network.first) else [each for each in self.prefix_pools if each.within]
         return replace(
             self,

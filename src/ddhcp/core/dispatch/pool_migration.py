@@ -81,7 +81,10 @@ class PoolMigration(Component):
         return None
 
     def _on_other_size(self, message: Message, theirs: Pool, source: NodeIdentity, now: float) -> None:
-        """Record the claims of a node with another block size, and tell it this node's if it asks or wants one."""
+        """Record the claims of a node with another block size.
+
+        If that node asks for all claims, or wants a block of this node, announce this node's claims soon.
+        """
         if isinstance(message, UpdateClaim):
             for claim in message.claims:
                 if claim.timeout_s and (indices := self._overlapping(claim.index, theirs)):

@@ -81,7 +81,8 @@ class Transport:
     def predates_move(self, data: bytes, locator: bytes, now: float) -> bool:
         """Return whether to ignore a datagram without an envelope, from an address to which a peer has just moved.
 
-        The datagram waits for a commit; the address changes; it leaves from there, and would pass for a new node's.
+        Example: the peer builds a datagram, and its address changes while the datagram waits for a commit. The datagram
+        then leaves from the new address without an envelope, and would seem to come from a new node.
         """
         node = self.node_at.get(locator, NO_PEER)
         route = self.routes.get(node) if node != locator else None

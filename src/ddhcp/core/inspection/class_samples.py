@@ -1,4 +1,7 @@
-"""Make up the options that a client may have sent, as far as classes test them and a lease does not record them."""
+"""Invent options that a client may have sent, to find out which classes a lease's client may be in.
+
+A lease does not record all the options that classes test.
+"""
 
 from __future__ import annotations
 

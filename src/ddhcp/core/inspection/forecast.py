@@ -26,7 +26,7 @@ from .waits import WaitInspection
 
 @dataclass(frozen=True, slots=True)
 class Forecast:
-    """The steps after which an address is available, in their order. False if there are none."""
+    """The steps, in order, after which an address is available. A forecast without steps is false."""
 
     missing: frozenset[NodeIdentity] = frozenset()  # these servers return, or are declared down
     needs_release: bool = False  # the operator ends another client's binding
@@ -95,7 +95,10 @@ class ForecastInspection(Component):
         return self._of_takeover(missing, None, now) if missing else Forecast()
 
     def _may_allocate(self, peer: Peer, added: AddressSet) -> bool:
-        """Return whether a partner may have some of these addresses. A handover passes on only those in the ranges."""
+        """Return whether a partner may be the allocator of any of the ``added`` addresses.
+
+        Even a stopped partner may be: its handover passed on only addresses that were in the ranges then.
+        """
         if not self._partners.is_stopped(peer):
             return True
         pool = self._context.pool
@@ -145,7 +148,10 @@ class ForecastInspection(Component):
         return found
 
     def _was_silent(self, peer: Peer, released_at: float) -> bool:
-        """Return whether a release will count as later than all grants of a peer, once that is declared down."""
+        """Return whether a peer was already silent at a release.
+
+        Once the peer is declared down, the release then counts as later than all of the peer's grants.
+        """
         partners = self._partners
         is_dated = partners.has_timer and bool(peer.partner_address) and self._context.has_clock_run_since(released_at)
         return is_dated and peer.failed_at < released_at and not partners.is_heard(peer, released_at)
@@ -193,7 +199,10 @@ class ForecastInspection(Component):
         return Forecast(nodes, wait_s=self._hold_s(nodes, index, now), timer_s=self._timer_s(nodes, index, now))
 
     def _timer_s(self, nodes: frozenset[NodeIdentity], index: BlockIndex | None, now: float) -> float:
-        """A stored block has its subnet's timer. An unclaimed one is free once the servers are down everywhere."""
+        """Return the seconds until the timer counts the missing ``nodes`` as down for a block.
+
+        A stored block follows its subnet's timer. An unclaimed block waits until they are down in all subnets.
+        """
         stored = index if index is not None and self._leases.has_block(index) else None
         ends = [self._detector.down_at(peer, stored) for peer in self._missing_partners() if peer.address in nodes]
         return max([now, *ends]) - now

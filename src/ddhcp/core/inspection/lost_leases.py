@@ -30,7 +30,7 @@ class LostLease:
 
 @dataclass(slots=True)
 class _Place:
-    """What the leases have in common that are in one scope before the change, and in one after it."""
+    """What is computed once for all leases that have the same scope before the change, and the same after it."""
 
     samples: list[dict[int, bytes]]
     may_be_cut_off: bool
@@ -84,7 +84,10 @@ class LostLeases:
         ]
 
     def _is_untouched(self, lease: StoredLease) -> bool:
-        """Most edits change one reservation by MAC address. The leases of other hosts then need no trial."""
+        """Return whether an edit cannot affect a lease, so that no trial is needed.
+
+        This shortcut is for the usual edit, which changes one reservation by MAC address.
+        """
         if not self._is_of_plain_hosts or lease.address >= FIRST_SLOT:
             return False
         before = self._before.policy.hosts

@@ -38,7 +38,11 @@ def _faults(follower: Subnet6, policy: Policy) -> Iterator[str]:
 
 
 def _is_lost(pool: PrefixPool, in_use: list[Prefix], retired: list[Prefix]) -> bool:
-    """Return whether a pool was nearer to a former prefix; or, since a restart forgets those, is in another site."""
+    """Return whether a pool seems to belong to a prefix that the link no longer has.
+
+    That is so if the pool shares more leading bits with a former prefix than with a present one. A restart forgets the
+    former prefixes, so a pool in another site counts too.
+    """
     if is_unique_local(pool.prefix.first):
         return False
     now = _shared_bits(pool.prefix, in_use)

@@ -105,7 +105,7 @@ class Inspection(Component):
         return self._context.is_muted
 
     def introduce(self, address: NodeIdentity, name: str) -> None:
-        """Show a node that this one has never heard under the name that a partner knows. No decision depends on it."""
+        """Remember the name that a partner reports for a node which this node has never heard. Only for display."""
         remember(self._introduced, address, name, MAX_INTRODUCED)
 
     def name_of(self, address: NodeIdentity) -> str:

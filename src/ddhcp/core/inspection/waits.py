@@ -37,7 +37,10 @@ class WaitInspection(Component):
         self._told: dict[NodeIdentity, dict[str, float]] = {}
 
     def all(self, now: float) -> tuple[WaitView, ...]:
-        """Return the running waits, one for subnets with the same reason and end. Takes time for each stored block."""
+        """Return the running waits. Subnets with the same reason and end share an entry.
+
+        Takes time for each stored block.
+        """
         longest: dict[tuple[str, ScopeNumber], float] = {}
         for index, wait in self._by_block(now):
             for scope in self._leases.plan.scopes_in(index) if now < wait.ends_at < math.inf else ():
@@ -156,7 +159,10 @@ class WaitInspection(Component):
         return f"{name}'s former store" if row.is_replaced else name
 
     def _is_subject(self, address: Address, lease: Lease | None, now: float) -> bool:
-        """Return whether waits apply to an address. A host gets its own at once, unless a server may not know that."""
+        """Return whether waits apply to an address.
+
+        A host gets its reserved address at once, unless some server may not know the reservation.
+        """
         host = self._leases.plan.reservation(address)
         if host is None:
             return self._leases.plan.is_dynamic(address)
@@ -187,7 +193,7 @@ class WaitInspection(Component):
         return any(map(self._leases.plan.is_in_ranges, self._leases.unbound_at(index, node)))
 
     def _by_unclaimed_block(self, now: float) -> Iterator[tuple[BlockIndex, Wait]]:
-        """Yield the waits for unclaimed blocks. One block stands for the others of its scope that have the same."""
+        """Yield the waits for unclaimed blocks. One sampled block stands for all of its scope."""
         plan = self._leases.plan
         missing = dict.fromkeys([row.node for row in self._ledger.rows.values() if row.loss is not None])
         if now >= self._ledger.leases_end_at and not self._partners.was_replaced:

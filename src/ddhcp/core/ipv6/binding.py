@@ -97,7 +97,7 @@ class Binding6:
         return lease_text(self.address, self.length)
 
     def of(self, identity: bytes, address: int = 0, length: int = BITS) -> Binding6:
-        """Return the binding of an IA and an address or prefix, with its client where this one's is."""
+        """Return a binding for another IA and address or prefix, with the client's location copied from this one."""
         duid = keys.duid(identity) if keys.ia_kind(identity) else b""
         return Binding6(
             address, length, duid, keys.iaid(identity), self.mac, self.next_hop,

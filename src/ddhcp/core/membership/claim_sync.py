@@ -65,7 +65,10 @@ class ClaimSync(Component):
         self._begin_round(now)
 
     def on_return(self, peer: Peer, now: float) -> None:
-        """Record that an owner with expired block claims is back, and request all claims if several are."""
+        """Record the return of a peer whose claims have expired.
+
+        If several peers return together, a partition has healed, and this node requests all claims.
+        """
         if peer.restarted_at > peer.claimed_until:
             return  # it was switched off, not cut off
         since = now - max(RETURNS_WITHIN_S, peer.expected_s)
@@ -116,7 +119,10 @@ class ClaimSync(Component):
         )
 
     def on_peer_request(self, requester: Peer, now: float) -> None:
-        """Record a peer's request for all claims. If all hear the replies, it replaces a request of this node."""
+        """Record a peer's request for all claims.
+
+        If the replies are multicast, this node skips a request of its own.
+        """
         self._context.count("swarm.recv_sync")
         self._note_requester(requester.address, now)
         if self.is_answered_to_all(requester, now) and now - self._requested_at > FIRST_REQUEST_JITTER_S:

@@ -36,7 +36,10 @@ SLOT_ALONE: Final = 32  # the prefix length of an entry in HELLO that is an IPv6
 
 
 def is_own_slot(served: ServedLink) -> bool:
-    """Return whether an entry of a peer's HELLO only keeps an IPv6 address from being leased, and is no link."""
+    """Return whether an entry in a peer's HELLO is the peer's own IPv6 address, rather than a client link.
+
+    The peer lists that address only to keep it from being leased.
+    """
     return served.address >= FIRST_SLOT and served.prefix_len == SLOT_ALONE
 
 
@@ -171,13 +174,13 @@ class FailureDetector(Component):
         return self._standing.after_wait(self._silence_began_at(peer) + context.down_after_s(lease_s))
 
     def _silence_began_at(self, peer: Peer) -> float:
-        """Return since when this node has listened for a peer in vain. Its own downtime does not count."""
+        """Return when a peer's silence began. Time in which this node was not listening does not count."""
         if self._listening_since == math.inf:
             return math.inf
         return max(peer.last_sign_at, min(self._listening_since, peer.silent_since))
 
     def silent_s(self, peer: Peer, now: float) -> float:
-        """Return for how long this node has listened for a peer in vain, in this run and earlier ones."""
+        """Return how long a peer has been silent while this node was listening, in this run and earlier ones."""
         return max(0.0, now - self._silence_began_at(peer)) if peer.has_failed else 0.0
 
     def declare_down(self, peer: Peer, now: float, by: str) -> None:

@@ -155,7 +155,10 @@ class Rivals(Component):
             self._send(event.source, server, is_answer=True)
 
     def can_read(self, data: bytes, source: bytes, now: float) -> bool:
-        """Note whether a peer datagram has the right key. Returns False if it needs one and this node has none."""
+        """Record whether a peer's datagram has the right key.
+
+        Returns False only if the datagram is authenticated and this node has no key at all.
+        """
         keys = self._context.config.keys
         if keys is None:
             cause = "no-key-here" if is_sealed(data) else ""

@@ -60,7 +60,10 @@ class Learning(Component):
         return any(block.state not in _UNCLAIMED for block in self._table.known.values())
 
     def _earliest_end(self) -> float:
-        """Return until when silence is no evidence. Peers that know no claim either may have started with this node."""
+        """Return the earliest end of the learning phase for a node that has heard no claim.
+
+        Hearing peers without claims does not end the phase at once, since they may have started with this node.
+        """
         config = self._context.config
         if self._knows_claim() or config.has_registry:
             return -math.inf

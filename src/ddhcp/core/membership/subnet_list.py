@@ -80,7 +80,7 @@ def summarise(plan: AddressPlan, policy: Policy, served: frozenset[int], lease_t
 
 
 def likely_served(coming: AddressPlan, present: AddressPlan, served: frozenset[int]) -> frozenset[int]:
-    """Guess the scopes with clients under a coming plan: all but those of the subnets that have none at present."""
+    """Guess which scopes will have clients under a coming plan: all except the subnets that have none now."""
     idle = {network for scope, network in _networks(present).items() if scope not in served}
     return frozenset([scope for scope, network in _networks(coming).items() if network not in idle])
 
@@ -182,7 +182,7 @@ def _lease_time(own: SubnetEntry, other: SubnetEntry) -> Iterator[str]:
 
 
 def _nested(one: dict[Network, SubnetEntry], other: dict[Network, SubnetEntry]) -> Iterator[tuple[Network, Network]]:
-    """Return the networks that only ``one`` has and that lie inside a network of ``other``, each with that network."""
+    """Yield (inner, outer) for each network that only ``one`` has, and that lies inside a network of ``other``."""
     subnets = [network for network, entry in other.items() if not entry.is_prefix]
     prefix = next((network for network, entry in other.items() if entry.is_prefix), None)
     subnet_at = finder(subnets)

@@ -270,7 +270,10 @@ class Announcer(Component):
         self._replied_at = now
 
     def _reply(self, requester: NodeIdentity, now: float) -> None:
-        """Send one peer what is left of each claim. The other nodes would not learn of a longer one."""
+        """Send one peer the remaining time of each claim.
+
+        The claims are not prolonged, because the other nodes would not learn of that.
+        """
         context = self._context
         left = {index: self._left_s(block, now) for index, block in self._table.ours.items()}
         indices = [index for index, left_s in left.items() if left_s > 0]

@@ -168,7 +168,10 @@ class ClaimArbitration(Component):
         return self._placement.is_own_share(index, now) and not self._silent_since_pause(now)
 
     def _claims_unasked(self, index: BlockIndex, now: float) -> bool:
-        """Return whether to claim a free block alone. A newcomer's share may be part of a missing partner's."""
+        """Return whether to claim a free block without asking for consent.
+
+        A newcomer may have to ask even in its own share, which may have been part of a missing partner's share.
+        """
         if not self.may_claim_alone(index, now):
             return False
         return not self._waits.may_others_wait(index, now) or self._lacks_arbiter(index, now)
@@ -198,7 +201,10 @@ class ClaimArbitration(Component):
         return [peer for peer in required if peer.partner_address and (peer.is_unreachable or peer.is_down)]
 
     def missing_claimants(self, index: BlockIndex, now: float) -> list[NodeIdentity]:
-        """Return those partners, and the members that this node has never met if they keep it from the block."""
+        """Return the missing servers that keep this node from claiming a free block.
+
+        These are the :meth:`missing_arbiters`, and members that this node has never met and that may own the block.
+        """
         missing = [peer.address for peer in self.missing_arbiters(index, now)]
         unmet = [row.node for row in self._waits.unmet_with_leases(index, now) if row.node != SELF]
         if not self._requires_consent or not unmet:

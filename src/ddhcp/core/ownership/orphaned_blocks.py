@@ -103,7 +103,10 @@ class Orphans(Component):
         return until if owner.heard_at == -math.inf else min(until, owner.heard_at + claim_lifetime_s)
 
     def owned_until(self, block: Block, now: float) -> float:
-        """Return until when a peer-owned block may be in use. Relayed claims get no allowance, which would add up."""
+        """Return until when a peer's block may be in use.
+
+        A relayed claim gets no extra time for a partition, because each relaying node would add that time again.
+        """
         until = self.leases_end_at(block)
         return until if block.is_relayed else max(until, self.active_until(block, now))
 

@@ -106,7 +106,10 @@ class AddressBorrowing(Component):
                 self.pending.take(key)
 
     def _is_usable(self, address: Address, loan: _Loan) -> bool:
-        """Return False for an address that only the lender's configuration allows: it would lend that one for ever."""
+        """Return whether this node's configuration allows a lent address.
+
+        An address that only the lender allows must be rejected, or the lender would lend it again and again.
+        """
         reservation = self._leases.plan.reservation(address)
         if reservation is None:
             return self._leases.plan.is_in_ranges(address)

@@ -118,7 +118,10 @@ class Allocator(Component):
         return self._eligibility.policy_mismatch(exchange, address) is None
 
     def ensure_owner(self, address: Address, now: float) -> None:
-        """Inquire the block of an address that a peer has confirmed if its claim was missed: the owner objects."""
+        """When a peer confirms an address whose claim this node has missed, send an INQUIRE for the block.
+
+        The owner objects, and so makes its claim known.
+        """
         if self._leases.plan.reservation(address) is None:  # a reserved address needs no claim
             self._claimer.want(self._context.pool.index_of(address), now)
 

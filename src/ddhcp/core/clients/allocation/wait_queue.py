@@ -112,7 +112,7 @@ class WaitQueue(Component):
         self._borrow_every_s = BORROW_EVERY_S
 
     def serve(self, offer: Callable[[Exchange, float], bool], now: float) -> None:
-        """Call ``offer`` for the waiting clients in order. It returns whether it found an address."""
+        """Call ``offer`` for the waiting clients in order. ``offer`` returns whether it found an address."""
         if not self._demand.total:
             return
         for (scope, kind), clients in sorted(self._queues.items(), key=itemgetter(0)):

@@ -83,7 +83,7 @@ class ArpProbes(Component):
         return self._is_enabled and is_ipv4 and not self.links.get(scope) and len(self._in_progress) < MAX_PROBES
 
     def can_probe_client(self, exchange: Exchange) -> bool:
-        """Return whether ARP probes reach a client's link. They do also if a relay agent is on the server's own."""
+        """Return whether ARP probes reach a client's link, as they also do if its relay is on the server's link."""
         giaddr = exchange.relay
         policy = exchange.policy
         return (not giaddr or giaddr in policy.network) and self.can_probe_scope(policy.scope)

@@ -91,7 +91,7 @@ class ConflictDetector(Component):
         return True
 
     def _quarantine(self, address: Address, responder_mac: bytes, now: float) -> None:
-        """Withhold an address that was about to go to a client from all but the device that answered for it."""
+        """When a device answers the probe for an offer, withhold the address from every client but that device."""
         former = self._leases.last_client(address)
         if responder_mac == UNIDENTIFIED and former is not None and former.state is LeaseState.RELEASED:
             responder_mac = former.chaddr[: len(UNIDENTIFIED)]  # most likely its RELEASE was forged, and it will renew

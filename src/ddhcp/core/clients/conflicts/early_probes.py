@@ -18,7 +18,7 @@ from .probe_sender import BATCH_GAP_S
 
 
 class EarlyProbes(Component):
-    """Sends one probe for each client that waits for a quick claim. It replaces the one that would follow the claim."""
+    """Sends one probe for each client that waits for a quick claim, so that no probe is needed after the claim."""
 
     def __init__(self, state: State, probes: ArpProbes) -> None:
         super().__init__(state)

@@ -185,7 +185,7 @@ class ProbedAddresses(Component):
                 self._expire_by(scope, now + REPROBE_S)
 
     def found_in_use(self, address: Address, scope: ScopeNumber, responder_mac: bytes, now: float) -> None:
-        """Take a free address for which a device answered out of the stock, and out of service if that is safe."""
+        """When a device answers for a free address, remove the address from the stock, and quarantine it if safe."""
         stock = self._stock(scope)
         stock.ready.pop(address, None)
         former = self._leases.at(address)

@@ -165,7 +165,7 @@ class Associations(Component):
         return lease_text(named[0].address, named[0].length) if named else lease_text(*self._slots.leased_at(slot))
 
     def prefix_lifetime_s(self, slot: Address, now: float) -> float:
-        """Return for how long the followed prefix of a slot is valid, infinity if it is in none."""
+        """Return how long the link's prefix of a slot stays valid; infinity unless the subnet follows a prefix."""
         run = self._slots.run_at(slot) if self._context.config.policy.followed6 else None
         lifetimes_s = self._prefixes.lifetimes_s(run.address_at(slot), now) if run is not None else None
         return math.inf if lifetimes_s is None else max(1, lifetimes_s[1])
@@ -200,7 +200,10 @@ class Associations(Component):
             self._request(transaction, association, slot_of(chosen.address, chosen.length), now, is_selecting=False)
 
     def _release_dropped(self, transaction: Transaction, association: Association, now: float) -> None:
-        """Release what an IA was refused and no longer names. Only that shows that the refusal has arrived."""
+        """Release the slots that an IA was refused, once the client no longer names them.
+
+        Until then, the client may not have received the refusal.
+        """
         named = [slot_of(each.address, each.length) for ia in transaction.request.ias for each in _named(ia)]
         for slot in self._refused.pop(association.identity, ()):
             if slot not in named and self._holds(association, slot):
@@ -238,7 +241,10 @@ class Associations(Component):
         return not retired or retired < len(leases)
 
     def is_partners_alone(self, named: IaLease) -> bool:
-        """Return whether only a running partner leases an address or prefix, as while a renumbering spreads."""
+        """Return whether a running partner serves an address or prefix that this node does not know.
+
+        That happens when a renumbering has reached the partner first.
+        """
         slot = slot_of(named.address, named.length)
         running = [x for x in self._peers.partners.values() if not x.is_unreachable and not x.has_left]
         is_unknown = self._slots.run_at(slot) is None and slot not in self._context.served_addresses
@@ -367,7 +373,10 @@ class Associations(Component):
         return is_repeated or any(transaction.request.options.get(c.OPT_ELAPSED_TIME, b""))
 
     def _withdraw_partial_offers(self, transaction: Transaction) -> None:
-        """Set nothing aside for a client that keeps soliciting while an IA gets nothing, as many routers do."""
+        """Withdraw the offers to a client that keeps soliciting because one of its IAs gets nothing.
+
+        Many routers behave like that, and would tie up the offered addresses.
+        """
         for each in transaction.associations:
             offer = self._leases.at(each.slot) if each.slot else None
             if offer is not None and offer.state is OFFERED and has_hardware(offer, each.chaddr):
@@ -445,7 +454,10 @@ class Associations(Component):
     # --- messages that end bindings -----------------------------------------------------------------
 
     def on_other_server_chosen(self, transaction: Transaction, now: float) -> None:
-        """Withdraw the offers to a client whose Request names another server, and count what it asks that for."""
+        """When a client's Request names another server, withdraw this node's offers.
+
+        What the client requests there counts towards its limits here.
+        """
         for each in transaction.associations:
             lease = self._pools.binding(transaction, each)
             for named in _named(each.ia)[:1] if lease is None or lease.state not in HELD else ():

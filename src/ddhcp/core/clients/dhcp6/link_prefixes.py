@@ -18,7 +18,10 @@ MAX_RETIRED: Final = 4  # likewise; the oldest is forgotten, and its addresses t
 
 
 class _OfLink:
-    """``in_use``: the preferred prefixes, unique local ones first. ``retired``: former ones, the latest last."""
+    """The prefixes of one client link.
+
+    ``in_use``: the preferred prefixes, unique local ones first. ``retired``: former ones, the latest last.
+    """
 
     def __init__(self) -> None:
         self.in_use: list[Prefix] = []
@@ -92,7 +95,10 @@ class LinkPrefixes(Component):
 
 
 def _with_relative_pools(subnets: list[Subnet6]) -> tuple[Subnet6, ...]:
-    """Let the subnets in use delegate from their relative pools. Of overlapping ones, all servers choose the same."""
+    """Add its relative pools to the prefix pools of each subnet that is not retired.
+
+    Where pools overlap, the lowest subnet wins, so that all servers choose the same pool.
+    """
     taken = [pool.prefix for subnet in subnets for pool in subnet.prefix_pools]
     for number in sorted(range(len(subnets)), key=lambda each: subnets[each].network.first):
         for pool in () if subnets[number].is_retired else subnets[number].relative_pools:

@@ -99,7 +99,7 @@ class Links6(Component):
         return frozenset([ScopeNumber(self._leases.plan.ipv4_scopes), *self._scopes(slots, subnets)])
 
     def alternatives(self) -> list[list[ScopeNumber]]:
-        """Return, for each link and each group of its pools, the scopes of which an IA gets one lease."""
+        """Return the lists of scopes that are alternatives for one lease: a list for each link and group of pools."""
         slots = self.slots
         first = self._leases.plan.ipv4_scopes
         if slots is None:

@@ -32,7 +32,10 @@ class PoolChoice(Component):
         return ScopeNumber(self._leases.plan.ipv4_scopes + pool)
 
     def reserved(self, transaction: Transaction, association: Association) -> Address | None:
-        """Return the slot that is reserved for an IA. Of a client's IAs it goes to its holder, else the first."""
+        """Return the slot that is reserved for an IA, or None.
+
+        If a client has several IAs, the slot goes to the IA that holds it, or else to the first.
+        """
         slot = transaction.client.reserved.get(association.group)
         if slot is None:
             return None
@@ -49,7 +52,10 @@ class PoolChoice(Component):
         return slot if first is association else None
 
     def _needs_other_pool(self, transaction: Transaction, association: Association, slot: Address) -> bool:
-        """Return whether a reserved slot that is in use has a pool of its own, with nothing to give meanwhile."""
+        """Return whether a client whose reserved slot is in use must be served from another pool meanwhile.
+
+        That is so if the slot lies outside the client's dynamic pools.
+        """
         pools = transaction.client.pools[association.group]
         if not pools or self._slots.pool_at(slot) in pools:
             return False
@@ -76,10 +82,15 @@ class PoolChoice(Component):
     def for_slot(
         self, transaction: Transaction, association: Association, slot: Address, reserved: Address | None
     ) -> int:
-        """Return the pool in which an IA asks for a slot. If that is not the slot's, the request will be refused."""
+        """Return the pool under which to handle an IA's request for a slot.
+
+        If the client may not use the slot's pool, the result is another pool, in which the request will be refused.
+        """
         pool = self._slots.pool_at(slot)
         pools = transaction.client.pools[association.group]
-        return pool if pool in pools or slot == reserved else pools[0] if pools else 0
+        if pool in pools or slot == reserved:
+            return pool
+        return pools[0] if pools else 0
 
     def for_new(
         self, transaction: Transaction, association: Association, hint: Address, reserved: Address | None

@@ -177,7 +177,10 @@ class Replies6(Component):
 
 
 def _add(ias: list[Ia], ia: Ia) -> None:
-    """Append an IA to a reply, or join it with its part in the other group. One lease is enough for success."""
+    """Append an IA to a reply, or merge it into the last entry if both are parts of one IA.
+
+    The merged IA has no error status if any part has a lease.
+    """
     last = ias[-1] if ias else None
     if last is None or last.kind != ia.kind or last.iaid != ia.iaid:
         ias.append(ia)

@@ -1,7 +1,7 @@
-"""Time the next attempt of a client that got only some of its IAs.
+"""Decide when a DHCPv6 client that got only some of its IAs tries again.
 
-It asks for the others again only when it renews, so their T1 is shortened: much at first, since a claim or a loan takes
-seconds, and less the longer a pool stays full.
+The client asks for the missing IAs only when it renews, so the Reply gets a shorter T1. T1 is very short at first,
+since a claim or a loan takes only seconds, and grows while the pool stays full.
 """
 
 from __future__ import annotations
@@ -26,7 +26,10 @@ class Retries:
         self._since: OrderedDict[tuple[bytes, int], float] = OrderedDict()  # by identity and group
 
     def t1_s(self, transaction: Transaction, usual_s: int, now: float) -> int:
-        """Return the T1 of a Reply that grants something. The client waits as long as it has waited already."""
+        """Return the T1 of a Reply that grants something.
+
+        If an IA got nothing, T1 is about as long as that IA has waited so far, so the retries back off.
+        """
         t1_s = usual_s
         longest_s = max(UNSERVED_RETRY_S, usual_s // RETRIES_PER_T1)
         for each in transaction.associations:

@@ -82,7 +82,10 @@ class Server6(Component):
         self.refresh()
 
     def refresh(self) -> None:
-        """Apply a changed configuration, address plan, link or lease time. Open messages are left to be repeated."""
+        """Apply a changed configuration, address plan, link or lease time.
+
+        Messages that are still undecided get no reply; their clients retransmit.
+        """
         self.links.refresh()
         self.policies.refresh()
         self.registrations.refresh()
@@ -91,7 +94,10 @@ class Server6(Component):
         self._query_rate = RateLimiter(limits.discover_per_s, limits.discover_burst, INFORMS_PER_S, INFORM_BURST)
 
     def on_link_up(self, link: ClientLink6, now: float) -> bool:
-        """Note the state of a link. Returns whether more has changed than lifetimes, which advertisements renew."""
+        """Record the state of a link, and return whether it has changed.
+
+        New lifetimes alone do not count, since every router advertisement renews them.
+        """
         before = self.links.links.get(link.name)
         self.links.links[link.name] = link
         return self.prefixes.update(link, now) or before is None or replace(before, lifetimes=link.lifetimes) != link

@@ -75,7 +75,10 @@ class Transaction:
         self.associations = [each for ia in request.ias for each in _associations(ia, self.duid, client)]
 
     def discard_message(self) -> None:
-        """Keep only what names the client. The queue for free addresses may refer to this for another half minute."""
+        """Free the message's memory, and keep only what identifies the client.
+
+        The queue for free addresses may refer to this transaction for another half minute.
+        """
         event = self.event
         self.size = 0
         self.request = Message(self.request.kind, self.request.xid)
@@ -94,7 +97,10 @@ class Transaction:
 
 
 def _associations(ia: Ia, duid: bytes, client: Client) -> list[Association]:
-    """Divide an IA among the groups that serve it. The first answers for the addresses that are in none."""
+    """Split an IA into one part for each group of pools that serves it.
+
+    Addresses that belong to no group go to the first part.
+    """
     if ia.kind != c.OPT_IA_NA:
         if len(client.relative) > 1 and ia.kind == c.OPT_IA_PD and _follows_provider(ia, client):
             return _delegations(ia, duid, client)
@@ -115,9 +121,10 @@ def _follows_provider(ia: Ia, client: Client) -> bool:
 
 
 def _delegations(ia: Ia, duid: bytes, client: Client) -> list[Association]:
-    """Ask for a part of each followed prefix, since one that is still preferred may be dead (RFC 8978).
+    """Split an IA_PD so that the router gets a delegation from each prefix that the link follows.
 
-    Each part gets the IA's length hint, or else the length that the router has.
+    One delegation is not enough, since a prefix that is still preferred may be dead (RFC 8978). Each part gets the IA's
+    length hint, or else the length that the router has.
     """
     found = _divided(ia, duid, client.relative)
     lengths = [each.length for each in ia.leases if not each.address] or [each.length for each in ia.leases]

@@ -47,7 +47,10 @@ class Transactions(Component):
         return bool(transaction.associations) and transaction.version == self._policies.version
 
     def joined(self, transaction: Transaction) -> Transaction:
-        """Return the open transaction that a message repeats, with the new return path; else the message's own."""
+        """If a message is a retransmission, return its open transaction, updated with the new return path.
+
+        Otherwise return ``transaction`` itself.
+        """
         earlier = self._open.get(transaction.key) if self._open else None
         if earlier is None or not self.is_current(earlier) or earlier.client is not transaction.client:
             return transaction

@@ -98,7 +98,10 @@ class RequestHandler(Component):
             self._committer.withdraw_offer(exchange)
 
     def _is_lent(self, exchange: Exchange) -> bool:
-        """Return whether a partner offered the address that this node holds for the client, and will ask for it."""
+        """Return whether the client may be accepting a partner's offer of an address that this node holds for it.
+
+        The partner will then ask this node for the address.
+        """
         lease = self._leases.in_scope(exchange.policy.scope, exchange.key, exchange.chaddr)
         return lease is not None and lease.address == exchange.requested and self._context.has_partner
 

@@ -194,7 +194,7 @@ class PolicyResolver(Component):
         return self._resolve_in(networks, request, link)
 
     def of_lease(self, lease: Lease, link: ClientLink) -> ClientPolicy | None:
-        """Return the policy of a lease's client, but for the classes that depend on options which are not stored."""
+        """Return the policy of a lease's client. Classes that test options which a lease does not store are missed."""
         network = self._plan.network_at(lease.address)
         request = keys.message_of(lease.identity, lease.chaddr)
         request.ciaddr, request.options[c.OPT_HOSTNAME] = lease.address, lease.hostname

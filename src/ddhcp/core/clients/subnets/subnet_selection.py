@@ -226,7 +226,7 @@ class SubnetSelector(Component):
         return self._first_with_room(scopes)
 
     def _preferring_class_ranges(self, scopes: list[ScopeNumber]) -> list[ScopeNumber]:
-        """Leave out the ordinary ranges beside the ranges of a client's classes, while one of the latter has room."""
+        """While a range of the client's classes has room, leave out the ordinary ranges of the same subnets."""
         plan = self._plan
         preferred = [scope for scope in scopes if plan.scopes[scope].network != scope]
         if not any(self._has_room(scope) for scope in preferred):
