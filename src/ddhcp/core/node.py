@@ -38,6 +38,7 @@ from .inspection.invariants import check_invariants
 from .inspection.service import ServiceInspection
 from .inspection.subnets import SubnetInspection
 from .inspection.tables import Inspection
+from .instants import LONG_AGO
 from .ipv6.binding import Binding6
 from .membership.failure_detection import BEACON
 from .policy import Policy, Reservation
@@ -81,7 +82,7 @@ class Node:
         self._deadline = math.inf
         self._is_deadline_known = False
         self._has_stopped = False
-        self._handled_at = -math.inf
+        self._handled_at = LONG_AGO
         self._handlers: dict[type, Callable[..., None]] = {
             e.Start: self._on_start,
             e.Stop: self._on_stop,

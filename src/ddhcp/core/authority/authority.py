@@ -18,6 +18,7 @@ from ...dhcp import keys
 from ...primitives.identifiers import Address, BlockIndex, NodeIdentity
 from ..compat.capabilities import plan_differs
 from ..identity.peer import Peer
+from ..instants import LONG_AGO
 from ..policy import Policy, Reservation
 from ..safeguards import Safeguard
 from ..state.blocks import UNKNOWN_ADDRESS, Block, BlockState
@@ -245,7 +246,7 @@ class Authority(Component):
     def may_be_stale(self, lease: Lease, now: float) -> bool:
         """Return whether a partner that has declared this node down knows more about a stored binding (Rank)."""
         is_demoted = self._standing.state is DEMOTED
-        return is_demoted and lease.granted_at == -math.inf and self._partners.may_have_ended_leases(now)
+        return is_demoted and lease.granted_at == LONG_AGO and self._partners.may_have_ended_leases(now)
 
     # --- addresses --------------------------------------------------------------------------------
 
@@ -319,14 +320,14 @@ class Authority(Component):
             reassigned += _reassigned(old.hosts.by_address, new.hosts.by_address)
         if old.slots is not None and new.slots is not None:
             reassigned += _reassigned(old.slots.reserved, new.slots.reserved)
-        ended = {address: self._ledger.reserved_at.get(address, -math.inf) for address in reassigned}
+        ended = {address: self._ledger.reserved_at.get(address, LONG_AGO) for address in reassigned}
         self._ledger.reserved_at.update(dict.fromkeys(ended, now))
         changed = sorted(new.changed_reservations(old))
         for address in changed:
             if new.reserves(address):
                 self._ledger.reserved_at[address] = now
             else:
-                ended[address] = self._ledger.reserved_at.pop(address, -math.inf)
+                ended[address] = self._ledger.reserved_at.pop(address, LONG_AGO)
         self._alike_at = {peer.address: peer.heard_at for peer in self._peers if self._was_alike(peer)}
         if changed or reassigned:
             self._note_hosts_edited(now)
@@ -369,7 +370,7 @@ class Authority(Component):
             return False
         if not plan.is_in_ranges(address):
             return True
-        reserved_at = self._ledger.reserved_at.get(address, -math.inf)
+        reserved_at = self._ledger.reserved_at.get(address, LONG_AGO)
         peers = [*self._peers.partners.values(), *(replicas.peers if replicas is not None else [])]
         # A stopped partner learns of it when it returns. Until then it allocates only the few addresses that it kept.
         peers = [peer for peer in peers if not self._partners.is_stopped(peer)]
@@ -377,4 +378,4 @@ class Authority(Component):
 
     def _hosts_known_at(self, peer: Peer) -> float:
         row = self._ledger.present(peer.address)
-        return max(peer.heard_at - PROPAGATION_S, -math.inf if row is None else row.hosts_known_at)
+        return max(peer.heard_at - PROPAGATION_S, LONG_AGO if row is None else row.hosts_known_at)

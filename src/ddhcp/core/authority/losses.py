@@ -17,6 +17,7 @@ from typing import Final
 from ...primitives.identifiers import NodeIdentity
 from ..compat.capabilities import tells_terms
 from ..identity.peer import Peer
+from ..instants import LONG_AGO
 from ..records import StoredNode, StoredPeer
 from ..state.blocks import TRANSIT_S
 from ..state.component import Component, State
@@ -61,7 +62,7 @@ class Losses(Component):
     def ends_at(self, node: NodeIdentity) -> float:
         """Return when the last hold of a server's free addresses ends."""
         ends = [self._times.hold_ends_at(row, row.loss, None) for row in self._ledger.of(node) if row.loss is not None]
-        return max(ends, default=-math.inf)
+        return max(ends, default=LONG_AGO)
 
     # --- verdicts ---------------------------------------------------------------------------------
 
@@ -82,7 +83,7 @@ class Losses(Component):
         """
         row = self._ledger.present(node)
         if row is None or row.loss is not None or not row.is_partner:
-            return -math.inf
+            return LONG_AGO
         return self._verdict_on(row, min(lost_at, self._standing.unconfirmed_at), lost_at).alone_until
 
     def _judge(self, row: Row, off_since: float, now: float) -> None:
@@ -97,8 +98,8 @@ class Losses(Component):
         """
         is_confirmed = self._standing.state.is_confirmed
         if not row.is_partner:
-            return Loss(now, -math.inf if row.has_stopped and is_confirmed else now)
-        alone_until = -math.inf if row.loss is None else max(row.loss.alone_until, row.loss.heard_until)
+            return Loss(now, LONG_AGO if row.has_stopped and is_confirmed else now)
+        alone_until = LONG_AGO if row.loss is None else max(row.loss.alone_until, row.loss.heard_until)
         if not is_confirmed:
             alone_until = max(alone_until, off_since)
         return self._verdict(now, alone_until, lacks_copy=not self._has_copies(row))
@@ -180,11 +181,11 @@ class Losses(Component):
         """
         if row.loss is None:  # after its handover, a server could serve alone only by declaring this node down
             never_served_alone = row.has_stopped and not self._standing.is_back_from_stop
-            off_since = -math.inf if never_served_alone else now
+            off_since = LONG_AGO if never_served_alone else now
             self._judge(row, off_since, now)
-        elif row.loss.heard_until > -math.inf and row.is_partner:  # the beacons may have come from the new store
+        elif row.loss.heard_until > LONG_AGO and row.is_partner:  # the beacons may have come from the new store
             row.loss = Loss(now, row.loss.alone_until)
-            self._judge(row, now if row.loss.alone_until == -math.inf else -math.inf, now)
+            self._judge(row, now if row.loss.alone_until == LONG_AGO else LONG_AGO, now)
         elif row.loss.certainty == WITNESSED and row.is_partner:  # it may have returned in this node's absence
             row.loss = self._verdict(row.loss.at, row.loss.alone_until)
         row.is_replaced = True
@@ -316,7 +317,7 @@ class Losses(Component):
         for row in self._times.rows_with_leases(None, now):
             self._context.cover_lease(row.terms.longest_s(LONGEST, now))
         lost = [*self.unmet(), *[row for row in ledger.rows.values() if row.loss is not None]]
-        ledger.leases_end_at = max([self._times.leases_end_at(x, None, x.lost_at()) for x in lost], default=-math.inf)
+        ledger.leases_end_at = max([self._times.leases_end_at(x, None, x.lost_at()) for x in lost], default=LONG_AGO)
         self._agree()
         ledger.needs_review = False
 
@@ -422,7 +423,7 @@ class Losses(Component):
             return
         lead_s = with_margin_s(self._context.config.lead_time_s)
         at = min(now, stored.known_until - lead_s) if stored.served_until is None else stored.served_until
-        alone_until = -math.inf if stored.protected_until is None else at
+        alone_until = LONG_AGO if stored.protected_until is None else at
         row = self._partner_row(peer)
         row.has_our_share = self._standing.is_back_from_stop
         if stored.protected_until is None and stored.known_until <= now:

@@ -18,6 +18,7 @@ from ...primitives.identifiers import Address, NodeIdentity
 from ..compat.capabilities import plan_differs, tells_terms
 from ..config import NEVER
 from ..identity.peer import MISSED_BEACONS, Peer
+from ..instants import LONG_AGO
 from ..records import StoredPeer
 from ..state.blocks import TRANSIT_S
 from ..state.component import Component, State
@@ -90,7 +91,7 @@ class Partners(Component):
         super().__init__(state)
         self._losses = losses
         self._standing = standing
-        self._bound_at = -math.inf  # when this node last began a binding
+        self._bound_at = LONG_AGO  # when this node last began a binding
         self.was_replaced = False  # a partner has a ``takeover_rank``
 
     def state(self, peer: Peer) -> PartnerState:
@@ -114,7 +115,7 @@ class Partners(Component):
     def is_heard(self, peer: Peer, now: float) -> bool:
         """Return whether a peer that cannot be reached shows, on any link, that it runs."""
         is_heard_since_failure = peer.heard_at > peer.failed_at + LATE_S and not peer.has_left
-        heard_at = peer.heard_at if is_heard_since_failure else -math.inf
+        heard_at = peer.heard_at if is_heard_since_failure else LONG_AGO
         return now - max(heard_at, peer.beacon_at) < MISSED_BEACONS * self._context.config.heartbeat_s
 
     # --- what this node may do without a partner ----------------------------------------------------
@@ -270,7 +271,7 @@ class Partners(Component):
 
         The result is ``LONG_AGO`` if the partner has not taken over.
         """
-        return self._last_sign_at(peer) + self._context.config.heartbeat_s if peer.takeover_rank else -math.inf
+        return self._last_sign_at(peer) + self._context.config.heartbeat_s if peer.takeover_rank else LONG_AGO
 
     def _last_sign_at(self, peer: Peer) -> float:
         """Return when a partner last showed that it serves alone, or could have while this node was off."""
@@ -334,10 +335,10 @@ class Partners(Component):
 
     def on_acknowledged(self, peer: Peer) -> None:
         """Forget a peer's beacons, because the server link works in both directions."""
-        peer.beacon_at = -math.inf
+        peer.beacon_at = LONG_AGO
         peer.beacon_rank = None
         peer.deaf_since = peer.idle_since = math.inf
-        peer.takeover_told_at = -math.inf
+        peer.takeover_told_at = LONG_AGO
 
     def on_synchronised(self, peer: Peer, now: float, *, is_unconfirmed: bool, has_own_grants: bool) -> None:
         """Record that this node knows a peer's leases again, and whether that peer was itself back from an absence."""
@@ -369,7 +370,7 @@ class Partners(Component):
         if now >= peer.deaf_since + self._context.config.heartbeat_s / 2:  # it has missed the answer to its last beacon
             self._note_takeover(peer, rank or TOGETHER, flags, now)
         elif not flags & HEARS_NO_PARTNER:
-            peer.takeover_told_at = -math.inf
+            peer.takeover_told_at = LONG_AGO
         self._protect(peer, now)
         return True
 

@@ -12,6 +12,7 @@ from typing import Final
 
 from ...primitives.identifiers import NodeIdentity
 from ..errors import require
+from ..instants import LONG_AGO
 from ..records import StoredNode
 from ..state.component import Component, State
 
@@ -60,7 +61,7 @@ class Standing(Component):
     def __init__(self, state: State) -> None:
         super().__init__(state)
         self.state = CURRENT
-        self.unconfirmed_at = -math.inf  # a synchronisation counts if it is later
+        self.unconfirmed_at = LONG_AGO  # a synchronisation counts if it is later
         self.informed_by: set[NodeIdentity] = set()  # the partners that have synchronised since then
         self._alive_at: float | None = None  # stored: the node ran then, and was confirmed; None if that is unknown
         self._has_handed_over = False  # stored: partners claim this node's share of the blocks; lasts until confirmed

@@ -13,6 +13,7 @@ import math
 from typing import Final
 
 from ...primitives.identifiers import Address, BlockIndex, NodeIdentity
+from ..instants import LONG_AGO
 from ..records import StoredMember
 from ..state.blocks import TRANSIT_S
 from ..state.component import Component, State
@@ -115,7 +116,7 @@ class Wait:
         return other if other.ends_at > self.ends_at else self
 
 
-NO_WAIT: Final = Wait(UNREPLICATED, -math.inf)
+NO_WAIT: Final = Wait(UNREPLICATED, LONG_AGO)
 
 
 def _longest(waits: list[Wait]) -> Wait:
@@ -153,14 +154,14 @@ class Waits(Component):
         for member in replicas.members.values():
             if member.lost_at is not None and not member.is_cleared:
                 is_back = replicas.has_live(member.node)
-                alone_until = -math.inf if is_back else self._losses.alone_until_timer(member.node, member.lost_at)
+                alone_until = LONG_AGO if is_back else self._losses.alone_until_timer(member.node, member.lost_at)
                 loss = Loss(member.lost_at, alone_until, lacks_copy=lacks_copy)
                 waits.append(self._hold(ledger.present(member.node), loss, index, lease))
                 for row in ledger.lost_stores(member.node):
                     waits.append(self._hold(row, Loss(row.lost_at(), lacks_copy=lacks_copy), index, lease))
         for row in ledger.rows.values():
             if row.loss is not None and not replicas.has_live(row.node):
-                served_alone = Loss(-math.inf, row.loss.alone_until, heard_until=row.loss.heard_until)
+                served_alone = Loss(LONG_AGO, row.loss.alone_until, heard_until=row.loss.heard_until)
                 waits.append(self._hold(row, served_alone, index, lease))
         return _longest(waits)
 
@@ -169,7 +170,7 @@ class Waits(Component):
     def for_partners(self, now: float) -> Wait:
         """Return the wait for partners to boot or to answer (Return)."""
         standing = self._standing
-        ends_at = standing.ends_at if standing.state is WAITING else -math.inf
+        ends_at = standing.ends_at if standing.state is WAITING else LONG_AGO
         return Wait(FORGOTTEN if standing.has_forgotten(now) else PARTNER_BOOT, ends_at)
 
     def is_brief(self, now: float) -> bool:
@@ -256,14 +257,14 @@ class Waits(Component):
         if not self._context.served and self._replica_sets.unmet_members():
             return True
         losses = [row.loss for row in self.unmet_with_leases(index, now) if not row.is_replaced]
-        return any(loss is None or loss.uncovered_until > -math.inf for loss in losses)
+        return any(loss is None or loss.uncovered_until > LONG_AGO for loss in losses)
 
     def for_reservation(self, address: Address) -> Wait:
         """Return the wait before a reserved address may go to its host.
 
         A lost store or an unmet server may not have known the reservation, and leased the address to another client.
         """
-        reserved_at = self._ledger.reserved_at.get(address, -math.inf)
+        reserved_at = self._ledger.reserved_at.get(address, LONG_AGO)
         rows = [
             x for x in self._ledger.rows.values() if x.is_replaced and x.is_partner and x.hosts_known_at < reserved_at
         ]
@@ -296,7 +297,7 @@ class Waits(Component):
             for peer in self._peers.partners.values()
             for row in [self._ledger.present(peer.address), *self._ledger.lost_stores(peer.address)]
         ]
-        return Wait(TAKEN_OVER, max(ends, default=-math.inf))
+        return Wait(TAKEN_OVER, max(ends, default=LONG_AGO))
 
     # --- the address of an ended binding ------------------------------------------------------------
 
@@ -306,12 +307,12 @@ class Waits(Component):
         A server may have renewed the binding just before it went down or lost its store.
         """
         wait = NO_WAIT
-        began_at = -math.inf if lease.since is None or self._partners.has_deaf_partner else lease.since - 2 * TRANSIT_S
+        began_at = LONG_AGO if lease.since is None or self._partners.has_deaf_partner else lease.since - 2 * TRANSIT_S
         members = replicas.members.values()
         if began_at <= replicas.lost_at and any(self._may_have_granted(each, lease, replicas) for each in members):
             wait = self._for_members(replicas, lacks_copy=False, lease=lease)
         # A replica set may have forgotten a lost store, or have been founded after the loss.
-        settled_at = max(began_at, lease.ending.released_at if lease.ending.is_early else -math.inf)
+        settled_at = max(began_at, lease.ending.released_at if lease.ending.is_early else LONG_AGO)
         for row in self._ledger.rows.values():
             if row.is_replaced and settled_at <= row.lost_at() and self._leases.plan.is_dynamic(lease.address):
                 wait = wait.or_longer(self._hold(row, row.loss, replicas.index, lease))

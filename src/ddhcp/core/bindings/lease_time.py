@@ -11,6 +11,7 @@ from ...primitives.identifiers import HOME_SCOPE, Address, BlockIndex
 from ..authority.authority import Authority
 from ..authority.partners import Partners
 from ..compat.capabilities import applies_policy
+from ..instants import LONG_AGO
 from ..membership.address_usage import AddressUsage
 from ..ownership.claim_announcements import Announcer
 from ..ownership.claims import Claims
@@ -89,7 +90,7 @@ def _certain_rest_s(holder: Lease | None, now: float) -> float:
 
     The result is 0 for a lease that is known only from the store, whose row may overstate the expiry.
     """
-    return 0.0 if holder is None or holder.renewed_at == -math.inf else max(0.0, holder.expires_at - now)
+    return 0.0 if holder is None or holder.renewed_at == LONG_AGO else max(0.0, holder.expires_at - now)
 
 
 class LeaseTimes(Component):

@@ -7,12 +7,12 @@ generation wins, and within one the later expiry.
 from __future__ import annotations
 
 import logging
-import math
 
 from ...dhcp import keys
 from ...primitives.identifiers import NodeIdentity
 from ...swarm import sync as wire
 from ...swarm.sync import AddressRecord
+from ..instants import LONG_AGO
 from ..ipv6.binding import read_relay_field
 from ..state.blocks import TRANSIT_S
 from ..state.component import Component, State
@@ -99,7 +99,7 @@ class RecordMerger(Component):
         ahead = record.generation - self._leases.generation(record.address)
         if abs(ahead) < 2 * REASSIGN:  # too close for the address to have been freed and bound again
             return True
-        return ours.renewed_at > -math.inf if ahead > 0 else bool(record.flags & wire.IS_CONFIRMED)
+        return ours.renewed_at > LONG_AGO if ahead > 0 else bool(record.flags & wire.IS_CONFIRMED)
 
     def _is_one_holder(self, ours: Lease, record: AddressRecord) -> bool:
         """Return whether a record names a lease's client, or another identity of the host that has it reserved."""

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import logging
-import math
 from typing import Final
 
 from ...primitives.identifiers import Address, NodeIdentity
@@ -11,6 +10,7 @@ from ..compat.capabilities import economises
 from ..effects import RunHook, SaveLease
 from ..errors import require
 from ..identity.peer import address_text
+from ..instants import LONG_AGO
 from ..pool import FIRST_SLOT
 from ..replication.data_loss import DataLoss
 from ..replication.lease_sync import Channels
@@ -99,7 +99,7 @@ class Publisher(Component):
 
     def report_end(self, lease: Lease, how: str = "") -> None:
         """Run the release hook for a running lease that this node granted or announces, and log ``how`` it ended."""
-        is_ours = lease.granted_at > -math.inf or self._leases.is_own(self._context.pool.index_of(lease.address))
+        is_ours = lease.granted_at > LONG_AGO or self._leases.is_own(self._context.pool.index_of(lease.address))
         if lease.state is LEASED and is_ours:
             client = lease_fields(lease, self._leases.plan)
             address = str(client["address"])

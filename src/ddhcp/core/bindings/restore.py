@@ -10,6 +10,7 @@ from ...primitives.identifiers import BlockIndex, NodeIdentity
 from ...swarm.sync import NO_STAMP
 from ..effects import ForgetBlock, ForgetLease, ForgetReplicaSet
 from ..events import Start
+from ..instants import LONG_AGO
 from ..ipv6.binding import read_relay_field
 from ..ownership.own_blocks import OwnBlocks
 from ..policy import LONGEST_GRANT_S
@@ -68,7 +69,7 @@ class Restorer(Component):
         if claim is not None:
             # A claim covers its leases, as far as its 16 bits allow.
             ends = [row.expires_at + CLAIM_MARGIN_S for row in leased if row.granted_s <= LONGEST_GRANT_S // 2]
-            claim = StoredBlock(index, max(claim.promised_until, max(ends, default=-math.inf)))
+            claim = StoredBlock(index, max(claim.promised_until, max(ends, default=LONG_AGO)))
         is_shared = stored is not None and len(stored.members) > 1
         is_remembered = any(row.latest_end(now) + self._context.claim_lifetime_s > now for row in leased)
         is_claimed = claim is not None and claim.promised_until > now

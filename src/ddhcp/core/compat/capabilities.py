@@ -5,7 +5,6 @@
 
 from __future__ import annotations
 
-import math
 from dataclasses import replace
 from typing import Final
 
@@ -32,6 +31,7 @@ from ...swarm.constants import (
     WANTS_STANDBY,
 )
 from ..identity.peer import Peer
+from ..instants import LONG_AGO
 from .classic import is_classic
 from .older_versions import STORES_REPLICAS
 
@@ -205,5 +205,5 @@ def has_narrow_slots(peer: Peer) -> bool:
 
 def knows_nodes_by_address(peer: Peer) -> bool:
     """Return whether a ddhcp peer, or one that the store lists, takes a datagram's source for its sender's identity."""
-    is_ddhcp = peer.is_ddhcp or peer.awaited_until > -math.inf or peer.is_pinned
+    is_ddhcp = peer.is_ddhcp or peer.awaited_until > LONG_AGO or peer.is_pinned
     return is_ddhcp and not peer.capabilities & CAN_IDENTIFY

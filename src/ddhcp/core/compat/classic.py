@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import math
 from collections.abc import Iterable
 from typing import Final
 
@@ -10,6 +9,7 @@ from ...primitives.identifiers import LOW_HALF, Address, NodeIdentity
 from ...swarm import AddressOrder, read_address, write_address
 from ...swarm.constants import CAN_SUBNETS, CAN_WIDEN
 from ..identity.peer import HELLO_ATTEMPTS, Peer
+from ..instants import LONG_AGO
 from ..pool import Pool
 
 CLASSIC_NEWCOMER_FACTOR: Final = 2.4  # refreshes per block timeout: a starting classic node listens for only one
@@ -32,7 +32,7 @@ class ClassicPresence:
     """Tracks whether the swarm may contain classic (ddhcpd) nodes. ``seen_at``: when one last sent a message."""
 
     def __init__(self) -> None:
-        self.seen_at = -math.inf
+        self.seen_at = LONG_AGO
         self._unidentified: dict[NodeIdentity, float] = {}  # time of the last message by address, the latest last
 
     def note_message(self, peer: Peer, now: float) -> None:
@@ -48,8 +48,8 @@ class ClassicPresence:
     def note_identified(self, peer: Peer, peers: Iterable[Peer]) -> None:
         """Stop counting ``peer`` as a ddhcpd node, and assume there is none unless one is among ``peers``."""
         self.forget(peer.address)
-        if self.seen_at > -math.inf and not any(map(is_classic, peers)):
-            self.seen_at = -math.inf
+        if self.seen_at > LONG_AGO and not any(map(is_classic, peers)):
+            self.seen_at = LONG_AGO
 
     def forget(self, address: NodeIdentity) -> None:
         """Stop counting a peer as one that may run the C daemon ddhcpd."""
@@ -57,7 +57,7 @@ class ClassicPresence:
 
     def is_present(self, now: float) -> bool:
         """Return whether a classic (ddhcpd) or unidentified peer was seen recently."""
-        unidentified_at = next(reversed(self._unidentified.values()), -math.inf)
+        unidentified_at = next(reversed(self._unidentified.values()), LONG_AGO)
         return now - self.seen_at < CLASSIC_COUNTS_S or now - unidentified_at < UNKNOWN_COUNTS_S
 
 

@@ -6,7 +6,6 @@ registrars: it needs multicasts on the classic (ddhcpd) group, and must consent 
 
 from __future__ import annotations
 
-import math
 from collections.abc import Callable
 from typing import Final
 
@@ -26,6 +25,7 @@ from ...swarm.constants import CAN_HANDOVER, CAN_SUBNETS
 from ..address_set import AddressSet
 from ..events import Start
 from ..identity.peer import Peer
+from ..instants import LONG_AGO
 from ..policy import Policy, network_of
 from ..pool import Pool
 
@@ -45,15 +45,15 @@ class OlderPeers:
 
     def __init__(self, running: Callable[[float], list[Peer]]) -> None:
         self._running = running
-        self._scanned_at = -math.inf
-        self._expected_until = self._present_at = -math.inf
+        self._scanned_at = LONG_AGO
+        self._expected_until = self._present_at = LONG_AGO
         self._are_present = self.is_upgraded = False
         self._of_version_0_1: list[Peer] = []
 
     def note_identified(self, peer: Peer) -> None:
         """Record the version of a peer that is new or has restarted."""
         if self._are_present or not peer.can(CAN_SYNC) or not peer.can(CAN_KEEP):
-            self._scanned_at = -math.inf
+            self._scanned_at = LONG_AGO
 
     def are_present(self, now: float) -> bool:
         """Return whether a peer of ddhcp 0.1 or 0.2 may be running."""
@@ -67,7 +67,7 @@ class OlderPeers:
 
     def expect_replies(self, until: float) -> None:
         """After an upgrade, allow for peers of any version until they have had time to identify themselves."""
-        self._expected_until = until if self.is_upgraded else -math.inf
+        self._expected_until = until if self.is_upgraded else LONG_AGO
 
     def need_classic_group(self, now: float) -> bool:
         """Return whether multicasts must go to the group of ddhcpd, the only one that ddhcp 0.1 joins."""

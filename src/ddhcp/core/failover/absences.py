@@ -16,6 +16,7 @@ from ..authority.standing import CURRENT, DEMOTED, GRACE_S, WAITING, Standing
 from ..compat.capabilities import takes_handovers
 from ..events import Start
 from ..identity.peer import Peer
+from ..instants import LONG_AGO
 from ..membership.discovery import PeerDiscovery
 from ..membership.failure_detection import MAX_PARTNERS, FailureDetector
 from ..ownership.ownership import Ownership
@@ -48,7 +49,7 @@ class Absences(Component):
         self._channels = channels
         self._data_loss = data_loss
         self._supervisor = supervisor
-        self._noted_at = self._empty_until = -math.inf
+        self._noted_at = self._empty_until = LONG_AGO
         self._introduced_at = self._review_at = math.inf
         self._was_called = False  # by a partner's beacon, so this node is in no mesh
 
@@ -146,7 +147,7 @@ class Absences(Component):
 
     def overrule(self, now: float) -> None:
         """Stop waiting for the partners, known or not."""
-        self._empty_until = -math.inf
+        self._empty_until = LONG_AGO
         self.end_wait(now)
         if self._standing.has_forgotten(now):
             self._standing.note_informed()

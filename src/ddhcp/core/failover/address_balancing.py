@@ -9,6 +9,7 @@ from ...primitives.identifiers import Address, BlockIndex, NodeIdentity, ScopeNu
 from ..bindings.record_publisher import Publisher
 from ..compat.capabilities import stands_by, wants_standby
 from ..identity.peer import Peer
+from ..instants import LONG_AGO
 from ..membership.ring_placement import Placement
 from ..ownership.block_claiming import BlockClaimer
 from ..pool import FIRST_SLOT
@@ -42,7 +43,7 @@ class AddressBalancer(Component):
         self._claimer = claimer
         self._publisher = publisher
         self._takeover = takeover
-        self._not_before = -math.inf
+        self._not_before = LONG_AGO
         self._retry: dict[ScopeNumber, None] = {}
         self._retry_at = math.inf
         # By scope and partner: the free addresses of all nodes together when that partner was last balanced.

@@ -7,6 +7,7 @@ import math
 from typing import Final
 
 from ..effects import ForgetBlock
+from ..instants import LONG_AGO
 from ..ownership.block_claiming import BlockClaimer
 from ..ownership.claim_announcements import Announcer
 from ..ownership.own_blocks import OwnBlocks
@@ -52,7 +53,7 @@ class ClaimTakeover(Component):
             ):
                 return math.inf
             # The new owner may be about to join the set.
-            joined_at = block.announced_at + QUIET_S if replicas.peers else -math.inf
+            joined_at = block.announced_at + QUIET_S if replicas.peers else LONG_AGO
             return max((x.expires_at for x in leases.in_block(index) if is_taken(x.state)), default=joined_at)
         is_allocator = bool(replicas.peers) and bool(leases.unbound_at(index, SELF))
         if is_allocator or not leases.is_vacant(index):

@@ -11,6 +11,7 @@ from collections.abc import Callable
 from typing import Final
 
 from ..authority.standing import Standing
+from ..instants import LONG_AGO
 from ..membership.discovery import PeerDiscovery
 from ..membership.failure_detection import FailureDetector
 from ..membership.startup_learning import LISTENED_S
@@ -50,7 +51,7 @@ class FirstContact(Component):
         heard_at = absence.client_heard_at
         absence.client_heard_at = now
         if now - heard_at > context.config.lead_time_s and context.link_up:  # no takeover is quicker
-            self._look(now, is_first=heard_at == -math.inf)
+            self._look(now, is_first=heard_at == LONG_AGO)
         return self._until == math.inf
 
     def _look(self, now: float, *, is_first: bool) -> None:

@@ -13,6 +13,7 @@ from ..authority.states import HELD
 from ..bindings.ended_reservations import EndedReservations
 from ..bindings.expiry_agreement import ExpiryAgreement
 from ..identity.peer import Peer
+from ..instants import LONG_AGO
 from ..ownership.own_blocks import OwnBlocks
 from ..replication.data_loss import DataLoss
 from ..replication.lease_sync import Channels
@@ -55,7 +56,7 @@ class Supervisor(Component):
         self._ended_reservations = ended_reservations
         self._review_at: Timers[BlockIndex] = Timers()
         self._review_all_at = self._compare_at = self._stop_by = math.inf
-        self._reviewed_at = -math.inf
+        self._reviewed_at = LONG_AGO
 
     def on_peer_changed(self, peer: Peer, now: float) -> None:
         """Compare lease records in the blocks shared with a peer that failed or returned, since replicas may differ."""

@@ -6,13 +6,13 @@ link look as they do in older versions. Otherwise, and on any route, an envelope
 
 from __future__ import annotations
 
-import math
 from typing import Final
 
 from ...primitives.identifiers import NO_PEER, NodeIdentity
 from ...swarm import command_of
 from ...swarm.constants import FIRST_EXTENSION
 from ...swarm.identity import FOR_ALL, put_in_envelope
+from ..instants import LONG_AGO
 from .peer import MAX_PEERS
 
 MAX_ROUTED: Final = 64  # peers without a common link; each gets a copy of every multicast
@@ -31,7 +31,7 @@ class Route:
         self.locator = locator
         self.node_id = node_id
         self.heard_at = self.learned_at = heard_at
-        self.returned_at = -math.inf  # when its first address, which it had left, began to send again
+        self.returned_at = LONG_AGO  # when its first address, which it had left, began to send again
 
 
 class Transport:

@@ -12,6 +12,7 @@ from ..authority.partners import DOWN, INTERRUPTED, LATE_S, NORMAL
 from ..authority.waits import ALL_FREE, OWN_FREE, PARTNERS_FREE, REASONS
 from ..config import NEVER
 from ..identity.peer import Peer
+from ..instants import LONG_AGO
 from ..policy import LONGEST_GRANT_S
 from ..pool import FIRST_SLOT
 from ..state.component import Component
@@ -91,7 +92,7 @@ class RedundancyInspection(Component):
     def _peer_view(self, peer: Peer, name: str, takeover_s: float, now: float) -> ReplicaPeerView:
         context = self._context
         phase = self._phase(peer, now)
-        is_hearsay = peer.heard_at == peer.awaited_until == -math.inf and not peer.partner_address
+        is_hearsay = peer.heard_at == peer.awaited_until == LONG_AGO and not peer.partner_address
         state = "unreachable" if peer.is_unreachable or peer.has_failed or is_hearsay else "up"
         if peer.is_down and phase != INTERRUPTED.name:
             state = "down"

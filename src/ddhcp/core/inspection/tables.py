@@ -18,6 +18,7 @@ from ..clients.subnets.client_policy import ClientPolicy
 from ..compat.capabilities import plan_differs, reads_memos
 from ..compat.classic import is_classic
 from ..identity.peer import Peer
+from ..instants import LONG_AGO
 from ..ownership.multicast_claims import INQUIRIES
 from ..pool import FIRST_SLOT, Pool, dotted
 from ..records import StoredLease
@@ -331,11 +332,9 @@ class Inspection(Component):
         lease = self._leases.at(address)
         if lease is None:
             return Sighting(NO_PEER, None, None)
-        since = max(lease.moved_at, -math.inf if lease.since is None else lease.since)
+        since = max(lease.moved_at, LONG_AGO if lease.since is None else lease.since)
         renewed_at = lease.renewed_at
-        return Sighting(
-            lease.place, since if since > -math.inf else None, renewed_at if renewed_at > -math.inf else None
-        )
+        return Sighting(lease.place, since if since > LONG_AGO else None, renewed_at if renewed_at > LONG_AGO else None)
 
     def copied_from(self, address: Address) -> NodeIdentity:
         """Return the node that announces the block of a replicated address, b"" if there is none."""
@@ -468,7 +467,7 @@ class Inspection(Component):
 
 
 def _state_of(peer: Peer, now: float) -> str:
-    if peer.heard_at == -math.inf:
+    if peer.heard_at == LONG_AGO:
         return "unheard"
     if peer.has_left:
         return "stopped"

@@ -11,6 +11,7 @@ from ...primitives.identifiers import HOME_SCOPE, Address, BlockIndex, NodeIdent
 from ..authority.standing import DEMOTED
 from ..authority.waits import ENDED, PARTNERS_FREE, REASONS, SERVED_ALONE, TAKEN_OVER, Wait
 from ..identity.peer import address_text
+from ..instants import LONG_AGO
 from ..state.blocks import BlockState
 from ..state.component import Component
 from ..state.lease import KEPT, SELF, Lease
@@ -183,7 +184,7 @@ class WaitInspection(Component):
                 wait = self._waits.for_recovery(replicas, peer.address)
                 if wait.reason is SERVED_ALONE and self._has_free(peer.address, index):
                     yield index, wait
-            has_loss = replicas.lost_at > -math.inf or now < self._ledger.leases_end_at
+            has_loss = replicas.lost_at > LONG_AGO or now < self._ledger.leases_end_at
             for lease in leases.in_block(index) if has_loss and leases.has_ended(index) else ():
                 if _is_over(lease, now) and self._is_subject(lease.address, lease, now):
                     yield index, self._waits.for_binding(lease, replicas)
@@ -228,7 +229,7 @@ class WaitInspection(Component):
 
     def _unless_demoted(self, wait: Wait) -> Wait:
         """Hide the wait for a partner that has taken over, which has no end while that partner runs."""
-        return Wait(TAKEN_OVER, -math.inf) if wait.reason is TAKEN_OVER and self._standing.state is DEMOTED else wait
+        return Wait(TAKEN_OVER, LONG_AGO) if wait.reason is TAKEN_OVER and self._standing.state is DEMOTED else wait
 
 
 def _is_over(lease: Lease, now: float) -> bool:

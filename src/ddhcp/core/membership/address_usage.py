@@ -14,6 +14,7 @@ from ...swarm import USAGES_PER_MESSAGE, Subnets
 from ...swarm.wide import per_message
 from ..compat.capabilities import has_subnets
 from ..identity.peer import Peer
+from ..instants import LONG_AGO
 from ..state.blocks import Block, BlockState
 from ..state.claim_lifetime import signals_leases
 from ..state.component import Component, State
@@ -41,7 +42,7 @@ class AddressUsage(Component):
         self._remote: dict[ScopeNumber, int] = {}  # by scope: the sum of the reports
         self._opaque: dict[ScopeNumber, int] = {}  # by scope: addresses in blocks of nodes that do not report
         self._blocked: dict[ScopeNumber, int] = {}  # by scope: addresses of servers and routers
-        self._counted_at = self._sent_at = self._full_at = -math.inf
+        self._counted_at = self._sent_at = self._full_at = LONG_AGO
         self._sent: dict[Address, int] = {}
         self._sent_version = 0
         self._moves = 0  # of blocks, as last counted

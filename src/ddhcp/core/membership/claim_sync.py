@@ -13,6 +13,7 @@ from collections import OrderedDict
 from ...primitives.identifiers import NodeIdentity
 from ..compat.capabilities import economises
 from ..identity.peer import Peer
+from ..instants import LONG_AGO
 from ..safeguards import Safeguard
 from ..state.component import Component, State
 from ..state.limits import remember
@@ -37,10 +38,10 @@ class ClaimSync(Component):
         super().__init__(state)
         self._request_at = math.inf
         self._requests = 0  # in this round
-        self._began_at = -math.inf
+        self._began_at = LONG_AGO
         self._requesters: OrderedDict[NodeIdentity, float] = OrderedDict()  # with their latest request, oldest first
         self._is_first = False
-        self._requested_at = -math.inf
+        self._requested_at = LONG_AGO
         self._returned: dict[NodeIdentity, float] = {}  # when owners with expired claims reappeared
 
     def deadline(self) -> float:
@@ -61,7 +62,7 @@ class ClaimSync(Component):
     def restart(self, now: float) -> None:
         """Start a new round of requests for the peers' block claims after the server link has come up."""
         self._is_first = True
-        self._requested_at = -math.inf
+        self._requested_at = LONG_AGO
         self._begin_round(now)
 
     def on_return(self, peer: Peer, now: float) -> None:

@@ -24,6 +24,7 @@ from ..compat.capabilities import CAPABILITIES
 from ..compat.classic import is_classic
 from ..compat.older_versions import HANDOVER_PROBE_S, is_handover_probe, note_plan_digests
 from ..identity.peer import HELLO_ATTEMPTS, Peer
+from ..instants import LONG_AGO
 from ..state.component import Component, State
 from ..state.limits import RateLimiter
 from .reply_jitter import MAX_SPREAD_S, spread_s
@@ -47,11 +48,11 @@ class PeerDiscovery(Component):
         super().__init__(state)
         self._requesters: dict[NodeIdentity, None] = {}  # peers that await a reply
         self._answer_at = math.inf
-        self._answered_at = -math.inf
-        self._discovery_at = -math.inf
+        self._answered_at = LONG_AGO
+        self._discovery_at = LONG_AGO
         self._wanted: dict[NodeIdentity, None] = {}  # peers to query
         self._query_at = math.inf
-        self._queried_at = -math.inf
+        self._queried_at = LONG_AGO
         self._unicasts = RateLimiter(1 / UNICAST_INTERVAL_S, UNICAST_BURST)
 
     def _hello(self, *, wants_answer: bool) -> Hello:
@@ -219,10 +220,10 @@ class PeerDiscovery(Component):
         was_identified = peer.is_ddhcp
         is_new = not was_identified or peer.incarnation != message.incarnation
         if is_new:
-            peer.restarted_at = now if peer.is_ddhcp else -math.inf
-            peer.joined_at = now if now > self._context.link_up_at + ANSWERED_WITHIN_S else -math.inf
+            peer.restarted_at = now if peer.is_ddhcp else LONG_AGO
+            peer.joined_at = now if now > self._context.link_up_at + ANSWERED_WITHIN_S else LONG_AGO
         peer.is_ddhcp = True
-        peer.awaited_until = -math.inf
+        peer.awaited_until = LONG_AGO
         peer.capabilities = message.capabilities
         peer.incarnation = message.incarnation
         self._compare(message.plan, peer)

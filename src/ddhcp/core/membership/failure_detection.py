@@ -21,6 +21,7 @@ from ..compat.capabilities import joins_replica_sets, reads_beacon_flags, takes_
 from ..effects import SendDhcp, SendDhcp6
 from ..events import ClientLink
 from ..identity.peer import Peer
+from ..instants import LONG_AGO
 from ..pool import FIRST_SLOT
 from ..state.component import Component, State
 from ..state.internal_events import PeerChanged
@@ -71,7 +72,7 @@ class FailureDetector(Component):
         context = self._context
         can_receive = context.has_carrier or (context.link_up and bool(links))
         self._listening_since = min(self._listening_since, now) if can_receive else math.inf
-        if not can_receive and context.link_up_at > -math.inf:
+        if not can_receive and context.link_up_at > LONG_AGO:
             for partner in self._peers.partners.values():
                 partner.silent_since = math.inf  # it would count the time in which this node is deaf
         self.review_routes()
@@ -165,11 +166,11 @@ class FailureDetector(Component):
         """Return when a peer that stays silent counts as down in a block, or for None in all."""
         context = self._context
         if peer.is_down:
-            return -math.inf
+            return LONG_AGO
         if not peer.is_unreachable:
             return math.inf
         if context.has_node_list and peer.address not in context.nodes:
-            return -math.inf
+            return LONG_AGO
         lease_s = self._times.timer_term_s(peer, index)
         return self._standing.after_wait(self._silence_began_at(peer) + context.down_after_s(lease_s))
 

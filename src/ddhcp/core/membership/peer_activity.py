@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import math
 from collections.abc import Sequence
 
 from ...primitives.identifiers import NodeIdentity
 from ...swarm import Claim
 from ..authority.partners import Partners
 from ..identity.peer import Peer
+from ..instants import LONG_AGO
 from ..pool import Pool
 from ..state.claim_lifetime import longest_period_s, longest_silence_s
 from ..state.component import Component, State
@@ -45,7 +45,7 @@ class PeerActivity(Component):
     def on_announcement(self, peer: Peer, claims: Sequence[Claim], waited_s: float, now: float) -> None:
         """Update a peer's claim expiry and refresh interval from an announcement that was queued for ``waited_s``."""
         peer.note_refresh(now - waited_s)
-        if -math.inf < peer.claimed_until <= now:
+        if LONG_AGO < peer.claimed_until <= now:
             self._sync.on_return(peer, now)
         timeouts = [claim.timeout_s for claim in claims if claim.timeout_s]
         if timeouts:
@@ -64,4 +64,4 @@ class PeerActivity(Component):
     def on_block_released(self, peer: Peer) -> None:
         """Clear a peer's claim expiry if it has released its last address block."""
         if peer.address not in self._table.claims_of:
-            peer.claimed_until = -math.inf
+            peer.claimed_until = LONG_AGO

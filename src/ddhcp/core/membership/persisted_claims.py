@@ -11,6 +11,7 @@ from itertools import islice
 
 from ...primitives.identifiers import BlockIndex, NodeIdentity
 from ..effects import ForgetClaim, SaveClaim
+from ..instants import LONG_AGO
 from ..records import StoredClaim
 from ..safeguards import Safeguard
 from ..state.blocks import Block, BlockState
@@ -31,7 +32,7 @@ class PersistedClaims(Component):
         self._rows: dict[BlockIndex, tuple[NodeIdentity, float]] = {}  # persisted owner and expiry, by block
         self._stale: dict[BlockIndex, None] = {}
         self._save_at = math.inf
-        self._saved_at = -math.inf
+        self._saved_at = LONG_AGO
 
     def rows(self) -> list[StoredClaim]:
         """Return the persisted block claims that are still in force."""
@@ -72,7 +73,7 @@ class PersistedClaims(Component):
 
     def on_claim(self, block: Block, now: float) -> None:
         """Schedule a write if the persisted row no longer matches a peer's claim of ``block``."""
-        owner, until = self._rows.get(block.index, (b"", -math.inf))
+        owner, until = self._rows.get(block.index, (b"", LONG_AGO))
         slack_s = self._slack_s(block)
         is_too_long = until > block.expires_at + MAX_SLACK * slack_s and not block.is_relayed
         if block.owner_address == owner and block.expires_at + slack_s / 2 <= until and not is_too_long:

@@ -12,6 +12,7 @@ from ...primitives.identifiers import NodeIdentity
 from ..authority.partners import Partners
 from ..effects import ForgetPeer, SavePeer
 from ..identity.peer import Peer
+from ..instants import LONG_AGO
 from ..records import StoredPeer
 from ..safeguards import Safeguard
 from ..state.blocks import ZERO_ID
@@ -33,14 +34,14 @@ class PersistedPeers(Component):
         super().__init__(state)
         self._partners = partners
         self._detector = detector
-        self._silence_saved_at = self._sequences_saved_at = -math.inf
+        self._silence_saved_at = self._sequences_saved_at = LONG_AGO
         self._rows: dict[NodeIdentity, float] = {}  # persisted expiry, by peer address
         self._states: dict[NodeIdentity, tuple[object, ...]] = {}  # the stored values that must be current
         self._sequences: dict[NodeIdentity, int] = {}  # the stored commit sequences of the partners
         self._new: dict[NodeIdentity, None] = {}
         self._save_new_at = math.inf
-        self._saved_at = -math.inf
-        self._save_all_at = -math.inf
+        self._saved_at = LONG_AGO
+        self._save_all_at = LONG_AGO
 
     def rows(self, now: float) -> list[StoredPeer]:
         """Return the persisted peers."""
@@ -70,7 +71,7 @@ class PersistedPeers(Component):
         peer.capabilities = row.capabilities
         peer.sequence = row.sequence
         if row.locator:
-            self._context.transport.learn(row.address, row.node_id, row.locator, -math.inf)
+            self._context.transport.learn(row.address, row.node_id, row.locator, LONG_AGO)
         if row.silent_s:
             peer.silent_since = now - row.silent_s
             peer.has_failed = True
@@ -170,7 +171,7 @@ class PersistedPeers(Component):
         if peer is None or not peer.is_ddhcp or peer.is_down:
             return
         until = peer.heard_at + peer.expected_s + (1 + WRITTEN_EVERY) * self._silence_s
-        if until > self._rows.get(address, -math.inf):
+        if until > self._rows.get(address, LONG_AGO):
             self._write(peer, until, now)
 
     def _write(self, peer: Peer, until: float, now: float) -> None:

@@ -20,6 +20,7 @@ from ...swarm.notice import KEY_HINT_SIZE, NOTICE, Notice, read_notice, write_no
 from ..effects import SendDhcp
 from ..events import DhcpReceived
 from ..identity.peer import Peer, address_text
+from ..instants import LONG_AGO
 from ..policy import network_of
 from ..pool import dotted
 from ..state.claim_lifetime import signals_leases
@@ -103,7 +104,7 @@ class Rivals(Component):
         self._servers: OrderedDict[int, _Server] = OrderedDict()  # by IPv4 address
         self._rejected: OrderedDict[bytes, _Rejections] = OrderedDict()  # by source address on the server link
         self._due_at = math.inf
-        self._advertised_at = -math.inf
+        self._advertised_at = LONG_AGO
         self._has_met_rival = False  # on the server link, since then
         self._replies = 0  # sent to clients until then
 

@@ -13,6 +13,7 @@ from typing import Final
 
 from ..effects import RunHook
 from ..identity.peer import Peer
+from ..instants import LONG_AGO
 from ..safeguards import Safeguard
 from ..state.blocks import BlockState
 from ..state.component import Component, State
@@ -41,9 +42,9 @@ class Learning(Component):
         self._began_at = math.inf  # when the link first came up
         self._met_at = math.inf  # when it first knew a peer
         self._check_at = math.inf
-        self._asked_at = -math.inf  # for all peers and claims
+        self._asked_at = LONG_AGO  # for all peers and claims
         self._queried: list[Peer] = []  # the unidentified peers in the last query
-        self._queried_at = -math.inf
+        self._queried_at = LONG_AGO
         self._known = (-1, 0)
         self._was_silent = False
 
@@ -66,7 +67,7 @@ class Learning(Component):
         """
         config = self._context.config
         if self._knows_claim() or config.has_registry:
-            return -math.inf
+            return LONG_AGO
         return min(self._began_at + config.lone_start_s, self._met_at + ROUTES_S)
 
     def _latest_end(self) -> float:

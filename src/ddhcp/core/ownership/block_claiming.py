@@ -17,6 +17,7 @@ from itertools import islice
 from ...primitives.identifiers import HOME_SCOPE, BlockIndex, ScopeNumber
 from ..authority.standing import Standing
 from ..authority.waits import Waits
+from ..instants import LONG_AGO
 from ..membership.ring_placement import Placement
 from ..membership.startup_learning import LISTENED_S, Learning
 from ..safeguards import Safeguard
@@ -67,8 +68,8 @@ class BlockClaimer(Component):
         self._retries: Timers[ScopeNumber] = Timers()  # by scope
         self._patience: Timers[ScopeNumber] = Timers()  # by scope: when to check that a safer block is still coming
         self._former: OrderedDict[BlockIndex, None] = OrderedDict()  # the most recent last
-        self._not_before = -math.inf  # the link is not expected to work earlier
-        self._expedited_at = -math.inf
+        self._not_before = LONG_AGO  # the link is not expected to work earlier
+        self._expedited_at = LONG_AGO
         self._is_pool_full = False
 
     def deadline(self) -> float:

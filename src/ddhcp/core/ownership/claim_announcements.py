@@ -17,6 +17,7 @@ from ..compat.capabilities import reads_relayed_claims
 from ..compat.classic import classic_refresh_s
 from ..effects import SaveBlock
 from ..identity.peer import Peer
+from ..instants import LONG_AGO
 from ..membership.discovery import PeerDiscovery
 from ..membership.reply_jitter import spread_s
 from ..records import StoredBlock
@@ -85,16 +86,16 @@ class Announcer(Component):
         self._claims = claims
         self._answers = RateLimiter(ANSWERS_PER_S, ANSWER_BURST)
         self.refresh_at = math.inf
-        self._refreshed_at = -math.inf
+        self._refreshed_at = LONG_AGO
         self._requesters: dict[NodeIdentity, None] = {}  # the peers that await this node's claims by unicast
         self._reply_at = math.inf
-        self._replied_at = -math.inf
-        self._failed_at = -math.inf  # time of the last send failure
+        self._replied_at = LONG_AGO
+        self._failed_at = LONG_AGO  # time of the last send failure
         self._retry_s = 0.0  # current retry interval
         self._extensions: dict[BlockIndex, list[_Extension]] = {}  # possibly unsent extensions by block, oldest first
-        self._last_sent_at = -math.inf
+        self._last_sent_at = LONG_AGO
         self._leasing: Block | None = None  # the block that is about to get a lease
-        self._waits_until = -math.inf  # until then, announcements queue behind one that waits for a commit
+        self._waits_until = LONG_AGO  # until then, announcements queue behind one that waits for a commit
 
     def deadline(self) -> float:
         """Return when a reply is due, or the next full announcement, which ``Ownership.refresh`` sends."""
@@ -343,7 +344,7 @@ class Announcer(Component):
             if first and self._table.ours.get(first.block.index) is first.block:
                 self._table.set_expiry(first.block, first.before)
         self._extensions.clear()
-        self._waits_until = -math.inf  # a failing disk must not delay refreshes
+        self._waits_until = LONG_AGO  # a failing disk must not delay refreshes
         if now > self._failed_at:
             is_next_try = self._has_just_failed(now)
             self._retry_s = min(MAX_RETRY_S, 2 * self._retry_s) if is_next_try else RETRY_S

@@ -9,7 +9,6 @@ disclaims the block or the consent expires.
 
 from __future__ import annotations
 
-import math
 from collections.abc import Iterable
 from itertools import islice
 from typing import Final
@@ -21,6 +20,7 @@ from ..authority.standing import Standing
 from ..authority.waits import Waits
 from ..compat.capabilities import gives_consent, tells_terms, uses_arbiters
 from ..identity.peer import Peer
+from ..instants import LONG_AGO
 from ..ipv6.prefix import BITS
 from ..membership.discovery import PeerDiscovery
 from ..membership.persisted_claims import PersistedClaims
@@ -155,7 +155,7 @@ class ClaimArbitration(Component):
             return False
         if not self._requires_consent:
             return True
-        if self._refused_until.get(index, -math.inf) > now or self.has_granted(index, now):
+        if self._refused_until.get(index, LONG_AGO) > now or self.has_granted(index, now):
             self._verify_unused_consent(index, now)
             return False
         return self.may_claim_alone(index, now) or not self._lacks_arbiter(index, now)
@@ -237,7 +237,7 @@ class ClaimArbitration(Component):
         since = context.absence.clock_resumed_at
         silent = [peer for peer in self._peers if peer.claims_at < since and self._may_be_active(peer, now)]
         if not silent:
-            context.absence.bypassed_until = -math.inf
+            context.absence.bypassed_until = LONG_AGO
         return [peer for peer in silent if not self._is_dead_partner(peer, now)]
 
     def _is_dead_partner(self, peer: Peer, now: float) -> bool:
@@ -245,8 +245,8 @@ class ClaimArbitration(Component):
         return bool(peer.partner_address) and peer.is_silent_everywhere(self._context.config.heartbeat_s, now)
 
     def _is_silent(self, peer: Peer, now: float) -> bool:
-        is_silent = peer.heard_at == -math.inf or peer.is_unreachable or Peers.is_missing(peer, now)
-        return is_silent or self._silent_until.get(peer.address, -math.inf) > now
+        is_silent = peer.heard_at == LONG_AGO or peer.is_unreachable or Peers.is_missing(peer, now)
+        return is_silent or self._silent_until.get(peer.address, LONG_AGO) > now
 
     def have_consented(self, block: Block, now: float) -> bool:
         """Return whether a block claim has the required consent. An orphaned block gets it after its adoption."""
@@ -341,7 +341,7 @@ class ClaimArbitration(Component):
             return False
         if index not in self._granted and len(self._granted) >= MAX_GRANTED:
             return False
-        granted_at = self._granted.get(index, (b"", -math.inf))[1]
+        granted_at = self._granted.get(index, (b"", LONG_AGO))[1]
         if now - granted_at > self._context.config.tentative_timeout_s:  # otherwise a retransmission
             self._granted[index] = (peer.address, now)
             until = now + self._context.silence_s
@@ -365,7 +365,7 @@ class ClaimArbitration(Component):
 
     def _verify_consent(self, index: BlockIndex, now: float) -> None:
         """Ask the peer that was allowed to claim an address block whether it still claims it."""
-        if self.has_granted(index, now) and now - self._verified_at.get(index, -math.inf) >= CONSENT_RETRY_S / 2:
+        if self.has_granted(index, now) and now - self._verified_at.get(index, LONG_AGO) >= CONSENT_RETRY_S / 2:
             self._verified_at[index] = now
             self._discovery.verify_claims(self._granted[index][0], (index,))
 

@@ -18,6 +18,7 @@ from ...primitives.identifiers import BlockIndex, NodeIdentity
 from ..effects import AskRegistry
 from ..events import RegistryAnswered
 from ..identity.peer import MAX_PEERS
+from ..instants import LONG_AGO
 from ..state.blocks import DRIFT, UNKNOWN_ADDRESS, Block, BlockState
 from ..state.claim_lifetime import full_timeout_s
 from ..state.component import State
@@ -51,7 +52,7 @@ class EtcdClaims(Claims):
         self._holders: dict[BlockIndex, NodeIdentity] = {}  # the registered owners of the blocks that were last refused
         self._number = 0
         self._ttl_s = 0
-        self._requested_at = -math.inf
+        self._requested_at = LONG_AGO
         self._is_in_flight = False
         self._request_at = math.inf
 

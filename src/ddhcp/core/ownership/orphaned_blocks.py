@@ -13,6 +13,7 @@ import math
 from ...primitives.identifiers import BlockIndex, NodeIdentity
 from ..compat.classic import classic_refresh_s
 from ..identity.peer import Peer
+from ..instants import LONG_AGO
 from ..membership.ring_placement import Placement
 from ..safeguards import Safeguard
 from ..state.blocks import DRIFT, TRANSIT_S, Block, BlockEvent, BlockState
@@ -100,7 +101,7 @@ class Orphans(Component):
         )
         until = Peers.active_until(owner, claim_lifetime_s)
         # Longer claims of the same owner concern other blocks.
-        return until if owner.heard_at == -math.inf else min(until, owner.heard_at + claim_lifetime_s)
+        return until if owner.heard_at == LONG_AGO else min(until, owner.heard_at + claim_lifetime_s)
 
     def owned_until(self, block: Block, now: float) -> float:
         """Return until when a peer's block may be in use.

@@ -6,6 +6,7 @@ import math
 from typing import Final
 
 from ...primitives.identifiers import HOME_SCOPE, ScopeNumber
+from ..instants import LONG_AGO
 from ..state.component import Component, State
 from ..state.demand import BurstDetector, DecayingCount
 from .claim_arbitration import CONSENT_WITHIN_S, is_late
@@ -35,12 +36,12 @@ class SpareAddresses(Component):
         self._recent = DecayingCount(self._context.config.tentative_timeout_s)
         self._burst = BurstDetector()
         self._tokens = float(self._context.config.max_new_blocks_per_min)
-        self._tokens_at = -math.inf
+        self._tokens_at = LONG_AGO
         self._failures = 0
-        self._failed_at = -math.inf
-        self._round_at = -math.inf  # of the latest round of claims
-        self._not_before = -math.inf
-        self._spares_not_before = -math.inf
+        self._failed_at = LONG_AGO
+        self._round_at = LONG_AGO  # of the latest round of claims
+        self._not_before = LONG_AGO
+        self._spares_not_before = LONG_AGO
         self.retry_at = math.inf
 
     def is_lan(self) -> bool:

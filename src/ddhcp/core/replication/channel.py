@@ -10,6 +10,7 @@ from ...primitives.identifiers import Address, BlockIndex
 from ...swarm.sync import BlockSection, Sync
 from ..compat.capabilities import tells_terms
 from ..identity.peer import Peer
+from ..instants import LONG_AGO
 from ..state.blocks import TRANSIT_S
 from ..state.terms import Seconds
 
@@ -58,13 +59,13 @@ class Channel:
         self.round_trip_s = 0.0  # includes a commit at each end
         self.incarnation = peer.incarnation
         self.former_incarnation = b""
-        self.restarted_at = -math.inf
+        self.restarted_at = LONG_AGO
         self.received = 0
         self.owes_ack = False
         self.seen = 0
         self.reported = 0  # the highest commit sequence of this process of the peer
         self._remembered = peer.sequence  # from before this channel, of an unknown incarnation of the peer
-        self.acknowledged_at = -math.inf
+        self.acknowledged_at = LONG_AGO
         self._bases: deque[tuple[float, int]] = deque()  # by when the peer's stream had got how far
         self._early: dict[int, Sync] = {}
         # The ledger.

@@ -12,6 +12,7 @@ from ...primitives.identifiers import BlockIndex
 from ..authority.losses import Losses
 from ..authority.standing import Standing
 from ..effects import SaveNode
+from ..instants import LONG_AGO
 from ..records import StoredNode, StoredReplicaSet
 from ..state.blocks import TRANSIT_S
 from ..state.component import Component, State
@@ -34,8 +35,8 @@ class DataLoss(Component):
         self._encoded_at = 0.0
         self._standing = standing
         self._sequence = self._started_with = 0
-        self._advanced_at = -math.inf
-        self._lost_before = -math.inf  # the latest loss that an earlier process has detected
+        self._advanced_at = LONG_AGO
+        self._lost_before = LONG_AGO  # the latest loss that an earlier process has detected
         self._has_written = True
 
     def restore(self, node: StoredNode, replica_sets: Iterable[StoredReplicaSet]) -> None:
@@ -44,7 +45,7 @@ class DataLoss(Component):
         self._encoded_ledger = node.ledger
         self._encoded_at = node.ledger_at
         own = (x for stored in replica_sets for x in stored.members if x.node == SELF and not x.is_cleared)
-        self._lost_before = max((x.lost_at for x in own if x.lost_at is not None), default=-math.inf)
+        self._lost_before = max((x.lost_at for x in own if x.lost_at is not None), default=LONG_AGO)
 
     def row(self) -> SaveNode:
         """Return the lease store write that persists this node's identity and commit sequence number."""

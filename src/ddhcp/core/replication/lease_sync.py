@@ -15,6 +15,7 @@ from ...swarm.sync import IS_GONE, BlockSection, Sync
 from ..authority.partners import Partners
 from ..compat.capabilities import economises
 from ..identity.peer import Peer
+from ..instants import LONG_AGO
 from ..membership.failure_detection import FailureDetector
 from ..state.blocks import TRANSIT_S
 from ..state.component import Component, State
@@ -205,8 +206,8 @@ class Channels(Component):
     def greet(self, peer: Peer, now: float) -> None:
         """Probe a peer that has never answered, without waiting for the first heartbeat."""
         channel = self.to(peer, now)
-        if channel.acknowledged_at == -math.inf and not channel.in_flight and not peer.is_unreachable:
-            channel.sent_at = -math.inf
+        if channel.acknowledged_at == LONG_AGO and not channel.in_flight and not peer.is_unreachable:
+            channel.sent_at = LONG_AGO
             self._schedule(channel, now)
 
     def send_ledger(self, now: float) -> None:
@@ -237,7 +238,7 @@ class Channels(Component):
         self._requeue(channel, now)
         for update in channel.updates.values():
             update.answers = 0  # the peer numbers its comparisons from the start
-        channel.sent_at = -math.inf
+        channel.sent_at = LONG_AGO
         self._context.internal_events.append(PeerChanged(channel.peer))
 
     def _set_unreachable(self, channel: Channel, now: float) -> None:

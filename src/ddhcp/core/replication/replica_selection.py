@@ -9,6 +9,7 @@ from ...primitives.identifiers import LOW_HALF, Address, BlockIndex, NodeIdentit
 from ...swarm.sync import MAX_MEMBERS
 from ..compat.capabilities import has_wide_slots, joins_replica_sets
 from ..identity.peer import Peer
+from ..instants import LONG_AGO
 from ..membership.failure_detection import FailureDetector
 from ..membership.ring_placement import Placement
 from ..safeguards import Safeguard
@@ -94,7 +95,7 @@ class ReplicaSelector(Component):
                 self._replica_sets.reconsider_refusals(replicas)
                 wanted = self._wanted(replicas, now)
                 retry_at = math.inf
-        if len(wanted) < self._context.config.replicas and self._invitation_failed_at(replicas, now) > -math.inf:
+        if len(wanted) < self._context.config.replicas and self._invitation_failed_at(replicas, now) > LONG_AGO:
             retry_at = min(retry_at, now + RESTART_S)
         for peer in wanted:
             self._add(replicas, peer)
@@ -128,7 +129,7 @@ class ReplicaSelector(Component):
 
     def _from_ring(self, replicas: ReplicaSet, count: int, now: float, *, must_serve: bool) -> dict[NodeIdentity, Peer]:
         found: dict[NodeIdentity, Peer] = {}
-        heard_since = -math.inf if self._context.stopping else self._invitation_failed_at(replicas, now)
+        heard_since = LONG_AGO if self._context.stopping else self._invitation_failed_at(replicas, now)
 
         def takes(address: NodeIdentity) -> bool:
             peer = self._peers.get(address)
@@ -147,7 +148,7 @@ class ReplicaSelector(Component):
         Otherwise an island would invite the whole mainland, one node after the other.
         """
         failed = [x.failed_at for x in replicas.peers if x.is_unreachable and x.address in replicas.newcomers]
-        return max([at for at in failed if now < at + MESH_REBOOT_S], default=-math.inf)
+        return max([at for at in failed if now < at + MESH_REBOOT_S], default=LONG_AGO)
 
     def _is_partner_for(self, replicas: ReplicaSet, peer: Peer, now: float) -> bool:
         if self._detector.down_at(peer, replicas.index) <= now:
@@ -159,7 +160,7 @@ class ReplicaSelector(Component):
 
     def _may_join(self, replicas: ReplicaSet, peer: Peer) -> bool:
         member = replicas.members.get(peer.address)
-        if member is not None and member.state == DOWN and peer.heard_at <= (member.lost_at or -math.inf):
+        if member is not None and member.state == DOWN and peer.heard_at <= (member.lost_at or LONG_AGO):
             return False
         return peer.address not in replicas.refused and self._can_store(peer, replicas.index)
 
@@ -182,7 +183,7 @@ class ReplicaSelector(Component):
         has_second_copy = not all(peer.is_unreachable for peer in replicas.peers)
         if has_second_copy and not missing.partner_address:
             return missing.failed_at + MESH_REBOOT_S
-        return missing.heard_at + RESTART_S if missing.has_left and not self._context.stopping else -math.inf
+        return missing.heard_at + RESTART_S if missing.has_left and not self._context.stopping else LONG_AGO
 
     def _add(self, replicas: ReplicaSet, peer: Peer) -> None:
         if not replicas.has_live(peer.address) and len(replicas.peers) + 1 < MAX_MEMBERS and self._channels.has_room():

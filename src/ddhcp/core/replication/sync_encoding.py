@@ -14,6 +14,7 @@ from ...swarm.sync import AddressRecord, BlockSection
 from ..authority.partners import Partners
 from ..authority.standing import Standing
 from ..authority.waits import Waits
+from ..instants import LONG_AGO
 from ..state.blocks import MAX_TIMEOUT_S
 from ..state.component import Component, State
 from ..state.lease import DECLINED, HELD, KEPT, LEASED, MAX_UINT32, OFFERED, SELF, Lease, LeaseState
@@ -186,7 +187,7 @@ class Encoder(Component):
         absence = self._context.absence
         if lease.renewed_at > absence.clock_resumed_at:
             return None
-        is_restored = lease.since is None and lease.renewed_at == -math.inf and lease.held_until > lease.expires_at
+        is_restored = lease.since is None and lease.renewed_at == LONG_AGO and lease.held_until > lease.expires_at
         if not is_restored and not absence.clock_stopped_s:
             return None
         # Only a grant earns slack, so the stored row dates it more closely than the expiry does.
@@ -216,9 +217,9 @@ def _flags(lease: Lease, to: NodeIdentity) -> int:
     is_released = ending.is_early if flags & wire.PROPOSES_END else ending.is_released
     if is_released or lease.state is LeaseState.RELEASED:
         flags |= wire.IS_RELEASED
-    if lease.granted_at > -math.inf:
+    if lease.granted_at > LONG_AGO:
         flags |= wire.HAS_GRANTED
-    if lease.renewed_at > -math.inf:
+    if lease.renewed_at > LONG_AGO:
         flags |= wire.IS_CONFIRMED
         if lease.granted_at == lease.renewed_at and not lease.place:
             flags |= wire.IS_OWN_GRANT

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import enum
-import math
+
+from ..instants import LONG_AGO
 
 
 class Cause(enum.Enum):
@@ -22,13 +23,13 @@ class Absence:
     """What this node knows about its own absences."""
 
     def __init__(self) -> None:
-        self.ended_at = -math.inf  # the end of the last absence of any cause
+        self.ended_at = LONG_AGO  # the end of the last absence of any cause
         self.clock_stopped_s = 0.0  # the sum of all clock stops; it only grows
-        self.clock_resumed_at = -math.inf  # the end of the last one
-        self.bypassed_until = -math.inf  # until when peers may claim blocks without asking this node
-        self.client_heard_at = -math.inf  # without clients, this node may be the one that is unplugged
-        self.broadcast_heard_at = -math.inf  # the last client message that was meant for the partners too
-        self.loss_noticed_at = -math.inf  # when a peer showed that the lease store was lost or rolled back
+        self.clock_resumed_at = LONG_AGO  # the end of the last one
+        self.bypassed_until = LONG_AGO  # until when peers may claim blocks without asking this node
+        self.client_heard_at = LONG_AGO  # without clients, this node may be the one that is unplugged
+        self.broadcast_heard_at = LONG_AGO  # the last client message that was meant for the partners too
+        self.loss_noticed_at = LONG_AGO  # when a peer showed that the lease store was lost or rolled back
 
     def missed_since(self, at: float) -> float:
         """Return how many seconds this node's clock may have missed since it showed ``at``."""

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-import math
 from collections import OrderedDict
 from typing import Final
 
+from ..instants import LONG_AGO
 from .limits import remember
 
 MAX_RELAY_PATHS: Final = 16384  # pairs of subnet and relay agent; the one that has been quiet longest is evicted
@@ -22,8 +22,8 @@ class Arrival:
     __slots__ = ("_last", "_previous", "at", "informed_at", "thrice_since")
 
     def __init__(self) -> None:
-        self.at = self.informed_at = -math.inf
-        self.thrice_since = self._previous = self._last = -math.inf
+        self.at = self.informed_at = LONG_AGO
+        self.thrice_since = self._previous = self._last = LONG_AGO
 
     def note(self, now: float) -> None:
         """Record a message."""

@@ -21,6 +21,7 @@ from ..compat.classic import CLASSIC_COUNTERS
 from ..config import NEVER, NodeConfig
 from ..effects import Effect, Log, SendMulticast, SendUnicast
 from ..identity.transport import Transport
+from ..instants import LONG_AGO
 from ..policy import LONGEST_GRANT_S
 from ..pool import FIRST_SLOT
 from ..safeguards import Safeguard
@@ -105,7 +106,7 @@ class Context:
         self.is_replicated = config.replicas > 0 and self.has(Safeguard.REPLICATION)
         self.nodes = frozenset[bytes]()
         self.link_up = False
-        self.link_up_at = -math.inf
+        self.link_up_at = LONG_AGO
         self.served: tuple[ServedLink, ...] = ()
         self.served_addresses = self.ever_served = AddressSet()
         self.subnets_digest = b""
@@ -116,7 +117,7 @@ class Context:
         self.has_carrier = self.has_partner = self.has_remote_peer = self.has_node_list = False
         self.can_commit = True
         self.started_at = 0.0
-        self.previous_claims_until = -math.inf
+        self.previous_claims_until = LONG_AGO
         self.absence = Absence()
         self.codec = self._make_codec()
         self.effects: list[Effect] = []

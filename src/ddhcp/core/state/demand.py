@@ -6,6 +6,7 @@ import math
 from typing import Final
 
 from ...primitives.identifiers import ScopeNumber
+from ..instants import LONG_AGO
 
 BURST_WINDOW_S: Final = 0.5
 MIN_BURST: Final = 16  # clients within the window; fewer are served from the spares
@@ -21,7 +22,7 @@ class DecayingCount:
     def __init__(self, window_s: float) -> None:
         self._window_s = window_s
         self._count = 0.0
-        self._at = -math.inf
+        self._at = LONG_AGO
 
     def add(self, events: int, now: float) -> None:
         """Add events to the exponentially decaying count."""

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import enum
-import math
 from typing import Final
 
 from ...primitives.identifiers import NodeIdentity
 from ..errors import require
+from ..instants import LONG_AGO
 
 
 class Release(enum.Enum):
@@ -73,7 +73,7 @@ class Ending:
 
     def reported(self) -> Ending:
         """``NONE`` to ``REPORTED``."""
-        return self if self.is_released else Ending(Release.REPORTED, -math.inf, self.votes, self.has_agreed)
+        return self if self.is_released else Ending(Release.REPORTED, LONG_AGO, self.votes, self.has_agreed)
 
     def superseded(self) -> Ending:
         """Any state to ``NONE``, because the client has returned. This ends the proposal."""
@@ -99,7 +99,7 @@ class Ending:
         return self if has_agreed == self.has_agreed else Ending(self.release, self.released_at, self.votes, has_agreed)
 
 
-NOT_ENDING: Final = Ending(Release.NONE, -math.inf, None, False)
+NOT_ENDING: Final = Ending(Release.NONE, LONG_AGO, None, False)
 
 
 def stored_ending(released_at: float | None, has_agreed: bool, now: float) -> Ending:

@@ -9,6 +9,7 @@ from typing import Final
 
 from ...primitives.identifiers import HOME_SCOPE, Address, BlockIndex, NodeIdentity, ScopeNumber
 from ..identity.peer import Peer
+from ..instants import LONG_AGO
 from ..policy import Reservation
 from ..records import StoredLease
 from .context import Context
@@ -126,7 +127,7 @@ class FailoverTimes:
         row = self._ledger.present(missing.address)
         if row is not None and DEFAULT in row.terms.seconds:
             return row.terms.seconds
-        then = [seconds for until, seconds in self._edits if -math.inf < missing.heard_at < until]
+        then = [seconds for until, seconds in self._edits if LONG_AGO < missing.heard_at < until]
         return then[0] if then else self._configured.seconds
 
     # --- this node's terms ------------------------------------------------------------------------
@@ -164,8 +165,8 @@ class FailoverTimes:
     def last_ends(self, now: float) -> LastEnds:
         """Return when the stored leases end, except those within a host's own time. Takes time for each lease."""
         plan = self._leases.plan
-        by_scope = dict.fromkeys(plan.scope_numbers, -math.inf)
-        outside = -math.inf  # a lease whose subnet has changed counts for all
+        by_scope = dict.fromkeys(plan.scope_numbers, LONG_AGO)
+        outside = LONG_AGO  # a lease whose subnet has changed counts for all
         for lease in self._leases:
             host = plan.reservation(lease.address)
             if lease.state not in HELD or (host is not None and lease.expires_at <= now + _own_time_s(host)):

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import enum
-import math
 from typing import Final
 
 from ...primitives.identifiers import NO_PEER, Address, NodeIdentity
+from ..instants import LONG_AGO
 from ..ipv6.binding import NOWHERE, Binding6
 from ..records import StoredLease
 from .ending import NOT_ENDING
@@ -86,7 +86,7 @@ class Lease:
         self.stamp = 0
         self.peer_stamps = b""
         self.since: float | None = None
-        self.renewed_at = self.granted_at = self.moved_at = -math.inf
+        self.renewed_at = self.granted_at = self.moved_at = LONG_AGO
         self.place = SELF
         self.scheduled_at = 0.0  # instant of this lease's entry in the expiry heap, 0 if it has none
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import math
 from collections import Counter, OrderedDict
 from collections.abc import Iterator
 from operator import attrgetter
@@ -11,6 +10,7 @@ from typing import Final
 from ...dhcp import keys
 from ...primitives.identifiers import HOME_SCOPE, Address, BlockIndex, NodeIdentity, ScopeNumber
 from ..errors import require
+from ..instants import LONG_AGO
 from ..pool import FIRST_SLOT
 from ..records import StoredLease
 from .address_plan import AddressPlan
@@ -374,9 +374,9 @@ class LeaseTable(FreeAddresses):
                 lease.mark_unsaved()
                 lease.ipv6 = None
                 lease.fqdn_flags = -1
-                lease.renewed_at = -math.inf
+                lease.renewed_at = LONG_AGO
             if not is_taken(lease.state):
-                lease.granted_at = -math.inf
+                lease.granted_at = LONG_AGO
                 lease.term_s = 0
                 lease.stamp = 0
                 lease.peer_stamps = b""

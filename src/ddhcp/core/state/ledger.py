@@ -10,6 +10,7 @@ from typing import Final
 
 from ...primitives.digests import blake2b
 from ...primitives.identifiers import Address, NodeIdentity
+from ..instants import LONG_AGO
 from .blocks import TRANSIT_S
 from .lease import SELF
 from .terms import Seconds, Terms
@@ -55,7 +56,7 @@ class Loss:
         return max(self.alone_until, self.at if self.lacks_copy else self.heard_until)
 
 
-NOTHING_MISSING: Final = Loss(-math.inf, certainty=OVERRULED)
+NOTHING_MISSING: Final = Loss(LONG_AGO, certainty=OVERRULED)
 
 
 class Row:
@@ -75,7 +76,7 @@ class Row:
         self.is_stand_in = False  # for a row that nobody has told; it is never sent
         self.has_our_share = False  # it may have claimed the holder's blocks unasked
         self.hosts_digest = 0  # of its reservations
-        self.hosts_known_at = -math.inf  # it has the reservations that the holder had then
+        self.hosts_known_at = LONG_AGO  # it has the reservations that the holder had then
 
     def has_witness(self) -> bool:
         """Return whether the ledger's holder has stored this server's leases, or follows a partner that has."""
@@ -94,12 +95,12 @@ class Ledger:
         self.rows: dict[bytes, Row] = {}  # all others, by ID; those of this node's lost stores have the node ``SELF``
         self.agreed: Seconds = {}  # this node's terms that every partner has stored; empty until it has served a link
         self.reserved_at: dict[Address, float] = {}  # when addresses were reserved that some server may not know
-        self.hosts_edited_at = -math.inf  # the latest of those instants
+        self.hosts_edited_at = LONG_AGO  # the latest of those instants
         self.version = 0  # counts the changes that the partners need
         self.is_unsaved = False
         self.needs_review = False
         self.have_holds_changed = False  # so the blocks need a review too
-        self.leases_end_at = -math.inf  # after this, no row withholds a free address
+        self.leases_end_at = LONG_AGO  # after this, no row withholds a free address
 
     def note_changed(self) -> None:
         """Have the ledger reviewed, stored and sent."""

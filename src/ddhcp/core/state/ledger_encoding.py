@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import math
 import struct
 import zlib
 from typing import Any, Final
 
 from ...primitives.identifiers import NodeIdentity
+from ..instants import LONG_AGO
 from .lease import SELF
 from .ledger import MAX_ROWS, OVERRULED, Ledger, Loss, Row
 from .terms import Seconds
@@ -57,7 +57,7 @@ def _write_seconds(seconds: Seconds) -> bytes:
 
 
 def _write_row(row: Row, holder: NodeIdentity, known: set[bytes], now: float) -> bytes:
-    loss = row.loss or Loss(-math.inf)
+    loss = row.loss or Loss(LONG_AGO)
     flags = _IS_LOST * (row.loss is not None) | _LACKS_COPY * loss.lacks_copy | _IS_REPLACED * row.is_replaced
     flags |= _HAS_STOPPED * row.has_stopped | _IS_PARTNER * row.is_partner
     flags |= _IS_STAND_IN * row.is_stand_in | _HAS_OUR_SHARE * row.has_our_share
@@ -107,7 +107,7 @@ class _Reader:
         ledger.rows = {row.identifier: row for row in [self._row() for _ in range(count - 1)]}
         ledger.agreed = self._seconds()
         ledger.reserved_at = {address: self._instant(offset_s) for address, offset_s in self._many(_RESERVED)}
-        ledger.hosts_edited_at = max(ledger.reserved_at.values(), default=-math.inf)
+        ledger.hosts_edited_at = max(ledger.reserved_at.values(), default=LONG_AGO)
         return ledger
 
     def _row(self) -> Row:

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import math
 from collections import OrderedDict, deque
 from typing import Final
 
 from ...primitives.identifiers import NO_ADDRESS, Address
+from ..instants import LONG_AGO
 from .limits import remember
 
 MAX_CLIENTS: Final = 4096  # per table; the least recently seen client is evicted first
@@ -30,7 +30,7 @@ class Attempts:
         self.since = self.at = now  # the first failure, and the latest decision
         self.offered = 0  # the address of the latest offer, until a NAK
         self.silences = self.refusals = 0  # messages without a reply, and with a NAK
-        self.silent_at = self.refused_at = -math.inf  # when each was last counted
+        self.silent_at = self.refused_at = LONG_AGO  # when each was last counted
         self.is_offer_refused = False  # this node refused an address that it had offered
         self.reason = ""  # of the latest failure
         self.address = 0  # requested in vain since the latest offer

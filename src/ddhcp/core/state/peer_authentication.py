@@ -36,6 +36,7 @@ from ...swarm import (
     read_extension,
 )
 from ..identity.peer import MAX_PEERS
+from ..instants import LONG_AGO
 from .limits import remember
 
 WINDOW = 1024  # anti-replay window; one sequence covers a sender's messages to all peers
@@ -191,7 +192,7 @@ class Authenticator:
         if self._sealer is not None:
             self._sealer.begin_epoch(evidence)
         for session in self._sessions.values():
-            session.proved_at = -math.inf
+            session.proved_at = LONG_AGO
             session.nonce = NO_NONCE
             session.challenged_at = -CHALLENGE_INTERVAL_S
 

@@ -12,6 +12,7 @@ from ..compat.classic import ClassicPresence
 from ..compat.older_versions import OlderPeers
 from ..errors import require
 from ..identity.peer import MAX_PEERS, Peer
+from ..instants import LONG_AGO
 from ..pool import Pool
 
 MISSING_AFTER = 1.5  # refresh intervals of silence after which a peer counts as missing
@@ -28,7 +29,7 @@ class Peers:
         self._peers: dict[NodeIdentity, Peer] = {}
         self._sharing: dict[NodeIdentity, Peer] = {}  # peers to be added to the hash ring
         self._sharing_until = math.inf  # lower bound for the next removal from the ring
-        self._scanned_at = -math.inf
+        self._scanned_at = LONG_AGO
         self._has_evicted_member = False
         self._identified: dict[NodeIdentity, Peer] = {}  # newly identified ddhcp peers
         self._classic = ClassicPresence()
@@ -68,7 +69,7 @@ class Peers:
         if peer is None:
             if len(self._peers) >= MAX_PEERS:
                 self._evict_one()
-            peer = self._peers[address] = Peer(address, bytes(8), -math.inf)
+            peer = self._peers[address] = Peer(address, bytes(8), LONG_AGO)
         peer.is_pinned = True
         return peer
 
@@ -122,7 +123,7 @@ class Peers:
         del self._peers[peer.address]
         self._sharing.pop(peer.address, None)
         self._forget(peer)
-        self._scanned_at = -math.inf
+        self._scanned_at = LONG_AGO
 
     def _forget(self, peer: Peer) -> None:
         address = peer.address
@@ -133,7 +134,7 @@ class Peers:
         self.set_confirmed(peer, None)
         if peer.has_share:
             self._has_evicted_member = True
-            self._sharing_until = -math.inf
+            self._sharing_until = LONG_AGO
 
     def set_home(self, peer: Peer, home: Pool | None) -> None:
         """Record the home prefix (``-N``) in a peer's latest message; None if it is the same as this node's."""
@@ -244,7 +245,7 @@ class Peers:
         """Return or create a peer's entry. It is not stored if the table is full or the address is all zeros."""
         peer = self._peers.get(address)
         if peer is None:
-            peer = Peer(address, node_id, -math.inf)
+            peer = Peer(address, node_id, LONG_AGO)
             if any(address) and len(self._peers) < MAX_PEERS:
                 self._peers[address] = peer
         return peer
@@ -257,7 +258,7 @@ class Peers:
 
     def are_all_ddhcp(self) -> bool:
         """Return whether all peers seen so far run ddhcp."""
-        return all(peer.is_ddhcp for peer in self._peers.values() if peer.heard_at > -math.inf)
+        return all(peer.is_ddhcp for peer in self._peers.values() if peer.heard_at > LONG_AGO)
 
     def has_classic(self, now: float) -> bool:
         """Return whether a classic (ddhcpd) or unidentified peer was seen recently."""
@@ -276,7 +277,7 @@ class Peers:
     @staticmethod
     def is_alive(peer: Peer, now: float) -> bool:
         """Return whether a peer has been seen, has not shut down, and is refreshing its block claims on time."""
-        if peer.has_left or peer.heard_at == -math.inf:
+        if peer.has_left or peer.heard_at == LONG_AGO:
             return False
         return not peer.expected_s or not Peers._is_silent(peer, now)
 
@@ -318,16 +319,16 @@ class Peers:
         This is at least ``claim_lifetime_s`` after its last message, as it may have claimed a block unnoticed. After a
         clean shutdown only its announced claims count.
         """
-        if peer.heard_at == -math.inf and peer.awaited_until > -math.inf:
+        if peer.heard_at == LONG_AGO and peer.awaited_until > LONG_AGO:
             return min(max(peer.awaited_until, peer.awaited_since + claim_lifetime_s), peer.gone_at)
         has_left = peer.has_left and not peer.partner_address  # a partner may return beyond a partition
-        silent_until = -math.inf if has_left else max(peer.awaited_until, peer.heard_at + claim_lifetime_s)
+        silent_until = LONG_AGO if has_left else max(peer.awaited_until, peer.heard_at + claim_lifetime_s)
         return min(max(peer.claimed_until, silent_until), peer.gone_at)
 
     @staticmethod
     def may_be_ddhcp(peer: Peer, now: float) -> bool:
         """Return whether a peer runs ddhcp, did so according to the lease store, or has never been seen directly."""
-        return peer.is_ddhcp or peer.awaited_until > now or peer.heard_at == -math.inf
+        return peer.is_ddhcp or peer.awaited_until > now or peer.heard_at == LONG_AGO
 
     def get(self, address: NodeIdentity) -> Peer | None:
         """Return the peer at ``address``, if it is known."""

@@ -13,6 +13,7 @@ from ...swarm.sync import MAX_MEMBERS
 from ..effects import ForgetLease, ForgetReplicaSet, SaveReplicaSet
 from ..errors import require
 from ..identity.peer import Peer
+from ..instants import LONG_AGO
 from ..records import StoredMember, StoredReplicaSet
 from .blocks import TRANSIT_S, Block, BlockState
 from .context import Context
@@ -46,9 +47,9 @@ class ReplicaSet:
         self.founder = founder
         self.members: dict[NodeIdentity, StoredMember] = {}  # always has SELF, and not as DOWN
         self.peers: list[Peer] = []  # exactly the other members that are not down
-        self.lost_at = -math.inf  # the latest loss of a member whose grants may be unknown here
-        self.joined_at = -math.inf  # when this node joined on invitation
-        self.claim_asked_at = -math.inf  # when this node last asked the members for a missing claim
+        self.lost_at = LONG_AGO  # the latest loss of a member whose grants may be unknown here
+        self.joined_at = LONG_AGO  # when this node joined on invitation
+        self.claim_asked_at = LONG_AGO  # when this node last asked the members for a missing claim
         self.has_chosen_members = False
         self.refused: tuple[NodeIdentity, ...] = ()  # nodes that declined to join
         self.intact: tuple[NodeIdentity, ...] = ()  # members that rejoin with all the records that they had
@@ -441,12 +442,12 @@ class ReplicaSets:
             self._by_peer.setdefault(peer.address, {})[replicas.index] = replicas
         for member in replicas.members.values():
             is_lost = member.state == DOWN and not member.is_cleared
-            if is_lost and _lost_at(member) > self._down_at.get(member.node, -math.inf):
+            if is_lost and _lost_at(member) > self._down_at.get(member.node, LONG_AGO):
                 remember(self._down_at, member.node, _lost_at(member), MAX_MEMBERS)
         replicas.newcomers = [node for node in replicas.newcomers if replicas.has_live(node)]
         if replicas.has_live(replicas.outsider):
             replicas.outsider = NO_PEER
-        replicas.lost_at = max((_lost_at(x) for x in replicas.members.values() if not x.is_cleared), default=-math.inf)
+        replicas.lost_at = max((_lost_at(x) for x in replicas.members.values() if not x.is_cleared), default=LONG_AGO)
         self.to_review[replicas.index] = None
 
     # --- comparison -------------------------------------------------------------------------------
@@ -509,7 +510,7 @@ class ReplicaSets:
 
 
 def _lost_at(member: StoredMember) -> float:
-    return -math.inf if member.lost_at is None else member.lost_at
+    return LONG_AGO if member.lost_at is None else member.lost_at
 
 
 def _merged(ours: StoredMember, theirs: StoredMember, delay_s: float) -> StoredMember:

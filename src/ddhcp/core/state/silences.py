@@ -20,6 +20,7 @@ from typing import Final
 
 from ...primitives.identifiers import Address, BlockIndex, NodeIdentity
 from ..identity.peer import Peer
+from ..instants import LONG_AGO
 from .blocks import MAX_FREED, UNKNOWN_ADDRESS, Block, BlockState
 from .context import Context
 from .lease import SELF, TAKE_OVER, LeaseState
@@ -54,7 +55,7 @@ class Silences:
             return self._context.started_at
         if Peers.is_alive(peer, now) and not peer.is_unreachable:
             return TRUSTED
-        return peer.failed_at if peer.failed_at > -math.inf and peer.is_unreachable else self._heard_at(node)
+        return peer.failed_at if peer.failed_at > LONG_AGO and peer.is_unreachable else self._heard_at(node)
 
     def _heard_at(self, node: NodeIdentity) -> float:
         peer = self._peers.get(node)
@@ -99,7 +100,7 @@ class Silences:
         ended = self._leases.at(address)
         if ended is not None and ended.state is LeaseState.EXPIRED:
             # Its client may still be renewing where it was last, or at a member that has not agreed to the end.
-            began_at = -math.inf if ended.since is None else ended.since
+            began_at = LONG_AGO if ended.since is None else ended.since
             lost = [x for x in replicas.members.values() if x.lost_at is not None and x.lost_at >= began_at]
             suspects += [ended.place, *[member.node for member in lost]]
         return max([self.of_node(node, now) for node in suspects], default=TRUSTED)

@@ -7,6 +7,7 @@ from itertools import islice
 from typing import Final
 
 from ...primitives.identifiers import Address, BlockIndex, NodeIdentity, ScopeNumber
+from ..instants import LONG_AGO
 from .client_index import ClientIndex
 
 TRUSTED: Final = -math.inf  # in place of the instant at which a silent node may have been left with an address
@@ -87,7 +88,7 @@ class SubnetLeases:
 
     def end_quarantine(self, address: Address) -> float:
         """Remove an address from quarantine. Returns the time from which it could have been probed."""
-        return self._quarantined.pop(address, -math.inf)
+        return self._quarantined.pop(address, LONG_AGO)
 
     def oldest_quarantined(self, now: float) -> Address | None:
         """Return the oldest quarantined address that may be probed again, if any."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 from typing import Final
 
+from ..instants import LONG_AGO
 from .blocks import DRIFT, TRANSIT_S
 
 ACK_DELAY_S: Final = 1.5  # a client may count its lease from an ACK that waited this long
@@ -63,13 +64,13 @@ class Terms:
     def ends_at(self, key: int, granted_until: float) -> float:
         """Return when the last lease under a term ends that was granted until an instant."""
         seconds = seconds_at(self.seconds, key)
-        ends_at = granted_until + with_margin_s(seconds) if seconds else -math.inf
+        ends_at = granted_until + with_margin_s(seconds) if seconds else LONG_AGO
         return max(ends_at, self.former_ends_at(key, granted_until))
 
     def former_ends_at(self, key: int, granted_until: float) -> float:
         """Like :meth:`ends_at`, but only for the values that have been lowered."""
         ends = [min(last_end, granted_until + with_margin_s(former_s)) for former_s, last_end in self._former_of(key)]
-        return max(ends, default=-math.inf)
+        return max(ends, default=LONG_AGO)
 
     def longest_s(self, key: int, at: float) -> int:
         """Return the highest value of a term under which a lease can run at an instant."""
@@ -124,5 +125,5 @@ class Terms:
         return has_changed
 
     def _add_former(self, key: int, seconds: int, ends_at: float) -> None:
-        known_s, known_until = self.former.get(key, (0, -math.inf))
+        known_s, known_until = self.former.get(key, (0, LONG_AGO))
         self.former[key] = max(known_s, seconds), max(known_until, ends_at)

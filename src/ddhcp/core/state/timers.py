@@ -8,6 +8,8 @@ from collections import deque
 from collections.abc import Callable, Hashable
 from typing import Final, Generic, TypeVar
 
+from ..instants import LONG_AGO
+
 K = TypeVar("K", bound=Hashable)
 
 _MAX_OBSOLETE: Final = 64  # obsolete timers tolerated beyond one per key
@@ -31,7 +33,7 @@ class Timers(Generic[K]):
         # Most timers of a kind run equally long, and so are set in order. Only the others need the heap, which costs
         # ten times as much. Obsolete ones stay in both until they surface or are compacted.
         self._in_order: deque[_Timer[K]] = deque()
-        self._last_at = -math.inf
+        self._last_at = LONG_AGO
         self._heap: list[tuple[float, int, _Timer[K]]] = []
         self._earliest: _Timer[K] | None = None  # unknown if None or obsolete
         self._number = 0

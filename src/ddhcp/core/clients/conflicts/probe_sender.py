@@ -8,6 +8,7 @@ from typing import Final
 
 from ....primitives.identifiers import Address
 from ...effects import ProbeAddress
+from ...instants import LONG_AGO
 from ...state.component import Component, State
 
 ANSWER_WINDOW_S: Final = 2.0  # RFC 5227 2.1.1, ANNOUNCE_WAIT; Wi-Fi devices in power save need most of a second
@@ -30,7 +31,7 @@ class ProbeSender(Component):
         super().__init__(state)
         self.unnumbered: frozenset[str] = frozenset()
         self._queue: deque[ProbeAddress] = deque()
-        self._batch_ends_at = self._idle_at = -math.inf
+        self._batch_ends_at = self._idle_at = LONG_AGO
         self._left = 0  # probes that the current batch still has room for
         self.configure()
 

@@ -12,6 +12,7 @@ from typing import Final
 
 from ....primitives.identifiers import Address, ScopeNumber
 from ...bindings.termination import Termination
+from ...instants import LONG_AGO
 from ...policy import Probe
 from ...state.component import Component, State
 from ...state.demand import MAX_BURST, BurstDetector
@@ -40,7 +41,7 @@ class _Stock(ProbeListener):
         self.known: set[Address] = set()  # ready, answered or being probed
         self.burst = BurstDetector()
         self.credit = 0  # probes that new clients have earned and not used
-        self.credit_until = -math.inf
+        self.credit_until = LONG_AGO
 
     def __len__(self) -> int:
         return len(self.known) - len(self.answered)
@@ -62,7 +63,7 @@ class ProbedAddresses(Component):
         self._termination = termination
         self._stocks: dict[ScopeNumber, _Stock] = {}
         self._short: OrderedDict[ScopeNumber, None] = OrderedDict()  # attached scopes that may need topping up, in turn
-        self._top_up_at = -math.inf
+        self._top_up_at = LONG_AGO
         self._next_batch: Timers[ScopeNumber] = Timers()
         self._expiries: Timers[ScopeNumber] = Timers()
 

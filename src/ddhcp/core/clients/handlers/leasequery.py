@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import math
 from typing import Final
 
 from ....dhcp import MIN_REPLY, Message, keys
@@ -12,6 +11,7 @@ from ...authority.authority import Authority
 from ...bindings.eligibility import SAME_GRANT_S
 from ...effects import SendDhcp
 from ...events import ClientLink
+from ...instants import LONG_AGO
 from ...policy import INFINITE_LEASE_S
 from ...pool import FIRST_SLOT
 from ...state.component import Component, State
@@ -84,7 +84,7 @@ class LeaseQueryHandler(Component):
         for code, seconds in self._times_left(lease, link, now).items():
             if code in wanted and seconds > 0:  # omit expired timers
                 reply.options[code] = int(seconds).to_bytes(4, "big")
-        if c.OPT_LAST_TRANSACTION in wanted and lease.renewed_at > -math.inf:
+        if c.OPT_LAST_TRANSACTION in wanted and lease.renewed_at > LONG_AGO:
             reply.options[c.OPT_LAST_TRANSACTION] = int(now - lease.renewed_at).to_bytes(4, "big")
         if c.OPT_RELAY_AGENT in wanted and lease.relay_info:
             reply.options[c.OPT_RELAY_AGENT] = lease.relay_info
@@ -97,7 +97,7 @@ class LeaseQueryHandler(Component):
         """Return the seconds until a lease's expiry, and until the T1 and T2 that its client was told, by option."""
         remaining_s = lease.expires_at - now
         is_infinite = lease.term_s == INFINITE_LEASE_S and remaining_s > INFINITE_LEASE_S / 2
-        granted_s = lease.granted_s if lease.renewed_at == -math.inf else round(lease.expires_at - lease.renewed_at)
+        granted_s = lease.granted_s if lease.renewed_at == LONG_AGO else round(lease.expires_at - lease.renewed_at)
         told = self._replies.timers.get(lease.address)
         if told is not None and told[0] + SAME_GRANT_S > lease.renewed_at:
             told_at, t1_s, t2_s = told

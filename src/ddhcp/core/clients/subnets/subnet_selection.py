@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import math
 from collections.abc import Iterable
 from typing import Final
 
@@ -11,6 +10,7 @@ from ....dhcp import constants as c
 from ....primitives.identifiers import HOME_SCOPE, Address, BlockIndex, ScopeNumber
 from ...address_set import AddressSet
 from ...events import ClientLink
+from ...instants import LONG_AGO
 from ...policy import Network, Policy, network_of
 from ...pool import MIN_PREFIX_LEN, Pool, is_host_address
 from ...state.blocks import BlockState
@@ -272,7 +272,7 @@ class SubnetSelector(Component):
         if replicas is None:
             return block.owner_address in partners and len(partners) <= self._context.config.replicas
         is_at_partner = any(self._leases.free_at(scope, node) for node in partners)
-        return replicas.lost_at == -math.inf and (is_at_partner or not replicas.has_active(SELF))
+        return replicas.lost_at == LONG_AGO and (is_at_partner or not replicas.has_active(SELF))
 
 
 def networks_of(
