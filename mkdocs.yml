@@ -30,6 +30,12 @@ markdown_extensions:
   - toc: {permalink: true}
   - pymdownx.superfences
   - pymdownx.tabbed: {alternate_style: true}
+# Signposts at the paths that released programs and their files name.
+not_in_nav: |
+  /configuration.md
+  /metrics.md
+  /names.md
+  /security.md
 nav:
   - index.md
   - Tutorials:

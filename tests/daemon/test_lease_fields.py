@@ -1,7 +1,28 @@
 """Every field of a lease passes through the store, replication and the views, unless an exception here says why not.
 
-The fields come from the dataclasses, so a new one fails each test whose step of the recipe in the manual is
-missing.
+The fields come from the dataclasses, so a new one fails each test whose step is missing. Step 2 and the last sentence
+of step 6 need your own test. To add a field, follow ``fqdn_flags``:
+
+1. Declare. Add the field last to ``StoredLease`` in ``core/records.py``, with a default in its constructor. In
+   ``core/state/lease.py``, add it to the slots and constructor of ``Lease``, and to ``describe`` and ``stored``. Clear
+   it for another client in ``bind`` of ``core/state/leases.py``.
+2. Read it from the request. Give ``Applicant`` in ``core/bindings/client_request.py`` a method, and override that in
+   ``core/clients/replies4.py``; for DHCPv6, in ``core/clients/dhcp6/associations.py``. Limit a text to 32 bytes, since
+   a record must fit into a datagram, and enter that limit in ``tests/swarm/test_wide.py``.
+   ``core/bindings/granting.py`` calls ``describe`` twice: pass the value in the first call, and an empty one in the
+   second.
+3. Store. Append a migration to ``store/schema.py``. Extend ``COLUMNS``, ``insert_leases`` and ``_parse_row`` in
+   ``store/lease_rows.py``, and ``pack`` in ``store/changes.py``, where ``relay_info`` stays last.
+   ``core/bindings/restore.py`` passes the value to ``describe``.
+4. Replicate. Add the field to ``AddressRecord`` in ``swarm/sync.py``, and to its ``size``. Write the values at the end
+   of the section, after the stamps, and read them only if they are there: older nodes neither read nor send them. Copy
+   the field in ``swarm/wide.py``, and fill it in ``core/replication/sync_encoding.py``.
+   ``core/bindings/record_merge.py`` passes it to ``describe``.
+5. List it for peers. Give it the next tag in ``daemon/cluster/lease_details.py``.
+6. Show. Add it to ``LeaseFields`` in ``control_protocol/replies.py``, and to ``lease_row`` in ``daemon/rows.py``.
+   Render it with ``plain()`` in ``Lease`` of ``daemon/http/static/pages/device.js``.
+7. Describe step 4 under SYNC, step 5 under "Details in a client list" in the wire formats, and the new store format in
+   the changelog. Raise its number in ``tests/daemon/test_history.py``, and run ``make docs``.
 """
 
 from __future__ import annotations

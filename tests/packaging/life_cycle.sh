@@ -86,11 +86,13 @@ serves_alone 2
 diff -rq --exclude=__pycache__ src/ddhcp /opt/pipx/venvs/ddhcp/lib/*/site-packages/ddhcp
 
 : Downgrade with the partner out of reach, so that leases and configuration come from the disk alone
+ddhcp init --yes --answer-dns
 ddhcpctl reserve 02:00:5e:10:00:02 192.168.1.9
 ddhcpctl config set peer-down-after=never
 PHONE=$(address_of 03)
 grep ^ip= <<<"$PHONE" >>/root/leased
 outside ip link set 2-eth0 nomaster
+sed -i s/0.0.0.0%eth0:1053/192.168.1.2:1053/ /etc/ddhcp/lan.toml  # as the manual says
 sh -ec "$DOWNGRADE"
 sh -ec "$RESTART"
 reports env "s['version'] == '$LAST_RELEASE'"

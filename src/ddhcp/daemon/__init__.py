@@ -1,1 +1,24 @@
-"""The daemon, which runs the core on real sockets, timers and a lease store."""
+"""The daemon, which runs the core on real sockets, timers and a lease store.
+
+The layers, from the highest to the lowest:
+
+* ``main.py``, ``start.py``, ``loop.py``, ``reload.py``: startup, event loop, configuration reload
+* ``wiring.py``, ``optional_parts.py``: building and connecting the parts; each with a timer joins ``TimedParts``
+* ``control_socket/``, ``http/``: transports for the management API; metrics, dashboard and Kea's API
+* ``names/``: DNS answers, hosts file and dynamic DNS
+* ``alerts/``: findings that begin or end, and their delivery
+* ``history/``: recording and querying the lease history
+* ``api/``: management commands
+* ``health/``: findings, the status and ``check``
+* ``rows.py``: leases, blocks and peers as the API shows them
+* ``cluster/``: management traffic between daemons
+* ``config_review.py``, ``core_config.py``: warnings about a valid configuration; building the core's configuration
+* ``shared_config/``: the shared configuration: records, storage, overlay on local settings
+* ``effect_runner.py``: executing the core's effects
+* ``registry/``: etcd client
+* ``links/``: interfaces and sockets
+* ``hooks/``: running the hook command
+* ``runtime/``: timer, deferred results, background tasks
+* ``process/``: daemonizing, privileges, service notification, secrets
+* ``logs/``: event catalogue and log destinations
+"""
