@@ -8,7 +8,7 @@ prefixes are integers, hardware addresses 6 bytes, option values the bytes that 
 from __future__ import annotations
 
 import enum
-from collections.abc import Iterable, Iterator, Sequence, Set
+from collections.abc import Callable, Iterable, Iterator, Sequence, Set
 from dataclasses import dataclass, field, fields, replace
 from typing import TYPE_CHECKING, Final
 
@@ -314,6 +314,12 @@ class Policy:
             if reason:
                 yield "reservations", number, f"host {host.name}: {dotted(host.address)} {reason}"
         yield from self._unservable_subnets()
+        yield from self._misfit_ranges(network_at, links)
+
+    def _misfit_ranges(
+        self, network_at: Callable[[int], Network | None], links: Sequence[Network] | None
+    ) -> Iterator[tuple[str, int, str]]:
+        """Yield the global and class ranges that lie in no single subnet, and the overlaps between classes."""
         ranges = [("classes", at, f"class {x.name}: ", each) for at, x in enumerate(self.classes) for each in x.ranges]
         for table, number, who, addresses in (*ranges, *(("ranges", 0, "", each) for each in self.ranges)):
             network = network_at(addresses.first)

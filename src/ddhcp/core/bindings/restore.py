@@ -99,7 +99,8 @@ class Restorer(Component):
         lease.describe(row.hostname, b"", row.ipv6, row.fqdn_flags, row.term_s or row.granted_s)
         if row.relay_info and row.ipv6 is None:  # a program may have assigned a slot's encoded binding to it
             lease.relay_info, lease.ipv6 = read_relay_field(row.address, row.identity, row.relay_info)
-        lease.is_pending, lease.ending = row.is_pending, stored_ending(row.released_at, row.has_agreed, now)
+        lease.is_pending = row.is_pending
+        lease.ending = stored_ending(row.released_at, row.has_agreed, now)
         lease.stamp = row.stamp
         lease.peer_stamps = row.peer_stamps
         if row.stamp == NO_STAMP:

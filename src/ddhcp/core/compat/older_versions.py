@@ -80,7 +80,8 @@ class OlderPeers:
     def _scan(self, now: float) -> None:
         if not 0.0 <= now - self._scanned_at <= RESCAN_S:
             self._present_at = now if self._are_present else self._present_at
-            self._scanned_at, running = now, self._running(now)
+            running = self._running(now)
+            self._scanned_at = now
             self._of_version_0_1 = [peer for peer in running if not peer.can(CAN_KEEP)]
             self._are_present = bool(self._of_version_0_1) or not all(peer.can(CAN_SYNC) for peer in running)
 

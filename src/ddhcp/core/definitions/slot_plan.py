@@ -166,11 +166,16 @@ class SlotPlan:
             for number, ranges in by_subnet.items():
                 pool = self._add_pool(Pool6(number, BITS, (client_class.name,), is_class_range=True))
                 runs += [run for each in ranges for run in _address_runs(self.subnets[number], each, pool)]
-        fixed = [host.prefix6 for host in hosts if host.prefix6 is not None]
         for number, subnet in enumerate(self.subnets):
             pool = self._add_pool(Pool6(number, BITS, subnet.only))
             whole = (Range6(subnet.network.first, subnet.network.last),) if subnet.is_dynamic else ()
             runs += [run for each in subnet.ranges or whole for run in _address_runs(subnet, each, pool)]
+        return runs + self._prefix_runs(hosts)
+
+    def _prefix_runs(self, hosts: Sequence[Reservation]) -> list[Run]:
+        """Add the prefix pools, and return the runs of the prefixes that they can delegate."""
+        runs: list[Run] = []
+        fixed = [host.prefix6 for host in hosts if host.prefix6 is not None]
         holes: dict[int, AddressSet] = {}  # by length: what no delegated prefix may overlap
         for number, subnet in enumerate(self.subnets):
             for each in sorted(subnet.prefix_pools, key=lambda x: not x.only):

@@ -97,7 +97,8 @@ class SlotInspection(Component):
 
     def _count_leases(self, index: BlockIndex, into: SlotTotals) -> None:
         leases = self._leases
-        (offered, leased), bindings = leases.usage(index), leases.in_block(index)
+        offered, leased = leases.usage(index)
+        bindings = leases.in_block(index)
         into.offered += offered
         into.bindings += len(bindings)
         if leases.is_own(index):
@@ -119,7 +120,8 @@ class SlotInspection(Component):
         wanted: Callable[[StoredLease], bool] | None,
     ) -> tuple[list[StoredLease], int | None]:  # fmt: skip
         """Add the registrations to a page of leases that begins at slot ``first``, and return where the next begins."""
-        dhcp6, (leases, following) = self._components.dhcp6, page
+        dhcp6 = self._components.dhcp6
+        leases, following = page
         registered = [] if dhcp6 is None else dhcp6.registrations.from_slot(first, _MAX_SCANNED + 1)
         if not registered:
             return page

@@ -227,21 +227,35 @@ class PeerDiscovery(Component):
         peer.capabilities = message.capabilities
         peer.incarnation = message.incarnation
         self._compare(message.plan, peer)
-        if message.wants_answer and is_multicast:
+        if message.wants_answer:
+            self._answer_hello(message, peer, consents, now, is_multicast=is_multicast, is_new=is_new)
+        if is_new and not peer.has_left:
+            self._peers.mark_identified(peer)
+        return is_new
+
+    def _answer_hello(
+        self,
+        message: Hello,
+        peer: Peer,
+        consents: tuple[BlockIndex, ...],
+        now: float,
+        *,
+        is_multicast: bool,
+        is_new: bool,
+    ) -> None:
+        """Send or schedule the reply to a HELLO that asks for one."""
+        if is_multicast:
             if not message.wanted or self._context.address in message.wanted:
                 self._answer_later(peer, now)
                 if message.wanted or (is_new and len(self._peers) <= FEW_PEERS):
                     # Until it has the reply, the peer keeps learning, or claims this node's share without asking.
                     self._answer_at = min(self._answer_at, now + spread_s(self._peers))
-        elif message.wants_answer and is_handover_probe(message, peer):
+        elif is_handover_probe(message, peer):
             self._answer_later(peer, now)
             self._answer_at = max(self._answer_at, now + HANDOVER_PROBE_S)
-        elif message.wants_answer:
+        else:
             answer = replace(self._hello(wants_answer=False), blocks=consents, are_doubted=message.are_doubted)
             self._context.send_extension(peer.address, answer, durable=bool(consents))  # consent must survive a crash
-        if is_new and not peer.has_left:
-            self._peers.mark_identified(peer)
-        return is_new
 
     def plan_changed(self, now: float) -> None:
         """Compare a changed address plan with those of the peers, and advertise it."""

@@ -175,7 +175,8 @@ class PersistedPeers(Component):
             self._write(peer, until, now)
 
     def _write(self, peer: Peer, until: float, now: float) -> None:
-        self._rows[peer.address], self._states[peer.address] = until, self._state_of(peer)
+        self._rows[peer.address] = until
+        self._states[peer.address] = self._state_of(peer)
         self._context.effects.append(SavePeer(self._row(peer, until, now)))
 
     def _row(self, peer: Peer, until: float, now: float) -> StoredPeer:

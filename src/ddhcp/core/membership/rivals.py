@@ -147,7 +147,9 @@ class Rivals(Component):
             return
         if server.notice is None:
             self._foreign.forget(event.source)
-        server.notice, server.sender, server.address = notice, notice.sender, notice.address
+        server.notice = notice
+        server.sender = notice.sender
+        server.address = notice.address
         server.until = now + NOTICE_LASTS_S
         server.unanswered = 0
         server.shown_from = min(server.shown_from, now + ANSWER_S)

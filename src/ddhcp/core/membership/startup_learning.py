@@ -128,6 +128,7 @@ class Learning(Component):
         return last_at + max(QUIET_S / 2 + spread_s(self._peers), QUERY_BACKOFF * (last_at - self._asked_at))
 
     def _ask_all(self, now: float) -> None:
-        self._asked_at, self._was_silent = now, not self._knows_claim()
+        self._was_silent = not self._knows_claim()
+        self._asked_at = now
         self._discovery.query([])
         self._sync.restart(now)

@@ -128,15 +128,7 @@ class BlockClaimer(Component):
                 chosen = [index for index in chosen if self._doubt(index, now) < oldest]
             supply.note_begun(len(chosen), wanted, waiting, now)
             self._claim_free(chosen, now)
-            if scope:
-                (self._demand.full.add if len(chosen) < wanted else self._demand.full.discard)(scope)
-                if not chosen:
-                    self._context.internal_events.append(NoBlockToClaim(scope))
-            elif chosen:
-                self._is_pool_full = False
-            elif waiting and not (self._table.claiming or self._leases.free_count or self._is_pool_full):
-                self._is_pool_full = True
-                self._log_full(waiting)
+            self._note_shortage(scope, chosen, wanted, waiting)
         if wanted or now >= self._expedited_at + LAN_GAP_S:
             is_burst = supply.is_lan_burst(now) and self._context.assumes_partition
             if is_burst or waiting:
@@ -145,6 +137,21 @@ class BlockClaimer(Component):
         retry_at = min(supply.retry_at, now + RESCAN_AFTER_S) if scope and waiting else supply.retry_at
         if retry_at < self._retries.at(scope) and (waiting or scope not in self._demand.full):
             self._retries.set(scope, retry_at)
+
+    def _note_shortage(self, scope: ScopeNumber, chosen: list[BlockIndex], wanted: int, waiting: int) -> None:
+        """Record whether a scope had enough free blocks to claim. For scope 0, log once that the pool is full."""
+        if scope:
+            if len(chosen) < wanted:
+                self._demand.full.add(scope)
+            else:
+                self._demand.full.discard(scope)
+            if not chosen:
+                self._context.internal_events.append(NoBlockToClaim(scope))
+        elif chosen:
+            self._is_pool_full = False
+        elif waiting and not (self._table.claiming or self._leases.free_count or self._is_pool_full):
+            self._is_pool_full = True
+            self._log_full(waiting)
 
     def awaits_safer_block(self, scope: ScopeNumber, now: float) -> bool:
         """Return whether new clients should wait for a claim, because this node has only doubted addresses left."""

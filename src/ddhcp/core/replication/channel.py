@@ -109,7 +109,10 @@ class Channel:
         self.waiting_since = now
 
     def restart(self, incarnation: bytes, now: float, *, has_handed_over: bool) -> None:
-        """Expect a new replication stream from a peer that has restarted. After a handover, it may lose its disk."""
+        """Expect a new replication stream from a peer that has restarted.
+
+        ``has_handed_over``: the peer stopped cleanly, so it may return with a new disk without any lease being lost.
+        """
         # This node restores an unreplicated lease, which opens the channel before the peer's row is read. The peer has
         # kept running, and would take the stored sequence as proof that its disk was rolled back (Lost disks).
         if not self.incarnation or has_handed_over:
@@ -126,10 +129,12 @@ class Channel:
         self._bases.clear()
 
     def has_gone_back(self, message: Sync, now: float) -> bool:
-        """Note a segment. Returns whether it lags further than a delay explains, as after the revert of a VM."""
-        # a process that stops never resumes
+        """Record a segment's position, and return whether the peer's stream has gone back in time.
+
+        That is so if the segment lags further than a delay explains, as after a VM was reverted to a snapshot.
+        """
         bases = self._bases
-        base = message.base + message.is_stopping
+        base = message.base + message.is_stopping  # a process that stops never resumes
         while len(bases) > 1 and bases[1][0] < now - TRANSIT_S:
             bases.popleft()
         if not bases or base > bases[-1][1]:
@@ -146,7 +151,10 @@ class Channel:
         self._remembered = 0
 
     def check_remembered(self, sequence: int) -> None:
-        """Report the remembered commit sequence if the peer's is lower. Otherwise the peer may never have restarted."""
+        """Compare a peer's commit sequence with the one remembered from earlier, and report a rollback if it is lower.
+
+        If it is not lower, nothing is reported, since the peer may never have restarted.
+        """
         if sequence < self._remembered:
             self.seen = self._remembered
         self._remembered = 0

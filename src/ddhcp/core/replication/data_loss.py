@@ -124,7 +124,11 @@ class DataLoss(Component):
         return math.inf
 
     def is_worth_clearing(self, index: BlockIndex, lost_at: float, now: float) -> bool:
-        """Return False for a loss in a mesh whose wait is about to end anyway. Partners also note losses elsewhere."""
+        """Return whether ending the wait for a loss early is worth a message.
+
+        In a mesh it is not if the wait is about to end anyway. Between partners it always is, because they also record
+        losses outside the replica sets.
+        """
         return self._context.has_partner or now + TRANSIT_S < self._times.leases_end_at(None, index, lost_at)
 
     def recover(self, now: float, *, is_rolled_back: bool) -> None:

@@ -309,7 +309,7 @@ class Channels(Component):
         return sections
 
     def _readmit(self, channel: Channel) -> None:
-        """Invite a partner like a new member. It has handed over all that its former disk held, so nothing is lost."""
+        """When a partner returns from a handover with a new disk, invite it like a new member: no lease was lost."""
         self._partners.on_store_replaced(channel.peer)
         channel.forget_sequence()
         self._peers.forget_sequence(channel.peer)

@@ -25,7 +25,10 @@ _PAGE_HEAD: Final = struct.Struct("!II")  # the page's offset, and the size of t
 
 
 class LedgerExchange(Component):
-    """Both ends of that exchange. Versions before 0.7 acknowledge the pages without reading them."""
+    """Sends this node's ledger in pages, and merges the ledgers of peers.
+
+    Versions before 0.7 acknowledge the pages without reading them.
+    """
 
     def __init__(self, state: State, losses: Losses, partners: Partners, data_loss: DataLoss) -> None:
         super().__init__(state)
@@ -39,18 +42,23 @@ class LedgerExchange(Component):
         return is_outdated and bool(channel.incarnation) and self._may_be_partner(channel.peer)
 
     def _may_be_partner(self, peer: Peer) -> bool:
-        """Return False in a mesh. A server that joins replicates before it has the link that makes it a partner."""
+        """Return whether a peer is a partner or may become one, and so needs the ledger. The nodes of a mesh do not.
+
+        A joining server replicates before it has the client link that makes it a partner.
+        """
         if not self._context.has_partner:
-            return any(row.is_replaced and row.node == SELF for row in self._ledger.rows.values()) and self._is_listed(
-                peer
-            )
+            has_lost_store = any(row.is_replaced and row.node == SELF for row in self._ledger.rows.values())
+            return has_lost_store and self._is_listed(peer)
         return bool(peer.partner_address) or len(self._peers) <= MAX_PARTNERS or self._is_listed(peer)
 
     def _is_listed(self, peer: Peer) -> bool:
         return self._ledger.present(peer.address) is not None
 
     def queue(self, channel: Channel, now: float) -> None:
-        """Cut the ledger into pages for a peer. From now on, that peer may have only the lower of two terms."""
+        """Cut the ledger into pages for a peer.
+
+        Until it acknowledges them, the peer may have the old terms or the new, so only the lower count as agreed.
+        """
         ledger = self._ledger
         terms = channel.sent_terms = ledger.own.terms.seconds
         if channel.peer.known_terms != terms:

@@ -28,9 +28,10 @@ SMALLEST_SUBNET: Final = 4
 
 
 def _stands_by(peer: Peer, index: BlockIndex) -> bool:
-    """Return whether a partner stores a block of slots whatever its configuration.
+    """Return whether a partner stores a block of IPv6 slots even if its configuration lacks the block.
 
-    A pool is edited on this node first, which then dies; the partner gets the edit, and would delegate a prefix again.
+    Example: a pool is added on this node first, which delegates a prefix and dies. The partner then gets the edit.
+    Without this rule, it would delegate the same prefix again.
     """
     return index > LOW_HALF and bool(peer.partner_address) and has_wide_slots(peer)
 
@@ -99,13 +100,18 @@ class ReplicaSelector(Component):
             retry_at = min(retry_at, now + RESTART_S)
         for peer in wanted:
             self._add(replicas, peer)
+        self._dismiss_surplus(replicas, wanted, now)
+        awaited = [self._awaited_until(replicas, peer) for peer in wanted if peer.is_unreachable]
+        return min([retry_at, *[at for at in awaited if at > now]])
+
+    def _dismiss_surplus(self, replicas: ReplicaSet, wanted: list[Peer], now: float) -> None:
+        """Once all wanted members of this node's block have its records, tell the others that they may leave."""
+        index = replicas.index
         chosen = [peer.address for peer in wanted]
         if replicas.is_connected() and all(replicas.has_active(node) for node in chosen):
             for peer in replicas.peers:
                 if peer.address not in chosen and self._leases.is_own(index) and not self._context.stopping:
                     self._channels.update(peer, index, now).may_leave = True
-        awaited = [self._awaited_until(replicas, peer) for peer in wanted if peer.is_unreachable]
-        return min([retry_at, *[at for at in awaited if at > now]])
 
     def _wanted(self, replicas: ReplicaSet, now: float) -> list[Peer]:
         """Return a block's ideal replica set: failover partners, present members, then the next on the hash ring."""
@@ -175,7 +181,10 @@ class ReplicaSelector(Component):
         )
 
     def _may_serve(self, member: Peer, index: BlockIndex) -> bool:
-        """A node that has just started does not know its peers' subnets yet, and must replace no member for that."""
+        """Return whether a member serves a block, or its subnets are still unknown.
+
+        A node that has just started does not know its peers' subnets, and must not replace a member for that reason.
+        """
         return member.served is None or self._serves(member, index)
 
     def _awaited_until(self, replicas: ReplicaSet, missing: Peer) -> float:

@@ -68,7 +68,8 @@ class Encoder(Component):
                     break
                 self._finish(section, update, replicas, channel.peer.address, now)
             if update.asks:
-                section.asks, section.digest = replicas.round, self.digest(index)
+                section.asks = replicas.round
+                section.digest = self.digest(index)
             del channel.updates[index]
         return sections
 
@@ -158,7 +159,9 @@ class Encoder(Component):
         record.stamp = 0 if lease is None else lease.stamp
         if lease is None:
             return record
-        record.chaddr, record.identity, record.hostname = lease.chaddr, lease.identity, lease.hostname[:_MAX_TEXT]
+        record.chaddr = lease.chaddr
+        record.identity = lease.identity
+        record.hostname = lease.hostname[:_MAX_TEXT]
         if lease.state is LEASED:
             record.state = wire.RECORD_LEASED
         elif lease.state is KEPT:

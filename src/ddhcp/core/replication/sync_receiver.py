@@ -174,6 +174,14 @@ class SyncReceiver(Component):
             self._context.count("swarm.drop.replica-refused")
             return None
         replicas = sets.accept(StoredReplicaSet(index, section.epoch, self._node(section.founder), members), now)
+        self._record_own_loss(replicas, own, now, is_relearning=is_relearning)
+        sets.resynchronise(replicas, now)
+        return replicas
+
+    def _record_own_loss(self, replicas: ReplicaSet, own: StoredMember, now: float, *, is_relearning: bool) -> None:
+        """On joining a set that lists this node as ``own``, record whether it may have forgotten leases there."""
+        sets = self._replica_sets
+        index = replicas.index
         lost_at = self._data_loss.lost_by()
         is_intact = self._data_loss.lost_leases_end_at(index) < now
         if is_relearning:
@@ -183,8 +191,6 @@ class SyncReceiver(Component):
             sets.note_intact(replicas, SELF, is_intact)
         if is_intact and not is_relearning:  # it has refused or dropped the block, which loses no lease
             sets.clear(replicas, SELF)
-        sets.resynchronise(replicas, now)
-        return replicas
 
     def _changed_members(self, replicas: ReplicaSet, section: BlockSection, now: float) -> list[StoredMember]:
         """Return the received replica set members that may differ from this node's, except those it has pruned."""
@@ -287,5 +293,8 @@ class SyncReceiver(Component):
 
 
 def _is_other_set(replicas: ReplicaSet, section: BlockSection, peer: Peer) -> bool:
-    """Return whether a section stems from another claim of the block. A member's from before any claim is just old."""
+    """Return whether a section belongs to another replica set, founded by a separate claim of the block.
+
+    A live member's section from before any claim (epoch 0) is merely outdated.
+    """
     return section.epoch != replicas.epoch and (section.epoch != 0 or not replicas.has_live(peer.address))

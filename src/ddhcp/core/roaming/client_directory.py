@@ -130,7 +130,9 @@ class ClientDirectory(Component):
         if now < self._refill_at:
             return
         if not self._blocks_left:
-            self._refilled, self._started, self._blocks_left = self._started, set(), sorted(self._leases.own_indices)
+            self._refilled = self._started
+            self._started = set()
+            self._blocks_left = sorted(self._leases.own_indices)
         batch: list[Lease] = []
         while self._blocks_left and len(batch) < REFILL_BATCH:
             batch += (lease for lease in self._leases.in_block(self._blocks_left.pop()) if lease.state is LEASED)

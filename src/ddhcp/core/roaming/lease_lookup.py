@@ -126,7 +126,8 @@ class Lookup(Component):
             or self.pending.is_full
         ):
             return False
-        query.address, query.queried = address, (peer.address,)
+        query.address = address
+        query.queried = (peer.address,)
         if peer.partner_address and self._leases.binding(address) is None:
             query.retried_until = now + self._context.config.policy.conflicts.probe_timeout_s + sum(DELAYS_S)
         self.pending.put((query.request.xid, query.request.chaddr), query, now)

@@ -1,4 +1,4 @@
-"""The one event that says "this node may have been absent", and what such events add up to."""
+"""The causes of this node's absences, in which peers may have carried on without it, and a record of them."""
 
 from __future__ import annotations
 

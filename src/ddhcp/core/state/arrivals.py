@@ -35,7 +35,10 @@ class Arrival:
 
 
 class Arrivals:
-    """The paths of one address family: ``links`` by interface, ``relays`` by a subnet's first address and the relay."""
+    """The arrivals of one address family.
+
+    ``links`` is keyed by interface, and ``relays`` by a subnet's first address and the relay agent.
+    """
 
     __slots__ = ("links", "relays")
 

@@ -20,7 +20,10 @@ class Release(enum.Enum):
 
 
 class Ending:
-    """An immutable value. Each method is a transition, and ``bindings/expiry_agreement.py`` decides when it is due."""
+    """The release of a binding, and the votes on its end. Immutable: each transition returns the next value.
+
+    ``bindings/expiry_agreement.py`` decides when a transition is due.
+    """
 
     __slots__ = ("has_agreed", "release", "released_at", "votes")
 
@@ -39,7 +42,10 @@ class Ending:
 
     @property
     def is_released_here(self) -> bool:
-        """Whether this node has received a release. That is stored, and doubts arise anew after a restart."""
+        """Whether this node has received a release.
+
+        The release is stored; doubts about it arise anew after a restart.
+        """
         return self.release is Release.STANDING or self.release is Release.DOUBTED
 
     @property
@@ -95,7 +101,7 @@ class Ending:
         return Ending(self.release, self.released_at, None, self.has_agreed) if self.is_proposed else self
 
     def agreed(self, has_agreed: bool) -> Ending:
-        """Accept a member's proposal, or take over from a newer record whether one is accepted."""
+        """Set whether this node has agreed to a member's proposal, directly or by adopting a newer record."""
         return self if has_agreed == self.has_agreed else Ending(self.release, self.released_at, self.votes, has_agreed)
 
 

@@ -1,4 +1,9 @@
-"""This node's terms, and the hold that follows from a server's terms and its loss."""
+"""Compute how long the leases of a lost server can run, and track this node's own lease times.
+
+A server's *terms* are its lease times and its lead time (``terms.py``). The *hold* is the time after its loss in which
+leases may run that no other server knows. Example: with a lead time of five minutes, a lost partner's free addresses
+are withheld for about five minutes, or for a whole lease time if that partner may have served alone.
+"""
 
 from __future__ import annotations
 
@@ -76,7 +81,11 @@ class FailoverTimes:
         return max(covered_at, self.unknown_leases_end_at(row, index, loss.uncovered_until))
 
     def _renewal_ends_at(self, row: Row | None, index: BlockIndex | None, lease: Lease, lost_at: float) -> float:
-        """A binding may be older than its server's terms, which then limit its renewal. Version 0.7 does not tell."""
+        """Return when a binding ends if a lost server renewed it at the last moment.
+
+        The binding's term may predate lower terms of that server, which then limit the renewal. Version 0.7 does not
+        send the term that is needed for this limit.
+        """
         ends_at = lost_at + with_margin_s(lease.term_s)
         if row is None or STORED not in row.terms.seconds:
             return ends_at
@@ -111,7 +120,7 @@ class FailoverTimes:
         return [row.terms] if is_binding else [row.terms, self.assumed]
 
     def longest_of_s(self, node: NodeIdentity, index: BlockIndex, at: float) -> int:
-        """Return the longest term in a block under which a lease of a server can have run at an instant."""
+        """Return the longest term under which a server's leases in a block can still run at ``at``."""
         keys = self._keys_in(LONGEST, index)
         lost = self._ledger.lost_stores(node)
         rows = [self._ledger.present(node), *[x for x in lost if at < self.leases_end_at(x, index, x.lost_at())]]
@@ -123,7 +132,7 @@ class FailoverTimes:
         return max([seconds_at(seconds, key) for key in self._keys_in(LONGEST if index is None else DEFAULT, index)])
 
     def _last_terms_of(self, missing: Peer) -> Seconds:
-        """A server that tells no terms is taken to have had this node's when it was last heard."""
+        """Return a missing server's terms. If it sent none, assume this node's terms from when it was last heard."""
         row = self._ledger.present(missing.address)
         if row is not None and DEFAULT in row.terms.seconds:
             return row.terms.seconds
@@ -146,7 +155,10 @@ class FailoverTimes:
         self._context.cover_lease(seconds[LONGEST])
 
     def note_serving(self, now: float) -> None:
-        """Make the configured terms this node's. A joining server's defaults never are."""
+        """Adopt the configured terms, now that this node serves clients.
+
+        A joining server does not serve yet, so its default settings never become its terms.
+        """
         self.assumed.include(self._assumable(), now)
         self._ledger.needs_review = True
         terms = self._ledger.own.terms
@@ -163,7 +175,10 @@ class FailoverTimes:
         return Terms({key: x for key, x in self._configured.seconds.items() if key != with_kind(key, STORED)})
 
     def last_ends(self, now: float) -> LastEnds:
-        """Return when the stored leases end, except those within a host's own time. Takes time for each lease."""
+        """Return when the last stored lease in each subnet ends. Takes time for each lease.
+
+        A reserved host's lease is left out if the reservation's own lease time covers it.
+        """
         plan = self._leases.plan
         by_scope = dict.fromkeys(plan.scope_numbers, LONG_AGO)
         outside = LONG_AGO  # a lease whose subnet has changed counts for all
@@ -184,7 +199,7 @@ class FailoverTimes:
         return ends | {LONGEST: max(ends.values())}
 
     def assume_configured(self, now: float) -> None:
-        """Forget the higher lease times, now that the peers have given them up too, unless bindings still have them."""
+        """Once the peers have lowered their lease times too, forget the higher ones that no binding still has."""
         self.assumes_former = False
         self.assumed = Terms(self._assumable().seconds | {LEAD: self.assumed.seconds[LEAD]})
         self._context.longest_term_s = self._configured.seconds[LONGEST]
@@ -246,7 +261,10 @@ class FailoverTimes:
                 lease.mark_unsaved()
 
     def lowest_term_s(self, lease: Lease, term_s: int, renewed_at: float) -> int:
-        """Return to what a renewal for ``term_s`` can lower a binding's term: no server may renew it for longer."""
+        """Return the lowest term that a binding may get at a renewal for ``term_s``.
+
+        The term must remain as long as any server may still renew the binding for.
+        """
         is_retransmission = renewed_at < lease.renewed_at + term_s / 4
         if (
             not term_s
@@ -264,7 +282,10 @@ class FailoverTimes:
     # --- keys -------------------------------------------------------------------------------------
 
     def _key(self, kind: int, scope: ScopeNumber) -> int:
-        """Name a subnet by its middle address. A widened one gets a new key, as it may cover other leases."""
+        """Return the key of a term in a scope's subnet, which is identified by its middle address.
+
+        A widened subnet thus gets a new key, as it may cover other leases.
+        """
         first, last = self._span(scope)
         return key_of(kind, (first + last + 1) // 2)
 

@@ -80,7 +80,8 @@ class LeaseTable(FreeAddresses):
             blocks = [self._blocks[x] for x in set(map(self._pool.index_of, changed_reservations)) if x in self._blocks]
             for block in blocks:
                 self._tally_block(block, -1)
-            self.plan, self._pool = plan, plan.pool
+            self.plan = plan
+            self._pool = plan.pool
             for block in blocks:
                 self._tally_block(block, 1)
             for address in changed_reservations:
@@ -89,7 +90,8 @@ class LeaseTable(FreeAddresses):
         probation = {
             x.address: self._subnet_at(x.address).end_quarantine(x.address) for x in self if x.state is DECLINED
         }
-        self.plan, self._pool = plan, plan.pool
+        self.plan = plan
+        self._pool = plan.pool
         self._subnets = [SubnetLeases(scope) for scope in plan.scope_numbers]
         self.offered_count = self.leased_count = self.replica_count = self.declined_count = 0
         for block in self._blocks.values():

@@ -1,6 +1,8 @@
 """The ledger: what each partner may have promised. Partners store it and send it to each other.
 
 A row stands for one store of one server, and outlives both. ``authority/losses.py`` decides about the rows.
+
+The *holder* is the node that keeps this copy of the ledger. A *witness* of a row has been in contact with that store.
 """
 
 from __future__ import annotations
@@ -44,15 +46,15 @@ class Loss:
         lacks_copy: bool = False,
         heard_until: float = -math.inf,
     ) -> None:
-        self.at = at  # short leases and renewals
-        self.alone_until = alone_until  # full-length leases, for which it needed no replica
+        self.at = at  # until then the server can have granted short leases and renewals
+        self.alone_until = alone_until  # the same for full-length leases, for which it needed no replica
         self.certainty = certainty
         self.lacks_copy = lacks_copy  # its replicas are missing too
         self.heard_until = heard_until  # its beacons have shown that it runs, although it was declared down
 
     @property
     def uncovered_until(self) -> float:
-        """Until when it can have granted a full-length lease that is unknown; minus infinity if the loss is covered."""
+        """Until when the server can have granted an unknown full-length lease; ``LONG_AGO`` if it cannot have."""
         return max(self.alone_until, self.at if self.lacks_copy else self.heard_until)
 
 
@@ -83,7 +85,7 @@ class Row:
         return self.is_partner or (self.loss is not None and self.loss.certainty > GUESSED)
 
     def lost_at(self) -> float:
-        """Return when it can last have granted a lease; infinity unless it is lost."""
+        """Return when the row's server can last have granted a lease; infinity unless it is lost."""
         return math.inf if self.loss is None else self.loss.at
 
 
@@ -117,7 +119,7 @@ class Ledger:
         return row
 
     def begin_row(self, seed: bytes, now: float) -> Row:
-        """Give this node a new row, as a witness of all that it was, and return the former one."""
+        """Give this node a new row, and return the former row. The node remains a witness of the same stores."""
         former = self.own
         self.own = Row(row_id(former.identifier + seed + repr(now).encode()), SELF)
         self.own.terms.include(former.terms, now)
@@ -137,7 +139,10 @@ class Ledger:
         self.have_holds_changed = True
 
     def has_room_for(self, row: Row) -> bool:
-        """Return False for a row that is no newer than the one it would displace, or partners would swap the two."""
+        """Return whether a row may be added.
+
+        In a full ledger it must be newer than the row that it displaces, or partners would swap the two for ever.
+        """
         if row.identifier in self.rows or len(self.rows) < MAX_ROWS:
             return True
         return any(each.lost_at() + TRANSIT_S < row.lost_at() for each in self.rows.values())

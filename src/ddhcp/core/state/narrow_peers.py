@@ -33,7 +33,7 @@ class NarrowPeers:
         self._slots = SlotsByLowHalf(context.pool)
 
     def are_present(self, now: float) -> bool:
-        """Return whether such a peer may be running. A partner counts until it is upgraded or retired."""
+        """Return whether a peer of version 0.4 may be running. A partner counts until it is upgraded or retired."""
         for peer in self._peers:
             if not has_narrow_slots(peer):
                 continue
@@ -52,7 +52,7 @@ class NarrowPeers:
         return index in self._table.known or (replicas is not None and replicas.epoch != 0)
 
     def widen(self, address: Address) -> Address:
-        """Return the slot that a narrow one stands for. Any other number, and one that is ambiguous, stays as it is."""
+        """Return the slot that a 32-bit slot stands for. Other numbers, and ambiguous slots, are returned unchanged."""
         if not is_narrow(address):
             return address
         found = self._find(address)
@@ -69,7 +69,7 @@ class NarrowPeers:
         return renumber(message, self.widen, self._widen_index) if self._context.pool.has_slots else message
 
     def is_left_to_them(self, index: BlockIndex, now: float) -> bool:
-        """Return whether this node must stay out of a block, because such a peer could not learn of its leases."""
+        """Return whether this node must stay out of a block, as a peer of version 0.4 could not learn of its leases."""
         if index <= LOW_HALF or (len(self._peers) <= _FEW_PEERS and not self.are_present(now)):
             return False
         first = self._context.pool.first_address(index)

@@ -24,7 +24,10 @@ RECOUNT_S: Final = 5.0  # between two comparisons of the sides
 
 
 class OtherSizes(Timed):
-    """``nodes``: the other side, with the instant until which each counts. ``yields``: this side is the smaller one."""
+    """Tracks the nodes with another block size, and the blocks that they claim.
+
+    ``nodes``: until when each of them counts. ``yields``: this node's side gives way to them.
+    """
 
     def __init__(self, context: Context, leases: LeaseTable, peers: Peers, replica_sets: ReplicaSets) -> None:
         self._context = context
@@ -71,7 +74,10 @@ class OtherSizes(Timed):
         return min(self._claims.next_at(), self._recount_at)
 
     def run(self, now: float) -> None:
-        """Forget expired claims, and decide which side yields. Of two equal sides, that is one that had no clients."""
+        """Forget expired claims, and decide which side yields.
+
+        If both have equally many nodes, this node yields if it had no leases when it first heard the other side.
+        """
         while (index := self._claims.pop(now)) is not None:
             self._review(index)
         if now < self._recount_at:

@@ -36,7 +36,7 @@ class Attempts:
         self.address = 0  # requested in vain since the latest offer
 
     def on_offer(self, address: Address) -> None:
-        """Note an offer. It is the client's turn now, unless its request for the previous offer failed."""
+        """Record an offer, and forget earlier failures unless the client's request for the previous offer failed."""
         if not self.offered or self.address != self.offered:
             self.silences = 0
             if not self.is_offer_refused:
@@ -46,7 +46,7 @@ class Attempts:
         self.address = 0
 
     def on_silence(self, reason: str, address: Address, now: float, *, is_pending: bool) -> None:
-        """Note a message without a reply. ``is_pending``: one may follow, so the reason tells little."""
+        """Record a message without a reply. ``is_pending``: a reply may follow, so an earlier reason is kept."""
         if not self.silences and not self.refusals:
             self.since = now
         if now >= self.silent_at + SAME_ATTEMPT_S:

@@ -1,4 +1,9 @@
-"""Replica sets: which nodes store the leases of each address block."""
+"""Replica sets: which nodes store the leases of each address block.
+
+The *founder* first claimed the block, and the *epoch* identifies that claim. Members synchronise by *comparing* their
+records. The loss of a member is *covered* once this node has every lease that the member replicated, and *cleared* once
+this node knows every lease that the member granted.
+"""
 
 from __future__ import annotations
 
@@ -339,7 +344,10 @@ class ReplicaSets:
         replicas.refused = ()
 
     def change_own_identity(self, replicas: ReplicaSet, former: NodeIdentity, down_at: float | None) -> None:
-        """Rejoin a replica set under a new identity. The ``former`` one remains a member, down unless that is None."""
+        """Rejoin a replica set under a new identity.
+
+        The ``former`` identity remains a member. It counts as down since ``down_at``, unless that is None.
+        """
         own = replicas.members[SELF]
         self.close(replicas.index)
         self.refound(replicas, replicas.epoch, replicas.founder or former)

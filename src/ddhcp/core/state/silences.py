@@ -37,7 +37,10 @@ TOLD_FOR_S: Final = 86400.0  # for which a starting node is told of a silent one
 
 
 class Silences:
-    """Derives each doubt from the records and the peer table, so that it ends when the silent node is back."""
+    """Works out which addresses and blocks are doubted.
+
+    Each doubt is derived from the records and the peer table, so it ends when the silent node is back.
+    """
 
     def __init__(self, context: Context, leases: LeaseTable, peers: Peers, other_sizes: OtherSizes) -> None:
         self._context = context
@@ -81,13 +84,13 @@ class Silences:
         ]
 
     def of_block(self, index: BlockIndex, now: float) -> float:
-        """Return since when a node is silent that may be leasing any address of a block."""
+        """If a silent node may be leasing addresses of a block, return when its silence began; else ``TRUSTED``."""
         if self._other_sizes.is_claimed(index):
             return CLAIMED_NOW
         return self.of_node(self._unheard_owner(index), now)
 
     def of_address(self, address: Address, replicas: ReplicaSet, now: float) -> float:
-        """Return since when a node is silent that may be leasing a free address. Of several, the latest counts."""
+        """If silent nodes may be leasing a free address, return when the latest silence began; else ``TRUSTED``."""
         if self._other_sizes.is_claimed(replicas.index):
             return CLAIMED_NOW
         suspects = []

@@ -1,4 +1,8 @@
-"""A server's terms: the bounds on what it grants without telling a partner (``model/terms.pml``)."""
+"""A server's *terms*: the longest leases that it grants without telling a partner (``model/terms.pml``).
+
+If the server is lost, its partners wait that long for leases that they do not know. A term has a kind and a subnet,
+which together form its integer key.
+"""
 
 from __future__ import annotations
 
@@ -11,9 +15,9 @@ from .blocks import DRIFT, TRANSIT_S
 ACK_DELAY_S: Final = 1.5  # a client may count its lease from an ACK that waited this long
 
 # The kinds of term. Each is also the key of its highest value, which stands for the subnets that are not listed.
-LONGEST: Final = 0  # of any dynamic lease
+LONGEST: Final = 0  # the longest time of any dynamic lease
 DEFAULT: Final = 1  # up to which a binding is renewed beyond its own term
-LEAD: Final = 2  # of a lease that no replica has stored
+LEAD: Final = 2  # the longest time of a lease that no replica has stored
 STORED: Final = 3  # of any lease, also a host's own; once lowered, it stands for the leases that partners have stored
 _KINDS: Final = 4
 
@@ -37,7 +41,7 @@ def seconds_at(seconds: Seconds, key: int) -> int:
 
 
 def lowest(one: Seconds, other: Seconds) -> Seconds:
-    """Return the terms that exceed neither of two."""
+    """Return the lower value of each term."""
     return {key: min(seconds_at(one, key), seconds_at(other, key)) for key in one | other}
 
 
@@ -62,7 +66,7 @@ class Terms:
         self.former: dict[int, tuple[int, float]] = {}  # by key: the seconds, and when the last such lease ends
 
     def ends_at(self, key: int, granted_until: float) -> float:
-        """Return when the last lease under a term ends that was granted until an instant."""
+        """Return when the last lease under a term ends, if the server granted leases up to ``granted_until``."""
         seconds = seconds_at(self.seconds, key)
         ends_at = granted_until + with_margin_s(seconds) if seconds else LONG_AGO
         return max(ends_at, self.former_ends_at(key, granted_until))
@@ -83,7 +87,7 @@ class Terms:
         return [self.former[each] for each in keys if each in self.former]
 
     def is_lowered_by(self, seconds: Seconds) -> bool:
-        """Return whether any term in use is higher than among these."""
+        """Return whether changing to ``seconds`` would lower any term."""
         return any(before_s > seconds.get(key, 0) for key, before_s in self.seconds.items())
 
     def change(self, seconds: Seconds, now: float, last_ends: LastEnds | None = None) -> bool:
@@ -103,7 +107,7 @@ class Terms:
         return all(key % _KINDS == STORED for key in self.former)
 
     def settle(self, last_ends: LastEnds, now: float) -> None:
-        """The partners have stored every lease. From now on, the lowered terms count only as ``STORED``."""
+        """Once the partners have stored every lease, let the lowered terms count only as ``STORED``."""
         former = self.former
         self.former = {key: each for key, each in former.items() if key % _KINDS == STORED}
         for key, (former_s, ends_at) in former.items():

@@ -55,6 +55,13 @@ class Links6(Component):
         slots = self.slots
         if slots is None:
             return
+        self._index_subnets(slots)
+        self._exclude_servers(slots)
+        scopes = self._scopes(slots, {number for found in self._on_links.values() for number in found})
+        self.attached = [scope for scope in scopes if self._leases.plan.size_of(scope)]
+
+    def _index_subnets(self, slots: SlotPlan) -> None:
+        """Index the subnets by relay agent, by Interface-Id and by client link."""
         by_interface: dict[str, list[int]] = {}
         for number, subnet in enumerate(slots.subnets):
             by_interface.setdefault(subnet.interface, []).append(number)
@@ -66,14 +73,15 @@ class Links6(Component):
             found = {at for address, _ in link.addresses if (at := slots.subnet_at(address)) is not None}
             self._on_links[link.name] = tuple(sorted({*found, *by_interface.get(link.name, ())}))
         self._beside = {number: each for each in reversed(self._on_links.values()) for number in each}
+
+    def _exclude_servers(self, slots: SlotPlan) -> None:
+        """Keep the addresses of this node, and of the configured relays and servers, from being leased."""
         own = [address for link in self.links.values() for address, _ in link.addresses]
         self.own_slots = [slot for address in own if (slot := slots.slot_of(address, BITS)) is not None]
         named = [slots.slot_of(address, BITS) for address in _infrastructure(self._context.config.policy)]
         for slot in (*self.own_slots, *named):
             if slot is not None and slot not in slots.reserved:
                 self._address_space.exclude(slot)
-        scopes = self._scopes(slots, {number for found in self._on_links.values() for number in found})
-        self.attached = [scope for scope in scopes if self._leases.plan.size_of(scope)]
 
     def _subnets_of(self, relay: Prefix) -> list[int]:
         return self._by_relay.setdefault(BITS - relay.length, {}).setdefault(relay.first, [])

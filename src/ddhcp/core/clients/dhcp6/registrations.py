@@ -102,7 +102,8 @@ class Registrations(Component):
         row = StoredLease(slot, identity, ia_chaddr(identity), "leased", now + valid_s, granted_s=valid_s)
         row.ipv6 = transaction.location.of(identity, wanted.address)
         if fqdn is not None and fqdn.labels:
-            row.hostname, row.fqdn_flags = fqdn.labels[0], fqdn.effective_flags
+            row.hostname = fqdn.labels[0]
+            row.fqdn_flags = fqdn.effective_flags
         elif before is not None and is_its_own:
             row.hostname = before.hostname
             row.fqdn_flags = before.fqdn_flags

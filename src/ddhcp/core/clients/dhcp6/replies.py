@@ -130,7 +130,8 @@ class Replies6(Component):
         text = lease_text(lease.address, lease.length)
         fields = client_fields6(text, transaction.duid, association.ia.iaid, transaction.mac)
         self._context.effects.append(RunHook(("lease6", text, str(fields["mac"]), str(fields["duid"]))))
-        fields["seconds"], fields["link"] = association.lease_s, transaction.event.link
+        fields["seconds"] = association.lease_s
+        fields["link"] = transaction.event.link
         self._context.effects.append(Log(logging.INFO, GRANTED6, fields))
 
     def information(self, transaction: Transaction) -> None:

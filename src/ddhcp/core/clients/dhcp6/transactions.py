@@ -54,7 +54,8 @@ class Transactions(Component):
         earlier = self._open.get(transaction.key) if self._open else None
         if earlier is None or not self.is_current(earlier) or earlier.client is not transaction.client:
             return transaction
-        earlier.request, earlier.event = transaction.request, transaction.event
+        earlier.request = transaction.request
+        earlier.event = transaction.event
         return earlier
 
     def watch(self, transaction: Transaction, now: float) -> None:

@@ -197,7 +197,8 @@ class PolicyResolver(Component):
         """Return the policy of a lease's client. Classes that test options which a lease does not store are missed."""
         network = self._plan.network_at(lease.address)
         request = keys.message_of(lease.identity, lease.chaddr)
-        request.ciaddr, request.options[c.OPT_HOSTNAME] = lease.address, lease.hostname
+        request.ciaddr = lease.address
+        request.options[c.OPT_HOSTNAME] = lease.hostname
         return None if network is None else self._resolve_in((network,), request, link)
 
     def _resolve_in(self, networks: tuple[ScopeNumber, ...], request: Message, link: ClientLink) -> ClientPolicy:
