@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from ddhcp.core import NodeConfig, Pool
-from ddhcp.core.membership.claim_sync import REQUESTS_PER_ROUND
+from ddhcp.core.membership.claim_sync import MANY_REQUESTERS, REQUESTS_PER_ROUND
 from support.virtual_swarm import VirtualSwarm
 
 
@@ -14,4 +14,4 @@ def test_nodes_that_ask_together_share_one_round_of_requests():
     swarm = VirtualSwarm(60, NodeConfig(Pool(0x0A000000, 16, 32), serves_clients=False))
     swarm.run_for(10)
     requests = sum(node.statistics().get("mcast.send_sync", 0) for node in swarm.nodes)
-    assert REQUESTS_PER_ROUND <= requests <= 2 * REQUESTS_PER_ROUND
+    assert REQUESTS_PER_ROUND <= requests <= MANY_REQUESTERS + REQUESTS_PER_ROUND

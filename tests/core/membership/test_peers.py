@@ -12,6 +12,7 @@ from ddhcp.core.identity.peer import HELLO_ATTEMPTS, MAX_PEERS
 from ddhcp.core.membership.discovery import ANSWERED_WITHIN_S, UNICAST_BURST
 from ddhcp.core.state.peers import KNOWN_FOR_S, RESCAN_S, Peers
 from ddhcp.swarm import RENEWLEASE, Extension, Hello, ReplicateAck, SwarmCodec, read_extension
+from ddhcp.swarm.identity import is_enveloped
 from support.swarm_helpers import CONFIG, PEER, POOL, claimed
 from support.virtual_swarm import VirtualSwarm
 
@@ -144,7 +145,7 @@ class HelloRecorder(VirtualSwarm):
         super().__init__(count, CONFIG)
 
     def _perform(self, number: int, effect: f.Effect) -> None:
-        if isinstance(effect, f.SendMulticast | f.SendUnicast):
+        if isinstance(effect, f.SendMulticast | f.SendUnicast) and not is_enveloped(effect.data):
             message = CODEC.decode(effect.data)[1]
             said = read_extension(message) if isinstance(message, Extension) else None
             if isinstance(said, Hello) and not said.blocks:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final
 
 from ...primitives.identifiers import Address
@@ -28,6 +28,7 @@ _MAC_SIZE: Final = 6
 
 # Reasons for silence that lie with this node, not with the client.
 _CANNOT_SERVE: Final = frozenset({"no-free-address", "reservation-unavailable", "too-many-waiting", "not-promised"})
+SHORTAGE_OVER: Final = "shortage-over"
 NO_ADDRESS_REASONS: Final = frozenset({"no-free-address", "too-many-waiting"})
 # Reasons for silence towards another server's client. If that server does not answer, a DISCOVER follows.
 LEFT_TO_OTHERS: Final = frozenset({"other-server-chosen", "not-ours"})
@@ -142,13 +143,19 @@ class ServiceInspection(Component):
                 refused.append((chaddr, found))
             elif found.silences >= FAILURES and now >= found.since + patience_s:
                 unanswered.append((chaddr, found))
-        if unanswered:
-            latest = dict(self._decisions.since(now - RECENT_S))
-            unanswered = [
-                (chaddr, x) for chaddr, x in unanswered if not self._is_shortage_over(chaddr, latest.get(chaddr))
-            ]
         contested = tuple(each for each in self._contested(now) if (each.address >= FIRST_SLOT) == ipv6)
-        return ServiceView(self._summary(unanswered, now), self._summary(refused, now), contested)
+        return ServiceView(self._summary_of_unanswered(unanswered, now), self._summary(refused, now), contested)
+
+    def _summary_of_unanswered(self, clients: list[tuple[bytes, Attempts]], now: float) -> Unserved | None:
+        """Clients that will get an address at their next attempt are reported only if there are no others."""
+        if not clients:
+            return None
+        latest = dict(self._decisions.since(now - RECENT_S))
+        stuck = [(chaddr, x) for chaddr, x in clients if not self._is_shortage_over(chaddr, latest.get(chaddr))]
+        if (found := self._summary(stuck, now)) is not None:
+            return found
+        found = self._summary(clients, now)
+        return None if found is None else replace(found, reason=SHORTAGE_OVER, is_failing=False)
 
     def _is_shortage_over(self, chaddr: bytes, decision: Decision | None) -> bool:
         """Return whether a new client found no free address, but will get one at its next attempt."""

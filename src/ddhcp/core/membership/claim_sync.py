@@ -96,9 +96,10 @@ class ClaimSync(Component):
     def _requests_needed(self) -> int:
         """Return how many requests this round needs. A peer that is heard but has not replied shows packet loss."""
         heard = [peer for peer in self._peers if economises(peer) and peer.heard_at >= self._began_at]
-        if any(peer.claims_at < self._began_at and not peer.has_left for peer in heard):
+        replies = sum(peer.claims_at >= self._began_at or peer.has_left for peer in heard)
+        if 0 < replies < len(heard):  # without any, all have just started
             return MAX_REQUESTS
-        return 1 if len(heard) >= MANY_REPLIES else REQUESTS_PER_ROUND
+        return 1 if replies >= MANY_REPLIES else REQUESTS_PER_ROUND
 
     def _count_request(self, now: float) -> None:
         """Count a request for all block claims, from any node, towards the current round."""

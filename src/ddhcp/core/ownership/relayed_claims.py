@@ -53,10 +53,11 @@ class RelayedClaims(Component):
         elif self._context.has(Safeguard.SYNC):
             has_claims = self._table.ours or not self._learning.is_running  # otherwise this node has just started too
             self._sync.on_peer_request(peer, now)
-            if not self._sync.is_answered_to_all(peer, now):
+            if self._sync.is_answered_to_all(peer, now):
+                if has_claims:
+                    self._announcer.refresh_soon(now)
+            elif self._table.ours or not self._sync.is_syncing:
                 self._announcer.reply_soon(peer, now)
-            elif has_claims:
-                self._announcer.refresh_soon(now)
             if self._replies.allows(peer.address, now):
                 self._relay_silent_owners(peer, now)
                 self._relay_lost_claims(peer, now)

@@ -9,7 +9,7 @@ from ...control_protocol import commands
 from ...core import Node, dotted
 from ...core.inspection.redundancy import RECOVERING
 from ...core.inspection.room import Room
-from ...core.inspection.service import NO_ADDRESS_REASONS, ContestedAddress, Unserved
+from ...core.inspection.service import NO_ADDRESS_REASONS, SHORTAGE_OVER, ContestedAddress, Unserved
 from ...core.pool import FIRST_SLOT
 from ...core.views import RedundancyView
 from ...primitives.identifiers import Address
@@ -71,6 +71,8 @@ def _unanswered(
     if node.inspect.is_muted:
         cause = "this server cannot write to its disk"
         causes = ("store-failing",)
+    elif found.reason == SHORTAGE_OVER:
+        cause = "no address was free. Now there is one, and clients ask again within about a minute"
     elif found.reason not in NO_ADDRESS_REASONS:
         cause = _SILENCES.get(found.reason, f"{found.reason}. See the log")
         impact = Impact.SOME_DEVICES
