@@ -307,11 +307,12 @@ class Components(State):
         )  # fmt: skip
         while_running = self._while_running = Schedule(
             lambda: not context.stopping, self.other_sizes, self.identity, self.absences, roster, ack_gate, detector,
-            balancer, discovery, self.subnet_exchange, self.usage,
+            balancer, discovery, self.subnet_exchange,
             self.foreign_servers, self.rivals, self.first_contact,
             directory, lookup.pending, borrowing.pending, release_forwarding.pending, self.persisted_peers,
             termination, self.server, conflicts, self.wait_queue, ownership, learning, own_blocks, persisted_claims,
             while_linked, self.peer_log, Step(lowered_terms.run), Step(self.settle), Step(self.ensure_supply),
+            self.usage,
         )  # fmt: skip
         self.schedule = Schedule(
             lambda: True, forwarding.pending, self.supervisor, while_running, Step(self.settle), channels

@@ -308,8 +308,8 @@ def test_a_lowered_lease_time_does_not_count_for_servers_that_have_missed_it():
 
 @pytest.mark.slow
 @pytest.mark.parametrize("survivor", [0, 1])
-@pytest.mark.parametrize(("later_s", "wait_s"), [(LEASE_S / 2, LEASE_S / 2 - LEAD_S), (1.3 * LEASE_S, 900)])
-def test_after_a_power_cut_a_lowered_lease_time_counts_as_the_longer_leases_run_out(survivor, later_s, wait_s):
+@pytest.mark.parametrize("later_s", [LEASE_S / 2, 1.3 * LEASE_S])
+def test_after_a_power_cut_the_longer_leases_that_the_survivor_knows_prolong_no_wait(survivor, later_s):
     lan = lan_with_leases()
     staying = lan.arrive(2)
     lan.set_lease_time(900)
@@ -319,7 +319,9 @@ def test_after_a_power_cut_a_lowered_lease_time_counts_as_the_longer_leases_run_
     lan.run_for(LEAD_S)
     lan.start(survivor)
     lan.declare_down(1 - survivor, at=survivor)
-    assert last_wait_s(lan, survivor) == pytest.approx(wait_s, rel=0.03)
+    assert last_wait_s(lan, survivor) == pytest.approx(900, rel=0.03)
+    lan.run_for(950)
+    assert len(lan.arrive(RANGE_SIZE)) > RANGE_SIZE / 2
 
 
 @pytest.mark.slow

@@ -24,7 +24,7 @@ FEW_FREE: Final = 4  # addresses are scarce when fewer than one in so many is fr
 REPORT_GAP_S: Final = 1.0  # between a node's reports, for each peer: the swarm sends about one a second at most
 FULL_REPORT_GAPS: Final = 10  # unchanged counts are repeated, in case of loss, after so many gaps
 FULL_REPORT_S: Final = 3600.0  # but no sooner than this
-MOVE_REPORTED_AFTER_S: Final = 120.0  # a block that has changed its owner may only await the end of a reboot
+REBOOT_S: Final = 120.0  # for so long the report of a stopped node stands, and the heirs of its blocks send none
 RECOUNT_S: Final = 2.0  # the sums over all peers are cached this long
 MAX_REPORTED: Final = 1 << 18  # counts held for all peers together
 
@@ -74,12 +74,15 @@ class AddressUsage(Component):
             self._add(self._blocked, address, 1)
         self._cap_outdated_reports()
         for node, report in list(self._reports.items()):
-            if self._peers.get(node) is None:
+            peer = self._peers.get(node)
+            if peer is None:
                 self._report_size -= len(self._reports.pop(node))
                 del self._reported_blocks[node]
                 self._caps.pop(node, None)
                 continue
             caps = self._caps.get(node) if node in self._table.claims_of else {}
+            if peer.has_left and now < peer.stopped_at + REBOOT_S:
+                caps = None
             for address, used in report.items():
                 scope = plan.scope_at(address)
                 if scope is not None:
@@ -160,15 +163,18 @@ class AddressUsage(Component):
         if len(self._peers) <= context.config.replicas or not context.link_up:
             return math.inf
         gap_s = REPORT_GAP_S * len(self._peers)
+        if self._moves != self._leases.block_moves:
+            return context.link_up_at
         if self._leases.usage_version != self._sent_version:
             return max(context.link_up_at, self._sent_at + gap_s)
-        return min(self._moves_due_at, self._full_at if self._sent else math.inf)
+        return min(max(self._moves_due_at, self._sent_at + gap_s), self._full_at if self._sent else math.inf)
 
     def run(self, now: float) -> None:
         """Send peers the address usage counts that changed, or all of them."""
         if self._moves != self._leases.block_moves:
             self._moves = self._leases.block_moves
-            self._moves_due_at = min(self._moves_due_at, now + MOVE_REPORTED_AFTER_S)
+            stopped = [x for x in self._peers if x.has_left and self._replica_sets.shared_with(x.address)]
+            self._moves_due_at = max([now, *[peer.stopped_at + REBOOT_S for peer in stopped]])
         if now < self.deadline():
             return
         self._moves_due_at = math.inf

@@ -60,7 +60,7 @@ def device_service(
     elif waits:
         new = NONE if is_everywhere else SOME
         sentences.append(_about_waits(waits, is_everywhere=is_everywhere))
-    elif any(each.name == "clients-unanswered" for each in found) and not has_gaps:
+    elif any(each.name == "clients-unanswered" and each.impact is not Impact.NONE for each in found) and not has_gaps:
         new = SOME  # what clients have got outranks the forecast
         sentences.append("Some new ones have got none.")
     else:

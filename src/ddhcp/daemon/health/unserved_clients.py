@@ -73,6 +73,7 @@ def _unanswered(
         causes = ("store-failing",)
     elif found.reason == SHORTAGE_OVER:
         cause = "no address was free. Now there is one, and clients ask again within about a minute"
+        impact = Impact.NONE
     elif found.reason not in NO_ADDRESS_REASONS:
         cause = _SILENCES.get(found.reason, f"{found.reason}. See the log")
         impact = Impact.SOME_DEVICES
