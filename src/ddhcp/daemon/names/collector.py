@@ -172,7 +172,8 @@ class NameCollector:
         policy = config.policy
         prefixes = config.policy.followed_prefixes()
         self._reserved_addresses = {x for host in policy.reservations for x in reserved_addresses(host, prefixes)}
-        # With several links, only its lease tells on which of them a host with a reserved suffix is.
+        # A reservation may give only the suffix of an IPv6 address. With several links, the host's prefix is then
+        # unknown until the host has a lease.
         is_one_link = len({each.interface for each in policy.subnets6 if each.is_followed}) == 1
         self._directory.set_reservations(policy.reservations, prefixes if is_one_link else ())
         self._reserved_labels = {host_label(host.hostname) for host in config.policy.reservations}

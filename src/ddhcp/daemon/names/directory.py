@@ -26,7 +26,7 @@ class Directory:
         self._changed: set[int] = set()
 
     def set_reservations(self, reservations: Iterable[Reservation], prefixes: Sequence[Prefix] = ()) -> None:
-        """Replace the reservations in the host name directory. ``prefixes``: where reserved suffixes have their names.
+        """Replace the reservations. A reserved IPv6 suffix gets its name in each of ``prefixes``.
 
         Every address counts as changed, since its domain may have changed as well.
         """
@@ -100,5 +100,5 @@ def _as_leases(host: Reservation, prefixes: Sequence[Prefix]) -> list[NamedLease
 
 
 def reserved_addresses(host: Reservation, prefixes: Sequence[Prefix]) -> list[int]:
-    """Return the addresses of a reservation. A suffix stands for one in each of ``prefixes``."""
+    """Return the addresses of a reservation. A reserved IPv6 suffix gives an address in each of ``prefixes``."""
     return [*([] if host.address is None else [host.address]), *host.addresses6(prefixes)]

@@ -144,7 +144,8 @@ class NameExchange:
             return self._presence(source, request, now)
         if not self._shares_leases():
             return m.NamesReply(request.number, 0)
-        # A peer keeps the names of a node that is silent, whereas a stale listing would revive released ones.
+        # While the stored leases may be stale, do not reply: a stale list would bring back released names. Without a
+        # reply, the peer keeps the names that it has.
         return self._page(request, now) if self.leases.are_current() else None
 
     def _presence(self, source: NodeIdentity, query: m.PresenceQuery, now: float) -> m.Presence | None:
@@ -170,7 +171,7 @@ class NameExchange:
         return self._peers_up
 
     def _page(self, request: m.NamesRequest, now: float) -> m.NamesReply:
-        # An owner that is up answers for itself; the replicas stand in for one that is not.
+        # A running peer reports its own leases. Replicas are listed only for owners that are not up.
         read = partial(
             self.leases.page, limit=_LEASES_PER_REPLY, skip_owners=self._up(now), with_ipv6=request.with_ipv6
         )

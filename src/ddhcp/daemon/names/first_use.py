@@ -86,7 +86,10 @@ class FirstUseTimes:
         return first_ms
 
     def forget_departed(self, present: Container[_Key], now_s: int) -> None:
-        """Forget the names that have not been among the ``present`` ones for long. ``now_s`` is Unix time."""
+        """Mark the entries that are not in ``present`` as absent, and forget them after ``KEEP_ABSENT_S``.
+
+        ``now_s`` is Unix time.
+        """
         for key in [each for each in self._entries if each not in present]:
             if key not in self._absent_since_s:
                 self._absent_since_s[key] = now_s

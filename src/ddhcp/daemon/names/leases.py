@@ -63,7 +63,10 @@ class NamedLease:
 
 
 def reach_of(address: int) -> int:
-    """Tell IPv4 (0), global (1) and unique local (2) addresses apart. A name has at most one address of each."""
+    """Return the kind of an address, called its reach: 0 for IPv4, 1 for global and 2 for unique local IPv6.
+
+    A name has at most one address of each reach.
+    """
     return 0 if address < FIRST_IPV6 else 1 + is_unique_local(address)
 
 
@@ -73,7 +76,7 @@ def table_number(address: int) -> Address:
 
 
 def is_stand_in(mac: bytes) -> bool:
-    """Return whether a ``NamedLease`` has this in place of an unknown MAC address."""
+    """Return whether ``mac`` is the placeholder that a DHCPv6 client gets if its real MAC address is unknown."""
     return bool(mac[0] & 1)
 
 
@@ -101,7 +104,11 @@ class LocalLeases:
         self._are_current = False
 
     def are_current(self) -> bool:
-        """Return whether the stored leases can be published: clients may have released some while the node was off."""
+        """Return whether the stored leases can be published.
+
+        Clients may have released leases while the node was off. After a start, the node therefore waits a limited time
+        for lease synchronisation with its peers.
+        """
         if not self._are_current:
             now = self._clock()
             awaited = self._node.inspect.uncompared_peers()
@@ -155,10 +162,11 @@ class LocalLeases:
         leases, following = inspect.leases(first, limit, is_wanted, copies=bool(part), ipv6=first >= FIRST_SLOT)
         if following is None and first < FIRST_SLOT and with_ipv6 and self._has_slots(copies=bool(part)):
             following = FIRST_SLOT
+        next_part = 0 if part else REPLICAS  # the replicas follow the own leases, and end the scan
         return Page(
             [named for lease in leases if (named := self._named(lease)) is not None],
             [address for lease in leases if lease.state in _ENDED_EARLY and (address := _address_of(lease))],
-            part + following if following is not None else 0 if part else REPLICAS,
+            part + following if following is not None else next_part,
         )
 
     def pages(self, cursor: int) -> list[Page]:

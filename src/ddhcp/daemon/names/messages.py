@@ -88,7 +88,7 @@ class ServerName:
 
 @dataclass(frozen=True, slots=True)
 class PresenceQuery:
-    """Asks whether a client answers. A probe at or after ``since`` counts. Repeated until there is a result.
+    """Asks whether a client has answered a probe at or after ``since``. The query is repeated until it has a result.
 
     ``may_forward``: the sender does not know at which node the client last renewed.
     """

@@ -162,7 +162,7 @@ class NameService:
         return not self._threads[name].is_alive()
 
     def _publish_and_wait(self) -> float:
-        """Publish, and wait for news. Returns the rest of the pause before the next call."""
+        """Publish the names, then wait for a change. Returns the rest of the pause before the next call."""
         self._news.clear()
         resume_at = self.publish() + time.monotonic()
         if self._applied is not None and self.error is None and not self._stopping.is_set():
@@ -200,7 +200,8 @@ class NameService:
         if config.file is None:
             return
         if self._hosts_file is None or self._hosts_file.style != config.file_format:
-            self._hosts_file, changes = HostsFile(config.file, config.file_format), self._collector.names
+            self._hosts_file = HostsFile(config.file, config.file_format)
+            changes = self._collector.names
         try:
             self._hosts_file.publish(changes)
             self.error = None
@@ -213,7 +214,9 @@ class NameService:
     def _publish_updates(self, config: NamesConfig, changes: Mapping[int, Name | None], *, is_complete: bool) -> None:
         if self._applied is None or self._applied.ddns != config.ddns:
             # As after a restart, the journal tells the new reconciler which records have become obsolete.
-            self._reconciler, self._ddns_error, changes = None, None, self._collector.names
+            changes = self._collector.names
+            self._reconciler = None
+            self._ddns_error = None
             if config.ddns is not None:
                 try:
                     self._reconciler = Reconciler(
@@ -227,7 +230,11 @@ class NameService:
             self._reconciler.publish(changes, is_complete=is_complete)
 
     def _check_leases(self) -> bool:
-        """Runs on the event loop, which would sleep through a change of :meth:`deadline` by another thread."""
+        """Record and return whether the stored leases can be published.
+
+        This must run on the event loop: the result changes :meth:`deadline`, and a sleeping loop would not notice a
+        change by another thread.
+        """
         self._are_leases_current = self._exchange.leases.are_current()
         return self._are_leases_current
 
@@ -241,7 +248,7 @@ class NameService:
         return min(self._poller.deadline(), self._poller.next_round_at(), survey_at)
 
     def run(self, now: float) -> None:
-        """Have local changes published, and poll the peers for names. Runs on the event loop."""
+        """Wake the names thread if local leases or settings changed, and poll the peers. Runs on the event loop."""
         if now < self.deadline():
             return
         if self._collector.is_outdated:

@@ -1,12 +1,13 @@
 """Assign each host name to one address when several clients request it.
 
-A reservation wins, then the client that used the name first, then that client's most recently renewed lease. Nodes
-observe these times separately, so each sends its peers the times of its winners. Merging only ever improves a rank;
-all nodes therefore converge on the best-ranked winner, whatever their clocks say.
+A reservation wins. Otherwise the client that used the name first wins, with its most recently renewed lease. Each node
+observes these times by itself, and sends its peers the times of its winners. Merging such times only ever improves a
+rank, so all nodes agree on the winner in the end, whatever their clocks say.
 
-A holder that no longer answers probes ranks behind all others, until it answers or renews. One node probes it for all.
+If the holder of a contested name no longer answers probes, it ranks last until it answers or renews. One node sends the
+probes and shares the result. Only IPv4 addresses are probed.
 
-The winner's best IPv4, global and unique local address all get the name. Only IPv4 addresses are probed.
+The winner gets the name for up to three addresses, one of each "reach": IPv4, global IPv6 and unique local IPv6.
 """
 
 from __future__ import annotations
@@ -137,8 +138,8 @@ class NameTable:
         is_renewal = before is not None and (before.lease.label, before.lease.mac) == (lease.label, lease.mac)
         if before is not None and is_renewal:
             renewed_at_s = max(renewed_at_s, before.renewed_at_s)
-        # The renewal time orders clients that arrived between two updates of this table. The earliest time that any
-        # node has seen counts for good, so it must not be too early.
+        # The renewal time orders clients that arrived between two updates of this table. The time is rounded up, since
+        # all nodes permanently adopt the earliest time that any node reports.
         seen_at = min(lease.renewed_at + lease.rounding_s, now) if renewed_at_s and not is_renewal else now
         first_seen_ms = self._first_use.record(lease.label, _client_key(lease), int((seen_at + wall_offset) * 1000))
         self.remove(lease.address)
@@ -168,7 +169,7 @@ class NameTable:
         self._removed.add(address)
 
     def forget_departed(self, now_s: int) -> None:
-        """Let the first-use times of clients without a lease age. ``now_s`` is Unix time."""
+        """Forget the first-use times of clients that have long been without a lease. ``now_s`` is Unix time."""
         present = {(each.lease.label, each.lease.mac.hex()) for each in self._candidates.values()}
         self._first_use.forget_departed(present, now_s)
 
@@ -279,7 +280,7 @@ class NameTable:
         return names
 
     def _refuse(self, name: str, holder: _Candidate, others: list[_Candidate]) -> None:
-        """Report the clients that asked for a name whose holder has been heard since."""
+        """Record a refusal for each client that asked for ``name``, once the holder is heard after that request."""
         for other in others:
             is_refused = holder.heard_at >= other.arrived_at and holder.first_seen_ms != other.first_seen_ms
             if is_refused and not other.is_absent and not other.is_refusal_reported:
@@ -294,7 +295,7 @@ class NameTable:
 
 
 def _winners(ranked: list[_Candidate]) -> list[_Candidate]:
-    """Return the first candidate, and the first of the same host in each other reach."""
+    """Return the best-ranked lease, and the same host's best lease for each other kind of address."""
     found = {ranked[0].lease.reach: ranked[0]}
     for each in filter(ranked[0].is_sibling, ranked):
         if all(map(each.is_sibling, found.values())):
@@ -303,7 +304,7 @@ def _winners(ranked: list[_Candidate]) -> list[_Candidate]:
 
 
 def _rivals(candidates: list[_Candidate]) -> list[_Candidate]:
-    """Order candidates by seniority, without the IPv6 leases for which a probe of an IPv4 address decides."""
+    """Order candidates by seniority. A dual-stack host's IPv6 leases are left out, since its IPv4 address is probed."""
     siblings = _siblings(candidates)
     return sorted((each for each in candidates if each.lease.address not in siblings), key=_Candidate.seniority)
 

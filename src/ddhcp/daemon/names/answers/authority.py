@@ -30,7 +30,7 @@ def authority(
     hosts = []
     for server in (own, *peers.values()):
         homes = {each: domains.of(int(each)) for each in server.addresses}
-        # Addresses at home come first, since an address's first name is its PTR record.
+        # A server's addresses within a domain come first, since the first name of an address becomes its PTR record.
         hosts += [(f"{server.label}.{home}", address) for address, home in homes.items() if home]
         for domain in sorted(domains.all - set(homes.values())):
             hosts += [(f"{server.label}.{domain}", address) for address in homes]

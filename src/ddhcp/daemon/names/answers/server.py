@@ -90,7 +90,7 @@ class DnsServer:
             listener.close()
 
     def follow_addresses(self) -> None:
-        """Open and close sockets to match ``addresses``. Once a thread serves, only that one may call this."""
+        """Open and close sockets to match ``addresses``. Once :meth:`serve` runs, only its thread may call this."""
         before = self._followed
         self._followed = self.addresses
         for address in before - self._followed:
@@ -187,7 +187,7 @@ class DnsServer:
                 return bool(data) and size <= MAX_QUERY_BYTES
             response = self._answer(bytes(state.received[2 : 2 + size]), state.source, is_tcp=True)
             del state.received[: 2 + size]
-            # The kernel's buffer is the only one: a client that lets it fill up is not reading.
+            # Responses are not queued here. If the kernel's send buffer is full, the client has stopped reading.
             if response is None or connection.send(len(response).to_bytes(2, "big") + response) < 2 + len(response):
                 return False
             state.closes_at = now + IDLE_TIMEOUT_S

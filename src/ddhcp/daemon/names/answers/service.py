@@ -80,7 +80,11 @@ class DnsAnswers:
             self.server.wake()
 
     def _ipv6_addresses(self) -> frozenset[tuple[str, int]]:
-        """Return the IPv6 addresses of the client interfaces on which DNS is answered in IPv4, unless any is listed."""
+        """Return the IPv6 addresses and ports to listen on besides the configured ones.
+
+        With DHCPv6, a client interface that answers DNS over IPv4 answers over IPv6 too. If ``names.listen`` has an
+        IPv6 address, nothing is added.
+        """
         if not self._node.config.policy.subnets6 or any(":" in host for host, _ in self._listen):
             return frozenset()
         return frozenset(

@@ -28,17 +28,19 @@ class UdpQueries:
         if listener.family == socket.AF_INET6:
             listener.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_RECVPKTINFO, 1)
             self._header = HEADER.pack(socket.CMSG_LEN(20), socket.IPPROTO_IPV6, socket.IPV6_PKTINFO)
-            self._name, self._pktinfo = struct.Struct("8x16s4x"), struct.Struct(f"{HEADER.size}s16s4x0N")
+            self._name = struct.Struct("8x16s4x")
+            self._pktinfo = struct.Struct(f"{HEADER.size}s16s4x0N")
         else:
             listener.setsockopt(socket.IPPROTO_IP, _IP_PKTINFO, 1)
             self._header = HEADER.pack(socket.CMSG_LEN(12), socket.IPPROTO_IP, _IP_PKTINFO)
-            self._name, self._pktinfo = struct.Struct("4x4s8x"), struct.Struct(f"{HEADER.size}s4x4s4x0N")
+            self._name = struct.Struct("4x4s8x")
+            self._pktinfo = struct.Struct(f"{HEADER.size}s4x4s4x0N")
         self._queries = Slots(BATCH, MAX_QUERY_BYTES + 1, self._name.size, self._pktinfo.size)
         self._responses = SendQueue(listener, BATCH, MAX_UDP_BYTES, self._name.size, self._pktinfo.size)
         self._sends_from: bytes | None = None
 
     def serve(self, now: float) -> None:
-        """Answer up to ``BATCH`` waiting queries. A response that cannot be sent is lost alone. Raises OSError."""
+        """Answer up to ``BATCH`` waiting queries. If one response fails, the others are still sent. Raises OSError."""
         slots = self._queries
         name_size = self._name.size
         received = slots.receive(self._descriptor)

@@ -58,7 +58,7 @@ class _Malformed(ValueError):
 
 @dataclass(slots=True)
 class Query:
-    """As much of a request as could be read, since even an error repeats its question and OPT record.
+    """The readable part of a request. Even an error response has to repeat the question and the OPT record.
 
     ``question``: that section as it was sent, since resolvers check the case of the name; empty if it is unreadable.
     ``edns_version``: -1 without EDNS. ``edns_flags``: those to repeat. ``udp_bytes``: the largest response that may be

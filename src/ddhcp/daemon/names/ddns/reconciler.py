@@ -174,7 +174,9 @@ class Reconciler:
         others = [each for each in self._by_name.get(registration.fqdn, ()) if reach_of(each.address) != reach]
         others.sort(key=lambda each: (each.client_id == registration.client_id, each))  # another DHCID tells more
         desired = next(filter(self._is_desired, others), None)
-        return desired or (None if self._is_desired(registration) else min(others, default=None))
+        if desired or self._is_desired(registration):
+            return desired
+        return min(others, default=None)
 
     def _due(self, now: float) -> list[Registration]:
         """Select DNS updates: first attempts before retries, removals before additions, and verification last."""

@@ -53,7 +53,10 @@ class DnsUpdates:
             server.close()
 
     def _in_reverse_zone(self, step: Callable[[DnsClient, Registration], None], registration: Registration) -> None:
-        """Few sites have the zone of their provider's IPv6 prefix, so its absence is no fault."""
+        """Run ``step`` for a PTR record.
+
+        A missing IPv6 reverse zone is ignored, since few sites have the zone of their provider's prefix.
+        """
         try:
             self._on_any_server(step, registration)
         except NoZone:
