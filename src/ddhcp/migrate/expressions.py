@@ -158,7 +158,8 @@ class _Parser:
         while operator := self._accept("and", "or"):
             right, is_comparison = self._comparison()
             # dhcpd gives "and" no precedence over "or", and groups to the right from an unbracketed comparison on.
-            if operator == "or" if self._dialect.is_kea else is_comparison:
+            groups_to_the_right = operator == "or" if self._dialect.is_kea else is_comparison
+            if groups_to_the_right:
                 pending.append((_boolean(value), operator))
                 value = right
             else:
@@ -329,7 +330,12 @@ def _as_numbers(field: Field, base: str, bits: str, separator: bytes) -> Field:
 
 def _unformatted(field: Field, text: str, separator: str) -> bytes | None:
     """Return the bytes that a field formats as this text, or None if there are none."""
-    words = text.split(separator) if separator else re.findall("..", text) if field.digits == "02x" else [text]
+    if separator:
+        words = text.split(separator)
+    elif field.digits == "02x":
+        words = re.findall("..", text)
+    else:
+        words = [text]
     try:
         numbers = [int(word, 10 if field.digits == "d" else 16) for word in words]
         data = b"".join(number.to_bytes(field.width) for number in numbers)

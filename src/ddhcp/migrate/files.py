@@ -32,7 +32,12 @@ def decode(data: bytes, name: str) -> str:
         raise ImportFailed(f"{name} is a binary backup of RouterOS; run /export file=router there, and pass router.rsc")
     encoding = next((encoding for mark, encoding in _BYTE_ORDER_MARKS if data.startswith(mark)), "")
     if not encoding and b"\0" in data:
-        encoding = "utf-16-le" if not any(data[1:40:2]) else "utf-16-be" if not any(data[:40:2]) else ""
+        if not any(data[1:40:2]):
+            encoding = "utf-16-le"
+        elif not any(data[:40:2]):
+            encoding = "utf-16-be"
+        else:
+            encoding = ""
         if not encoding:
             raise ImportFailed(f"{name} is not a text file; pass a configuration or lease file")
     try:

@@ -97,7 +97,9 @@ def _writes(rows: list[StoredLease], config: NodeConfig, result: LeaseCounts) ->
 def _state(lease: Lease | Lease6, now: float, to_boot: float) -> tuple[str, float]:
     """Return the state of a lease's record, and its expiry in boot time."""
     ends_at = now + INFINITE_S if lease.ends_at is None else lease.ends_at - to_boot
-    return "declined" if lease.is_declined else "leased" if ends_at > now else "expired", ends_at
+    if lease.is_declined:
+        return "declined", ends_at
+    return "leased" if ends_at > now else "expired", ends_at
 
 
 def _row6(lease: Lease6, config: NodeConfig, state: str, ends_at: float) -> StoredLease | None:

@@ -35,7 +35,7 @@ from .reader_dispatch import read_all
 from .result import Result
 from .writer import Output, Overrides, write
 
-# of the unit ddhcp@NAME
+# The directories of the systemd unit ddhcp@NAME.
 SERVICE_DIRECTORY = Path("/etc/ddhcp")
 SERVICE_STORES = Path("/var/lib/ddhcp")
 _EXAMPLES = """\
@@ -155,7 +155,12 @@ def _run(given: argparse.Namespace, progress: output.Progress) -> int:
         elif given.output.exists() or given.keep_config:
             settings = load(given.output)
         else:
-            what = "only leases" if found else "only captures" if captures else "neither a configuration nor leases"
+            if found:
+                what = "only leases"
+            elif captures:
+                what = "only captures"
+            else:
+                what = "neither a configuration nor leases"
             raise ImportFailed(f"the files have {what}, and {given.output} does not exist; pass the configuration too")
         config = with_leased_prefixes(_config(settings), model.dhcp6.leases.values())
     server = NewServer(settings, config.policy, host_network, _overrides(given).client_interfaces)

@@ -145,8 +145,8 @@ class Pool6:
 class Subnet6:
     """An IPv6 subnet of the imported server. Most fields are those of :class:`Subnet`.
 
-    ``parts``: the networks that ddhcp serves for it, which exclude delegated prefixes.
-    ``follows``: if the old server takes the prefix from ``interface``, all that it has today; ``network`` is the first.
+    ``parts``: the networks that ddhcp serves for the subnet, which exclude delegated prefixes. ``follows``: if the old
+    server takes the prefix from ``interface``, the interface's current prefixes. ``network`` is the first of these.
     """
 
     location: Location

@@ -1,7 +1,7 @@
-"""Explain how a dnsmasq that stays as the DNS resolver gets the names of clients from ddhcp, and which names change.
+"""Add the steps for a dnsmasq that stays as the DNS resolver, and report the client names that change.
 
-The advice is the hosts file. A forwarding rule would hand ddhcp the whole domain, with the names that other servers
-have in it, and would serve neither bare names nor aliases.
+The steps make dnsmasq read ddhcp's hosts file. A forwarding rule would be worse: it would hand ddhcp the whole domain,
+including the names of other servers, and neither bare names nor aliases would resolve.
 """
 
 from __future__ import annotations

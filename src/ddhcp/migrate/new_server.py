@@ -1,4 +1,7 @@
-"""Say where this machine will serve DHCPv4. The report, the comparison and ``ddhcp init --from`` share the answer."""
+"""Determine the interfaces and networks on which this machine will serve DHCPv4 after the import.
+
+The import report, the comparison with a capture and ``ddhcp init --from`` all use this result.
+"""
 
 from __future__ import annotations
 

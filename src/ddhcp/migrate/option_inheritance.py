@@ -88,7 +88,7 @@ class Levels(ABC, Generic[S]):
 
     @abstractmethod
     def _place(self, host: Host, subnets: list[S]) -> Hashable:
-        """Return a value that is equal for hosts to which the rules of the same pools apply."""
+        """Return a key for grouping hosts: the same pools' rules apply to all hosts with an equal key."""
 
     @abstractmethod
     def _local_keys(self) -> set[Key]:
@@ -185,7 +185,10 @@ class Levels4(Levels[Subnet]):
         self._report_reserved_routers()
 
     def _keep_broadcast_addresses(self) -> None:
-        """Write out the old server's option 28 where a client may get another mask, which ddhcp's default follows."""
+        """Set the old server's broadcast address (option 28) explicitly where a client may get another subnet mask.
+
+        By default, ddhcp would derive the broadcast address from that mask.
+        """
         overrides = (*self.hosts.values(), *(each.profile for each in self.classes))
         is_mask_overridden = any(SUBNET_MASK in each for each in overrides)
         for subnet, profile in self.subnets.items():

@@ -48,7 +48,9 @@ def read_all(paths: Sequence[Path], model: ImportModel, host_network: HostNetwor
 
 class _Readers:
     def __init__(self, model: ImportModel, host_network: HostNetwork, now: float) -> None:
-        self._model, self._now, self._files = model, now, Files()
+        self._model = model
+        self._now = now
+        self._files = Files()
         self._dnsmasq = Dnsmasq(model, host_network, self._files)
         self._openwrt = OpenWrt(self._dnsmasq)
         self._isc = Isc(model, host_network, self._files, now)

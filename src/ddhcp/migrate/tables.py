@@ -1,4 +1,4 @@
-"""The generated TOML tables of one address family, and the parts of them that both families have."""
+"""Hold the generated TOML tables of one address family, and build the keys that DHCPv4 and DHCPv6 have in common."""
 
 from __future__ import annotations
 

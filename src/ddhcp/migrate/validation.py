@@ -101,7 +101,7 @@ def _check_pools(subnet: Subnet, model: ImportModel) -> None:
 
 
 def without(wanted: tuple[A, A], taken: list[tuple[A, A]]) -> list[tuple[A, A]]:
-    """Return the parts of an address range that are in none of the others."""
+    """Return the parts of the address range ``wanted`` that lie outside all ``taken`` ranges."""
     free = [wanted]
     for first, last in taken:
         below = [(low, min(high, first - 1)) for low, high in free if low < first]
@@ -163,7 +163,13 @@ def validate_identifiers(host: Host, link: str, claimed: set[tuple[str, object, 
         kept = []
         for value in dict.fromkeys(getattr(host, kind)):
             text = value.lower() if isinstance(value, str) else value.hex(":")
-            if not (is_name(value) if kind == "called" else _is_mac(value) if kind == "macs" else 0 < len(value) < 256):
+            if kind == "called":
+                is_valid = is_name(value)
+            elif kind == "macs":
+                is_valid = _is_mac(value)
+            else:
+                is_valid = 0 < len(value) < 256
+            if not is_valid:
                 model.note(host.location, text, "not a valid identifier for a host", Severity.SERVICE)
             elif (kind, text, link) in claimed or (model.last_host_wins and (kind, text, "") in claimed):
                 model.note(host.location, text, "dropped; another reservation has this identifier", Severity.SERVICE)

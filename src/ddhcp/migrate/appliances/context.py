@@ -1,4 +1,4 @@
-"""What all readers of appliances do alike: report faults and unread settings, resolve names, and give advice."""
+"""Shared steps of the appliance readers: report invalid and unread settings, resolve host names, and add next steps."""
 
 from __future__ import annotations
 
@@ -22,9 +22,9 @@ _HOST_NAME = re.compile(r"([\w-]+\.)*[a-zA-Z][\w-]*\.?", re.ASCII)
 
 @dataclass(frozen=True)
 class Context:
-    """The import that an appliance's file is read into. ``host_network`` is this machine, not the appliance.
+    """The state that an appliance's readers share. ``host_network`` describes this machine, not the appliance.
 
-    ``revives``: the file has no enabled server, so those that are switched off are read.
+    ``revives``: the file has no enabled DHCP server, so its disabled servers are imported instead.
     """
 
     model: ImportModel
@@ -62,7 +62,7 @@ class Context:
                 self.note(each, each.name, NO_EQUIVALENT)
 
     def addresses(self, record: Record, names: Iterable[str]) -> list[IPv4Address]:
-        """Parse addresses, and resolve host names as the old server did. Those that are neither are reported."""
+        """Parse addresses, and resolve host names as the old server did. Entries that fail are reported."""
         found: list[IPv4Address] = []
         for name in names:
             if not _HOST_NAME.fullmatch(name):

@@ -1,6 +1,7 @@
-"""The options, lease times and boot files of an interface, pool or static mapping in the section ``dhcpd``.
+"""Read options, lease times and boot files from the section ``dhcpd`` of a pfSense or OPNsense config.xml.
 
-The backends pass on different fields (pfSense's services.inc, OPNsense's dhcpd.inc).
+An interface, a pool and a static mapping can each set these fields. Which fields reach the clients depends on the
+firewall and on its DHCP server (pfSense's services.inc, OPNsense's dhcpd.inc).
 """
 
 from __future__ import annotations
@@ -75,7 +76,7 @@ class DhcpdOptions:
         context.model.class_names.update(_BOOT_FILES.values())
 
     def of_server(self) -> list[Rule]:
-        """Return the rules for all interfaces. Call it first, as the others need its option definitions."""
+        """Return the rules for all interfaces. Call this first, since the other methods need its option definitions."""
         root = self._firewall.root
         rules = [Rule(DEFAULT_LEASE, _DEFAULT_LEASE_S)]
         with self._context.reporting(root.one("system/domain"), "domain"):
@@ -231,7 +232,7 @@ class DhcpdOptions:
 
 
 def dhcpd_string(text: str) -> bytes:
-    """Return the bytes that dhcpd reads where a firewall has put a text between quotes, with its backslashes."""
+    """Return the bytes that dhcpd reads from a text that the firewall has put in quotes. Backslashes start escapes."""
     return isc_syntax.unescaped(text.encode().decode("latin-1")).encode("latin-1")
 
 

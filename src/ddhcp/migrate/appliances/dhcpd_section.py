@@ -18,7 +18,8 @@ from .firewall import Backend, Firewall, is_set
 from .record import Record
 from .values import mac_address, mac_prefix, packed
 
-# Display, statistics, settings that depend on a switch, and details of what has a note of its own.
+# Fields that need no note: display, statistics, fields that depend on a switch, and details of a feature that is
+# already reported.
 _NO_EFFECT = (
     "descr|dhcpleaseinlocaltime|statsgraph|disablepingcheck|arp_table_static_entry|custom_kea_config|netmask|netboot"
     "|next-?server|rootpath|uefihttpboot|(filename|ddns|omapi|failover_).*|(early)?dnsregpolicy"
@@ -154,7 +155,7 @@ class DhcpdSection:
         return host
 
     def _place_hosts(self) -> None:
-        """Let a device's only mapping apply on all interfaces if it has no address, as in dhcpd."""
+        """If a device's only static mapping has no address, apply the mapping on all interfaces, as dhcpd does."""
         mappings = Counter(host.identity for host in self._homes)
         for host in self._homes:
             if not (self._is_kea or host.address) and mappings[host.identity] == 1:

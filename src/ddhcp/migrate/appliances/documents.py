@@ -24,7 +24,8 @@ class Appliance:
     """Reads the files of one appliance. Call :meth:`finish` after the last one. Raises :class:`ImportFailed`."""
 
     def __init__(self, context: Context) -> None:
-        self._context, self._export = context, Export(context)
+        self._context = context
+        self._export = Export(context)
         self._server = self._file = ""
 
     def read_xml(self, text: str, name: str) -> None:

@@ -15,7 +15,7 @@ _FIRST_WITH_ENABLE = 6.0  # earlier versions have no switch for LAN and WAN
 
 
 class Backend(enum.Enum):
-    """The server for which a firewall translates its section ``dhcpd``."""
+    """The DHCP server program that a firewall runs with the settings of its section ``dhcpd``."""
 
     PFSENSE_ISC = enum.auto()
     PFSENSE_KEA = enum.auto()

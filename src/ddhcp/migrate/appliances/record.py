@@ -1,4 +1,4 @@
-"""A tree of named values that remembers which of them were read, so that the import can name the others."""
+"""A tree of an appliance's settings. It tracks which settings were read, so that the import can report the rest."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
 """Build subnets and reservations from a RouterOS export.
 
-RouterOS has no subnets: a server picks an address, and the most specific network around it gives the options.
-They take precedence in the order static lease, matcher, server, network.
+RouterOS has no subnets. A server picks an address, and the most specific network entry that contains the address
+supplies the options. Options take precedence in the order static lease, matcher, server, network.
 """
 
 from __future__ import annotations
@@ -213,7 +213,7 @@ class RouterOs:
         return rules
 
     def _exceptions(self, subnet: Subnet, address: IPv4Address) -> list[Rule]:
-        """Return the rules that replace the subnet's at an address to which another network applies."""
+        """If ``address`` and its subnet have different network entries, return rules that replace the subnet's."""
         origin = self._subnets[subnet]
         if self._options.network_at(address) == self._options.network_at(origin.address):
             return []

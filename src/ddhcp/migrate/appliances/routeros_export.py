@@ -59,7 +59,7 @@ class Export:
             self._command(command)
 
     def finish(self) -> None:
-        """Report the servers that are switched off, and take them if there is no other."""
+        """Report the disabled servers. If no server is enabled, import the disabled servers instead."""
         context = replace(self._context, revives=not self.entries[SERVERS])
         for each in self._switched_off:
             if context.takes_switched_off(each, f"/{SERVERS} {each.text('name')}"):
@@ -109,7 +109,7 @@ class Export:
         self._named.setdefault((menu, record.text("name")), record)
 
     def named(self, menu: str, name: str) -> Record:
-        """Return the entry that another one refers to. Raises ValueError."""
+        """Return the entry with this name in a menu. Raises ValueError."""
         if (menu, name) not in self._named:
             raise ValueError(f"/{menu} has no entry of this name; export the whole router")
         return self._named[menu, name]
@@ -125,7 +125,7 @@ class Export:
         return found
 
     def ranges(self, user: Record, key: str) -> list[Range]:
-        """Return the ranges of the pool that a property names, and of the pools that follow it."""
+        """Return the ranges of the pool named by the property ``key`` of ``user``, and of its ``next-pool`` chain."""
         name = user.text(key)
         found = list[Range]()
         seen = {"", "none", "static-only"}

@@ -37,7 +37,7 @@ class Network:
     length: int
 
     def around(self, address: IPv4Address) -> IPv4Network:
-        """Return the network that the client at an address takes for its own."""
+        """Return the client's network, as given by its address and the subnet mask that it gets."""
         return IPv4Network((address, self.length), strict=False)
 
 

@@ -137,7 +137,7 @@ def _range(record: Record) -> Range:
 
 
 def _pools(scope: Record, policies: list[_Policy]) -> list[Pool]:
-    """Give each policy its ranges, and the rest of the scope to the clients of none of them."""
+    """Return a pool for each policy's ranges. The rest of the scope serves the clients that match no policy."""
     excluded = list(map(_range, scope.entries("ExclusionRanges/IPRange")))
     pools = [
         Pool(scope.location, sorted(part for span in each.ranges for part in without(span, excluded)), each.condition)

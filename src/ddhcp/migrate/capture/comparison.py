@@ -1,4 +1,4 @@
-"""Compare captures with a configuration, and group what would change."""
+"""Replay captured requests against a ddhcp configuration, and group the replies that differ from the old server's."""
 
 from __future__ import annotations
 
@@ -27,7 +27,10 @@ PER_DEVICE = (NO_ANSWER, ADDRESS, STARTS_OVER, NEW_ANSWER, "host-name")  # group
 
 @dataclass
 class Change:
-    """A difference for one device. ``address``: its old one. ``reason``: the core's, if it refused a message."""
+    """A difference for one device.
+
+    ``address``: the device's address under the old server. ``reason``: why the core refused a message, if it did.
+    """
 
     mac: str
     name: str
@@ -49,7 +52,7 @@ class Group:
 class Comparison:
     """The result, as ``--json`` prints it. ``servers``: the addresses that answered in the capture.
 
-    ``assumed_networks``: where the node had the old server's interface, although this machine has none.
+    ``assumed_networks``: networks in which this machine has no interface, so the replay assumed that of the old server.
     """
 
     files: list[str]
@@ -130,7 +133,7 @@ def _read(paths: Sequence[Path], model: ImportModel) -> tuple[Traffic, list[str]
 
 
 def _served_networks(policy: Policy) -> list[Network]:
-    """Leave out the subnets that only keep ddhcp from serving an interface's network."""
+    """Return the networks of the subnets, except for subnets that exist only to keep ddhcp from serving a network."""
     addresses: list[int] = [each.address for each in policy.reservations if each.address is not None]
     addresses += (span.first for each in policy.classes for span in each.ranges)
     used = set(map(finder([each.network for each in policy.subnets]), addresses))

@@ -26,7 +26,7 @@ class Coverage:
         self._leases: set[IPv4Address] = set()
 
     def note(self, applied: ClientPolicy | None) -> None:
-        """Take what the core has applied to a request; None if no subnet serves the device."""
+        """Record the policy that the core applied to a request. ``applied`` is None if no subnet serves the device."""
         if applied is None:
             return
         self._classes.update(each.name for each in applied.classes)
@@ -37,7 +37,7 @@ class Coverage:
             self._boot_files |= _boot_files(applied.boot_file, applied.options)
 
     def note_leases(self, leases: Iterable[Lease]) -> None:
-        """Take imported leases whose devices are in the capture."""
+        """Record imported leases whose devices appear in the capture."""
         self._leases.update(each.address for each in leases)
 
     def untested_classes(self) -> list[str]:

@@ -35,7 +35,11 @@ _LEAST_REMAINDER = 0.75  # of a lease that dhcpd and Kea repeat instead of exten
 
 @dataclass(frozen=True, slots=True)
 class Difference:
-    """``what``: one of this module's names, or an option's. ``old`` and ``new`` are None for an absent value."""
+    """One value that differs between the old server's reply and ddhcp's.
+
+    ``what``: a constant of this module, such as ``NO_ANSWER``, or an option's name. ``old`` and ``new`` are None for an
+    absent value.
+    """
 
     what: str
     old: str | None

@@ -45,7 +45,7 @@ class Outcome:
 
 @dataclass
 class _Round:
-    """Exchanges that can be replayed on one node, because they pair devices and addresses one to one."""
+    """Exchanges that one node can replay together: each device has one address, and each address has one device."""
 
     exchanges: list[Exchange] = field(default_factory=list)
     holders: dict[int, Exchange] = field(default_factory=dict)  # by address
@@ -101,7 +101,10 @@ def _rounds(exchanges: Sequence[Exchange]) -> list[_Round]:
 
 
 def _lease(exchange: Exchange, imported: Mapping[IPv4Address, Lease]) -> Lease:
-    """Prefer the device's imported lease, so that a client identifier which the import got wrong shows."""
+    """Return the lease with which a device starts the replay.
+
+    The device's imported lease is preferred, so that the replay reveals a wrongly imported client identifier.
+    """
     request = exchange.request.message
     address = IPv4Address(exchange.address)
     known = imported.get(address)
@@ -120,7 +123,8 @@ class _Server:
         self._now = 0.0
         self._xid = 0
         self._patience_s = config.tentative_timeout_s
-        # Where and why waiting was in vain. To wait for each such device would let the leases of the others expire.
+        # The places and reasons for which waiting brought no reply. The replay does not wait for these again, or the
+        # other devices' leases would expire meanwhile.
         self._in_vain: set[tuple[object, ...]] = set()
         first, *more = links.all()
         start = start_with(leases, config, _LEASES_END_AT)

@@ -8,7 +8,7 @@ from ..report import counted, printable, wrap
 from .comparison import PER_DEVICE, Change, Comparison, Group
 from .differences import ADDRESS, NEW_ANSWER, NO_ANSWER, STARTS_OVER
 
-# --json has all
+# Limits of the text report; --json lists everything.
 MAX_GROUPS = 30
 MAX_DEVICES = 10
 MAX_LISTED = 20

@@ -126,7 +126,10 @@ def _can_answer(reply: Message, kind: int) -> bool:
 
 
 def _server_address(request: Packet, reply: Packet) -> int:
-    """Prefer the IP header, as the server identifier may be configured, or be a relay agent's (RFC 5107)."""
+    """Return the old server's address in an exchange.
+
+    The IP header is preferred, since the server identifier may be configured, or be a relay agent's (RFC 5107).
+    """
     if is_unicast(request.destination):
         return request.destination
     if request.message.giaddr or not reply.source:

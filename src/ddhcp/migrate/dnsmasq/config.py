@@ -79,7 +79,8 @@ class Dnsmasq:
         self._files = files
         self.names = hosts_file.HostNames()
         self.switch_off = SwitchOff()
-        self._service, self._service6 = Service(), Service6()
+        self._service = Service()
+        self._service6 = Service6()
         self._hosts: dict[Host, list[IPv6Address]] = {}
         self._hosts_files: list[tuple[Location, Path]] = []  # besides /etc/hosts
         self._reads_etc_hosts = True
@@ -147,7 +148,10 @@ class Dnsmasq:
             self.read("\n".join(",".join(line.partition("#")[0].split()) for line in lines), str(path), "dhcp-host=")
 
     def _lacks(self, implied: Path) -> bool:
-        """Return whether a file of the old server is missing. This machine's own file is no substitute for a copy."""
+        """Return whether a file that the old server reads by default is missing.
+
+        If the configuration was copied from another machine, this machine's own file does not count.
+        """
         path = locate(str(implied), self._first_file)
         return not path.exists() or (path == implied and is_copy(self._first_file))
 
@@ -243,7 +247,8 @@ class Dnsmasq:
         host = Host(location, scopes=[[]])
         patterns = list[Condition]()
         foreign = list[str]()
-        host.declaration, addresses6 = ",".join(values), list[IPv6Address]()
+        host.declaration = ",".join(values)
+        addresses6 = list[IPv6Address]()
         for value in filter(None, values):
             if value.startswith(("set:", "net:")):
                 host.tags.add(tag_of(value))

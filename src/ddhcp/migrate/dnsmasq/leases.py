@@ -56,7 +56,8 @@ def _lease6(words: list[str], location: Location, now: float) -> Lease6 | None:
         return None
     end, iaid, address, hostname, duid = words
     try:
-        leased, name = IPv6Network((address, 128)), b"" if hostname == _NOTHING else hostname.encode()
+        leased = IPv6Network((address, 128))
+        name = b"" if hostname == _NOTHING else hostname.encode()
         return Lease6(location, leased, parse_hex(duid) or b"", int(iaid), _end(int(end), now), name)
     except ValueError:
         return None

@@ -124,7 +124,7 @@ class Odhcpd:
         return sorted(found, key=lambda each: is_unique_local(int(each)))
 
     def _sources(self, section: Section) -> list[Section]:
-        """Return the interfaces whose prefixes may be assigned to one."""
+        """Return the interfaces from whose prefixes the interface ``section`` may be assigned a part."""
         classes = section.words("ip6class")
         usable = [
             each for each in self.interfaces.values() if each.is_on("delegate", "1") and not each.is_on("disabled")

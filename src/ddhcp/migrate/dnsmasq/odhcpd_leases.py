@@ -35,7 +35,8 @@ def read(text: str, name: str, model: ImportModel) -> None:
             model.leases[address] = Lease(address, _ETHERNET, mac, b"", _end(found), _hostname(found))
         elif found := _LEASE6.match(line):
             try:
-                duid, iaid = bytes.fromhex(found["duid"]), int(found["iaid"], 16)
+                duid = bytes.fromhex(found["duid"])
+                iaid = int(found["iaid"], 16)
                 for leased in map(IPv6Network, found["all"].split()):
                     model.dhcp6.leases[leased] = Lease6(location, leased, duid, iaid, _end(found), _hostname(found))
             except ValueError:

@@ -22,12 +22,12 @@ _ADDRESS = re.compile(r"\[?[0-9a-fA-F.]*:[0-9a-fA-F:.]*\]?")
 
 
 class Addresses(tuple[IPv6Address, ...]):
-    """An option's addresses, among which ::, fd00:: and fe80:: stand for those of the server."""
+    """The addresses in an option. ::, fd00:: and fe80:: are placeholders for the server's own addresses."""
 
     __slots__ = ()
 
     def encode(self, code: int, own: Callable[[IPv6Address], list[IPv6Address]]) -> bytes:
-        """Encode the list. ``own`` replaces an address with those that it stands for."""
+        """Encode the list. ``own(address)`` expands a placeholder to the server's addresses."""
         addresses = [address for each in self for address in own(each)]
         if code != NTP_SERVER:
             return b"".join(each.packed for each in addresses)
@@ -68,7 +68,7 @@ def _value(code: int, values: list[str]) -> bytes | Addresses:
 
 
 def match6(name: str, values: list[str]) -> Condition:
-    """Return the condition of a dhcp-match for a DHCPv6 option, as a test of its counterpart. Raises ValueError."""
+    """Convert a dhcp-match for a DHCPv6 option to a test of the corresponding DHCPv4 option. Raises ValueError."""
     code = options.code_of(name)
     text = ",".join(values)
     if code == options.USER_CLASS and not _HEX.fullmatch(text):

@@ -83,7 +83,11 @@ def _table(parent: dict[str, Any], key: str) -> dict[str, Any]:
 
 
 def _strings(value: object) -> list[str]:
-    return list(map(str, value)) if isinstance(value, list) else [str(value)] if value else []
+    if isinstance(value, list):
+        return list(map(str, value))
+    if value:
+        return [str(value)]
+    return []
 
 
 def _location(text: str, name: str, path: str) -> Location:

@@ -1,4 +1,7 @@
-"""Tell the files of this machine's dnsmasq from copies. The files do not say which address dnsmasq gives as its own."""
+"""Find out whether the imported files belong to a dnsmasq that runs on this machine.
+
+The files do not say which address dnsmasq announces as its own. If dnsmasq runs here, it is this machine's address.
+"""
 
 from __future__ import annotations
 

@@ -60,7 +60,7 @@ class SubnetBuilder6:
     def build(self) -> list[tuple[Range6, IPv6Address]]:
         """Group dnsmasq's ranges by network and evaluate the settings for each.
 
-        Return those that ddhcp or radvd takes over, each with an address in its network.
+        Returns the ranges that ddhcp or radvd takes over, each with an address in its network.
         """
         dhcp6 = self._model.dhcp6
         tags = self._service.tags
@@ -136,7 +136,10 @@ class SubnetBuilder6:
         ]
 
     def _can_follow(self, template: Range6, interface: str) -> bool:
-        """Return whether a constructed range becomes a subnet ::/64, which needs a link to itself and /64 addresses."""
+        """Return whether a range with ``constructor:`` can become a subnet ::/64, which follows its interface's prefix.
+
+        The range must be for a /64, and the interface must have no fixed range and no prefix shorter than /64.
+        """
         own = [each for name, each in self._host_network.addresses6 if name == interface]
         written = [each.first for each in self._service.ranges if not each.constructor]
         is_mixed = any(first in _link_of(each) for each in own for first in written)
@@ -218,7 +221,7 @@ class SubnetBuilder6:
         return replace(setting, rules=list(map(encode, setting.rules)))
 
     def _own(self, address: IPv6Address, network: IPv6Network) -> list[IPv6Address]:
-        """Return what an address in an option stands for."""
+        """Expand an address in an option: ::, fd00:: and fe80:: are placeholders for the server's own addresses."""
         known = self._host_network.addresses6
         interface = self._interfaces[network]
         on_link = [each.ip for name, each in known if name == interface or each.ip in network]
@@ -229,7 +232,7 @@ class SubnetBuilder6:
         return [each for each in on_link if each.is_link_local][:1] if address == _LINK_LOCAL else [address]
 
     def _advise_radvd(self) -> bool:
-        """Add a radvd.conf to the next steps if ddhcp takes over a range that dnsmasq advertises. Return whether so."""
+        """If ddhcp takes over a range that dnsmasq advertises, add a radvd.conf to the next steps and return True."""
         links: dict[str, _Ranges] = {}
         for network, ranges in self._networks.items():
             if advertised := [each for each in ranges if self._service.advertises or each.has_slaac]:

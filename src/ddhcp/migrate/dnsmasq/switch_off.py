@@ -12,11 +12,14 @@ Address = IPv4Address | IPv6Address
 
 @dataclass
 class SwitchOff:
-    """What a dnsmasq does besides the imported DHCP service, and what switches that service off.
+    """The other services of an imported dnsmasq, and the steps that switch off only its DHCP service.
 
-    ``lines``: the dhcp-range lines that ddhcp takes over, with an address of each. ``commands``: likewise the commands
-    of a front end, which take their place; one without an address is always needed.
-    ``keeps_port``: a PXE proxy or a relay agent stays on port 67. ``binds``: it has bind-interfaces or bind-dynamic.
+    ``lines``: the dhcp-range lines that ddhcp takes over, each with an address in its range. ``commands``: the commands
+    to run instead if a front end, such as OpenWrt, generates these lines. A command without an address is always
+    needed.
+
+    ``keeps_port``: a PXE proxy or a relay agent stays on port 67. ``binds``: dnsmasq has bind-interfaces or
+    bind-dynamic.
     """
 
     services: set[str] = field(default_factory=set)
@@ -32,7 +35,7 @@ class SwitchOff:
         self._advise_additions(model, within)
 
     def _advise_removal(self, model: ImportModel, within: IPv4Network | IPv6Network | None) -> None:
-        """Name the services that stay, and what switches off the imported ranges alone."""
+        """Record the services that dnsmasq keeps, and add the step that switches off only the imported ranges."""
         lines = [line for line, address in self.lines.items() if is_within(address, within)]
         commands = [each for each, address in self.commands.items() if address is None or is_within(address, within)]
         services = self.services | ({"a PXE menu"} if self.has_menu else set())

@@ -1,4 +1,8 @@
-"""Join the DHCPv4 and DHCPv6 reservations of one host, and keep the others to their own family."""
+"""Merge a host's DHCPv4 and DHCPv6 reservations into one table.
+
+A ddhcp reservation can apply to both address families. A reservation that is not merged is therefore limited to its own
+subnets wherever it would affect the other family.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +23,9 @@ class _Family:
     """The reservations of one family, with a lookup by identifier and declaration."""
 
     def __init__(self, tables: Tables, model: ImportModel) -> None:
-        self.tables, self._places, self._tests_known = tables.reservations, tables.places, tables.tests_known
+        self.tables = tables.reservations
+        self._places = tables.places
+        self._tests_known = tables.tests_known
         self._model = model
         self._kinds = set(map(_kinds, self.tables))
         self._hosts: dict[object, list[Host]] = {}
@@ -40,7 +46,7 @@ class _Family:
         return self._tests_known or may_hide or bool(self.matching(host))
 
     def places(self, host: Host) -> list[str]:
-        """Return the networks in which a host applies, and no reservation for that network takes precedence."""
+        """Return the networks in which a reservation applies, without those where a local reservation overrides it."""
         if self.tables[host].keys() & _LOCATING:
             return self._places[host]
         others = [each for each in self.matching(host) if self.tables[each].keys() & _LOCATING]

@@ -1,6 +1,7 @@
-"""Turn the subnets whose prefix the old server takes from an interface into subnets ``::/64``, which do the same.
+"""Convert subnets whose prefix the old server takes from an interface to subnets ``::/64``.
 
-Until the tables are written, one prefix stands for all that the interface has and will have.
+Such a subnet "follows" its interface: ddhcp serves whichever prefixes the interface has. During the import, one prefix
+represents them all. That prefix is replaced when the TOML tables are written.
 """
 
 from __future__ import annotations
@@ -22,7 +23,7 @@ _DNS = "dns-servers"  # the one option that takes suffixes
 
 
 def stand_in(number: int) -> IPv6Network:
-    """Return a prefix for an interface whose own are unknown."""
+    """Return a placeholder prefix for an interface whose prefixes are unknown."""
     return IPv6Network((_STAND_INS[number << ADDRESS_BITS - FOLLOWED.prefixlen], FOLLOWED.prefixlen))
 
 
@@ -32,7 +33,10 @@ def suffix_of(address: IPv6Address) -> int:
 
 
 def reserved_addresses(given: Iterable[IPv6Address], subnets: Sequence[Subnet6]) -> list[IPv6Address]:
-    """Complete a host's addresses. A suffix applies in every /64, and one address stands for all followed prefixes."""
+    """Expand a host's reserved suffixes, such as ::5, to an address in every /64.
+
+    The prefixes that subnets take from their interfaces get only one address, which represents them all.
+    """
     followed = [prefix for each in subnets for prefix in each.follows]
     fixed = [each.network for each in subnets if not each.follows and each.network.prefixlen == FOLLOWED.prefixlen]
     found: list[IPv6Address] = []

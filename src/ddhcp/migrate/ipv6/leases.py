@@ -48,7 +48,7 @@ def stored_slot(lease: Lease6, slots: SlotPlan | None) -> Address | None:
 
 
 def record(lease: Lease6, slot: Address, state: str, expires_at: float) -> StoredLease:
-    """Return the record of a lease. Where its client is remains unknown until it renews."""
+    """Convert an imported lease to a stored lease. The client's location is unknown until the client renews."""
     identity = identity_of(lease)
     ipv6 = Binding6(mac=lease.mac).of(identity, int(lease.leased.network_address), lease.leased.prefixlen)
     return StoredLease(slot, identity, ia_chaddr(identity), state, expires_at, lease.hostname, ipv6=ipv6)
@@ -61,7 +61,7 @@ def _is_in_pool(lease: Lease6, slots: SlotPlan) -> bool:
 
 
 def note_new_server(model: ImportModel) -> None:
-    """Report that DHCPv6 clients meet another server."""
+    """Report that the server's DUID changes, so that DHCPv6 clients see ddhcp as a different server."""
     cause = (
         "the server's DUID changes unless you set dhcp.server-duid: DHCPv6 clients get no answer to Renew, and keep "
         "their leases by Rebind at T2"

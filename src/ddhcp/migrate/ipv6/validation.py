@@ -28,7 +28,7 @@ class Networks:
         self._firsts = [each[0] for each in self._networks]
 
     def overlapping(self, first: IPv6Address, last: IPv6Address) -> IPv6Network | None:
-        """Return a network that has one of these addresses."""
+        """Return a network that overlaps the range from ``first`` to ``last``, if any."""
         at = bisect_right(self._firsts, last) - 1
         return self._networks[at] if at >= 0 and self._networks[at][-1] >= first else None
 
@@ -131,7 +131,10 @@ def _delegated_inside(
 
 
 def _divide(subnets: list[Subnet6], model: ImportModel) -> None:
-    """Reduce a subnet that contains delegated prefixes to its parts with addresses, as ddhcp keeps the two apart."""
+    """If a subnet contains delegated prefixes, reduce it to the parts that have its addresses.
+
+    ddhcp does not allow delegated prefixes inside a subnet.
+    """
     index = Networks(each.network for each in subnets)
     hosts = model.dhcp6.hosts
     inside = _delegated_inside(subnets, hosts, index)
@@ -206,7 +209,8 @@ def select_hosts(model: ImportModel, subnets: list[Subnet6], *, is_partial: bool
     """
     selection = _Hosts(model, subnets, is_partial=is_partial)
     hosts = model.dhcp6.hosts
-    for host in (reversed(hosts) if model.last_host_wins else hosts) if subnets else ():
+    by_precedence = reversed(hosts) if model.last_host_wins else hosts
+    for host in by_precedence if subnets else ():
         selection.add(host)
     return dict(reversed(selection.found.items())) if model.last_host_wins else selection.found
 
@@ -217,7 +221,8 @@ class _Hosts:
         self._subnets = subnets
         self._is_partial = is_partial
         self._homes = {part: subnet for subnet in subnets for part in subnet.parts}
-        self._links, self._prefixes = Networks(self._homes), Networks()
+        self._links = Networks(self._homes)
+        self._prefixes = Networks()
         self._served = set(subnets)
         self._claimed = set[tuple[str, object, str]]()
         self._owners: dict[IPv6Address, Host6] = {}

@@ -71,12 +71,15 @@ def _read_ia(ia: Statement, location: Location, model: ImportModel, now: float, 
     """Read the bindings of an IA. Its key is the IAID, in the byte order of the server's machine, and the DUID."""
     try:
         key = octets(ia.words[1])
-        duid, iaid = key[_IAID_BYTES:], int.from_bytes(key[:_IAID_BYTES], "little" if is_little_endian else "big")
+        duid = key[_IAID_BYTES:]
+        iaid = int.from_bytes(key[:_IAID_BYTES], "little" if is_little_endian else "big")
         for each in ia.block or ():
             if each.keyword not in ("iaaddr", "iaprefix"):
                 continue
             given = {part.keyword: part.words for part in each.block or ()}
-            leased, state, ends_at = IPv6Network(each.words[1]), given["binding"][2], _parse_expiry(given["ends"])
+            leased = IPv6Network(each.words[1])
+            state = given["binding"][2]
+            ends_at = _parse_expiry(given["ends"])
             if state in _ENDED:
                 ends_at = min(ends_at or 0.0, now)
             if ia.keyword != "ia-ta":

@@ -79,7 +79,8 @@ class Reader:
         for statement in statements or ():
             try:
                 if statement.keyword == "if":
-                    remaining, start = ALWAYS, len(scope.rules)
+                    remaining = ALWAYS
+                    start = len(scope.rules)
                 if statement.keyword in ("if", "elsif", "else"):
                     remaining = self._branch(statement, remaining, start)
                 else:
@@ -229,7 +230,7 @@ class Reader:
         if statement.words[1].lower() == "if":
             scope.test = self._test(statement, 2)
             return
-        # stays so if the selector cannot be evaluated
+        # The class remains unsupported if its selector cannot be evaluated.
         test = scope.test
         scope.test = UNSUPPORTED
         scope.spawns = statement.keyword == "spawn"

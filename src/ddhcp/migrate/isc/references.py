@@ -19,7 +19,7 @@ _MAX_DEPTH = 8  # of values that refer to others
 
 @dataclass(frozen=True)
 class Computed:
-    """A concatenation of bytes and of the parameters with the given keys. One unset parameter leaves it unset."""
+    """A value that concatenates literal bytes and other parameters. If any parameter is unset, the value is unset."""
 
     parts: tuple[bytes | Key, ...]
 

@@ -106,7 +106,7 @@ class HostScope(Scope):
         return [replace(host, address=address) for address in self.addresses] or [host]
 
     def name_rules(self, key: str) -> list[Rule]:
-        """Return rules that set another parameter to the name which the declaration gives its host."""
+        """Return rules that set the parameter ``key`` to this declaration's host name."""
         if self._is_named_by_declaration():
             return [Rule(key, self.name.encode())]
         return [replace(x, key=key) for x in self.rules if x.key == HOST_NAME and isinstance(x.value, bytes)]

@@ -59,7 +59,7 @@ class ClientClasses:
         self._names.setdefault(test if test != NEVER else _implicit_member(name), name)
 
     def tags_of(self, reservation: Node) -> set[str]:
-        """Return the classes that a reservation lists, and report it if their order matters."""
+        """Return the classes that a reservation lists. Add a note if ddhcp's order of classes may change a value."""
         names = reservation.items("client-classes", str)
         listed = [name for name in names if name in self._classes]
         keys = [rule.key for name in listed for rule in self._classes[name].rules]

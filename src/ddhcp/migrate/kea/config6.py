@@ -47,7 +47,8 @@ class Kea6(KeaServer):
     def read(self, root: Node) -> None:
         """Read the section "Dhcp6"."""
         dhcp6 = self._model.dhcp6
-        dhcp6.derive, dhcp6.lease_file = self._derive, self._lease_file(root, 6)
+        dhcp6.derive = self._derive
+        dhcp6.lease_file = self._lease_file(root, 6)
         for each in root.children("interfaces-config"):
             dhcp6.interfaces += [name.partition("/")[0] for name in each.items("interfaces", str)]
         self._identifiers = root.items("host-reservation-identifiers", str) or self._identifiers
@@ -184,7 +185,7 @@ def _configured_duid(node: Node) -> bytes:
 
 
 def _elsewhere(host: Host6, subnets: list[Subnet6]) -> list[Host6]:
-    """Return a global reservation for the links on which it has no address. Name, options and classes remain."""
+    """Copy a global reservation to the links where it reserves no address, with only its name, options and classes."""
     links = {each.link for each in subnets if any(address in each.network for address in host.addresses)}
     away = [each for each in subnets if each.link not in links]
     return [replace(host, addresses=[], prefixes=[], subnets6=away)] if links and away else []

@@ -102,12 +102,7 @@ class Options:
         if is_top and (code == SUBNET_MASK or names_only_enterprise):
             return forced  # Kea always sends the subnet's own mask; the enterprise is also in the name of its space
         definition = self.definitions.get((space, code))
-        has_no_format = definition is None and (not is_top or kind_of(code) in RAW)
-        if not text or not is_csv or has_no_format:
-            data = octets(text) if text else b""
-        else:
-            values = split_values(text)
-            data = _record(definition, values) if definition else _standard(code, values)
+        data = _encode_data(text, code, definition, is_csv=is_csv, is_top=is_top)
         rule = option_rule(code, data, "" if is_top else space)
         if definition and definition.encapsulates:
             if not isinstance(rule.value, bytes | None):
@@ -116,6 +111,17 @@ class Options:
         elif is_top and not data:
             raise ValueError("ddhcp does not send empty options")
         return [*forced, rule]
+
+
+def _encode_data(text: str, code: int, definition: _Definition | None, *, is_csv: bool, is_top: bool) -> bytes:
+    """Encode the "data" of an option. ``is_top``: it is not a sub-option. Raises ValueError."""
+    has_no_format = definition is None and (not is_top or kind_of(code) in RAW)
+    if not text:
+        return b""
+    if not is_csv or has_no_format:
+        return octets(text)
+    values = split_values(text)
+    return _record(definition, values) if definition else _standard(code, values)
 
 
 def orphaned_spaces(rules: list[Rule]) -> list[str]:

@@ -67,7 +67,12 @@ class Options6:
         is_container = (code == options.VENDOR_OPTIONS and is_csv) or (code in self.containers.values() and not text)
         if is_container and not inner:
             return forced
-        data = b"" if not text else _record(form, text) if is_csv else octets(text)
+        if not text:
+            data = b""
+        elif is_csv:
+            data = _record(form, text)
+        else:
+            data = octets(text)
         rule = options.option_rule(code, data, inner)
         if not data and not inner:
             raise ValueError("ddhcp does not send empty options")

@@ -126,7 +126,8 @@ def _object(node: Node, tokens: Iterator[_Token], depth: int) -> Node:
             raise _unexpected(token)
         if key in node.locations:
             node.repeated.append((key, node.locations[key]))
-        node.locations[key], node.values[key] = token[1], _value(next(tokens), tokens, depth)
+        node.locations[key] = token[1]
+        node.values[key] = _value(next(tokens), tokens, depth)
     return node
 
 
