@@ -48,14 +48,17 @@ def _fernet_key(key: Key) -> bytes:
 
 
 class AlertUrlExchange:
-    """Both sides of the exchange. The daemon sets ``urls``, which returns this server's."""
+    """Fetches the alert URLs of peers, and answers their requests.
+
+    The daemon sets ``urls``, a function that returns this server's URLs.
+    """
 
     def __init__(self, config: ConfigManager, send: m.Send, round_trips: RoundTrips) -> None:
         self._config = config
         self._send = send
         self.urls: Callable[[], list[str]] = list
         self.requests: Requests[m.AlertUrlsReply] = Requests(round_trips, TIMEOUTS_S, measures=False)
-        # Each encryption gives other bytes, so all pages and repeated requests are served from one.
+        # Each encryption gives different bytes, so all pages and repeated requests use one cached ciphertext.
         self._source: tuple[list[str], Key] | None = None
         self._encrypted: bytes | None = b""  # None while it is being made
 

@@ -141,7 +141,10 @@ class ConfigSync:
     def _likely_to_differ(
         self, peers: Sequence[NodeIdentity], returned: list[NodeIdentity], *, is_urgent: bool
     ) -> list[NodeIdentity]:
-        """Return the peers to compare with now; in a large swarm, one at most. A start or a change is urgent."""
+        """Return the peers to compare the configuration with now; in a large swarm, one at most.
+
+        ``is_urgent``: this node has just started, or its configuration has just changed.
+        """
         behind = self._outdated_peers(peers)
         if len(peers) <= SMALL_SWARM:
             return [peer for peer in behind if is_urgent or peer in returned or peer in self._reported]
@@ -158,14 +161,20 @@ class ConfigSync:
         self._started_at = min(self._started_at, now)
         has_compared = bool(self.legacy.peers) or any(state is not None for state in self._reported.values())
         is_starting = not has_compared and now < self._started_at + STARTUP_S
-        is_small = len(peers) <= SMALL_SWARM
-        interval_s = STARTUP_INTERVAL_S if is_starting else SMALL_INTERVAL_S if is_small else LARGE_INTERVAL_S
+        usual_interval_s = SMALL_INTERVAL_S if len(peers) <= SMALL_SWARM else LARGE_INTERVAL_S
+        interval_s = STARTUP_INTERVAL_S if is_starting else usual_interval_s
         self._check_at = now + interval_s * self._rng.uniform(0.5, 1.5)
         if self._manager.save_error and not self._manager.is_busy:
             self._manager.refresh()
-        if not self._manager.is_enabled or not peers:
-            return
-        targets = self._likely_to_differ(peers, returned, is_urgent=is_starting or now < self._changed_at + RECENT_S)
+        if self._manager.is_enabled and peers:
+            self._compare_some(peers, returned, now, is_starting=is_starting)
+
+    def _compare_some(
+        self, peers: Sequence[NodeIdentity], returned: list[NodeIdentity], now: float, *, is_starting: bool
+    ) -> None:
+        """Compare with the peers that are likely to differ. If there are none, pick a random peer now and then."""
+        is_urgent = is_starting or now < self._changed_at + RECENT_S
+        targets = self._likely_to_differ(peers, returned, is_urgent=is_urgent)
         if is_starting and len(targets) > STARTUP_PEERS:
             targets = self._rng.sample(targets, STARTUP_PEERS)
         if targets or now >= self._compare_at:

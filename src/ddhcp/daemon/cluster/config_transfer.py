@@ -99,7 +99,8 @@ class SnapshotClient:
         download = self._download = _Download(source, self._manager.shared.digests)
 
         def request(number: int, cursor: int) -> None:
-            download.number, download.window_end = number, len(download.data) + WINDOW_BYTES
+            download.number = number
+            download.window_end = len(download.data) + WINDOW_BYTES
             self._send(source, ConfigRequest(download.digests, len(download.data)))
 
         def finish(outcome: Outcome | Exception) -> None:

@@ -185,7 +185,7 @@ class ClusterDispatcher:
         return poll.map(choose)
 
     def find_releasable(self, address: Address, now: float) -> Deferred[tuple[NodeIdentity, m.Client] | None]:
-        """Like :meth:`find_lease`. Without an active lease, find an ended one for which this node keeps the address."""
+        """Like :meth:`find_lease`, but also find an ended lease whose address this node still keeps for the client."""
 
         def find_kept() -> tuple[NodeIdentity, m.Client] | None:
             client = self._responder.kept(address, now)
@@ -277,5 +277,10 @@ class ClusterDispatcher:
         for peer in self._node.inspect.peers(now):
             if peer.state == "stopped" or peer.heard_ago_s > GONE_AFTER_S:
                 continue
-            reason = "" if peer.reads_memos else "classic" if peer.is_ours is False else "older"
+            if peer.reads_memos:
+                reason = ""
+            elif peer.is_ours is False:
+                reason = "classic"
+            else:
+                reason = "older"
             yield Target(peer.address, reason, was_unreachable=peer.state == "silent")

@@ -1,4 +1,7 @@
-"""Exchange reports with the failover partners on which clients' messages reach each, and run the trials of ``check``.
+"""Exchange reports with the failover partners, and run the trials of ``ddhcpctl check``.
+
+A report says over which links and relay agents the clients' messages reach a server. In a trial, a server sends
+requests on its links as a client would.
 
 Only partners are asked regularly, by unicast, so a mesh has no such traffic. Older versions do not reply.
 """
@@ -74,9 +77,10 @@ class _Sending:
     at: float
 
     def must_stay(self, request: m.ReportRequest, now: float) -> bool:
-        """Return whether a request for the first page is repeated or delayed, and the peer needs further pages.
+        """Return whether to answer a request for the first page from this report, instead of making a new report.
 
-        The pages of a new report would not fit those that the peer already has.
+        The request may be a repeated or delayed copy while the peer is fetching further pages. The pages of a new
+        report would not fit the pages that the peer already has.
         """
         behind = (self.number - request.number) & 0xFFFFFFFF
         return behind < _LATE_NUMBERS and now < self.at + REPLAY_S and len(self.data) > m.CHUNK_BYTES
@@ -91,12 +95,14 @@ def _waits_end_at(dated: Dated) -> dict[str, float]:
 
 
 class Evidence:
-    """Both sides of the exchange. ``reports``: those of the last round by node, this node's under ``NO_PEER``.
+    """Fetches the reports and trial results of peers, and answers their requests.
 
-    ``checked``: those of the last check, in which other servers than partners take part too. ``latest``: each
-    peer's last report, which still tells what this node has missed when that peer is gone.
-    The daemon sets ``addresses``, which returns this machine's IP addresses, and ``examine``, which sends a trial's
-    packets. ``problems`` returns this node's health problems.
+    ``reports``: the reports of the last round by node, with this node's under ``NO_PEER``. ``checked``: the reports of
+    the last ``ddhcpctl check``, which also asks servers that are not partners. ``latest``: each peer's last report.
+    After a peer has gone, its report still shows which messages this node has missed.
+
+    The daemon sets three functions: ``addresses`` returns this machine's IP addresses, ``examine`` sends a trial's
+    packets, and ``problems`` returns this node's health findings.
     """
 
     def __init__(self, node: Node, send: m.Send, round_trips: RoundTrips) -> None:
@@ -131,7 +137,10 @@ class Evidence:
         return min(self._next_round_at(), self._report_requests.deadline(), self._trial_requests.deadline())
 
     def _next_round_at(self) -> float:
-        """Wait for the end of a slow round, because a new request makes a peer discard its previous report."""
+        """Return when to ask for reports again.
+
+        A slow round must end first, because a new request makes a peer discard its previous report.
+        """
         is_idle = self._report_requests.is_idle and self._trial_requests.is_idle
         if self._node.subnets.reach.has_partners and is_idle:
             return self._due_at
@@ -152,7 +161,7 @@ class Evidence:
     # --- asking -----------------------------------------------------------------------------------
 
     def collect(self, peers: Sequence[NodeIdentity], now: float) -> Deferred[dict[NodeIdentity, Dated]]:
-        """Replace ``reports`` by new ones of this node and ``peers``. Only those of one round can be compared."""
+        """Fetch new ``reports`` from this node and ``peers``. Only reports of the same round can be compared."""
         own = _dated(self._report(now), now)
         self._collected_at = now
         self._due_at = now + max(ASK_EVERY_S, len(own.subnets) / SUBNETS_PER_S)
@@ -175,7 +184,7 @@ class Evidence:
         return self._fetch(Report, self._report_requests, peers, now).map(keep)
 
     def absentees(self) -> dict[NodeIdentity, Absentee]:
-        """Return the servers that the peers miss, by identity. A node that joined later has never heard them."""
+        """Return the servers that peers report as missing, by identity. This node may have joined after they left."""
         told = [
             x for peer, each in self.reports.items() if peer != NO_PEER for x in each.report.absentees[:MAX_SERVERS]
         ]
@@ -188,7 +197,7 @@ class Evidence:
         return found[0] if report and found and found[1].strip("[]") in report.identifiers else ""
 
     def current(self, now: float) -> dict[NodeIdentity, Dated]:
-        """Return the reports to judge by."""
+        """Return the reports of the last round. A node without partners gets only a fresh report of its own."""
         return self.reports if self._node.subnets.reach.has_partners else {NO_PEER: _dated(self._report(now), now)}
 
     def trials(self, peers: Sequence[NodeIdentity], now: float) -> Deferred[dict[NodeIdentity, Trial]]:
@@ -253,7 +262,7 @@ class Evidence:
             self._trials[source][2].then(reply)
 
     def _device_news_for(self, peer: NodeIdentity, now: float) -> DeviceNews:
-        """Name devices only to a partner, which hears the same clients anyway."""
+        """Return the device news for a peer. Only a partner gets any, since it hears the same clients anyway."""
         is_partner = any(x.address == peer and x.is_partner for x in self._node.inspect.known_peers(now))
         return self.device_news(peer) if is_partner else NO_DEVICE_NEWS
 

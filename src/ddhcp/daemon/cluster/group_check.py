@@ -1,7 +1,8 @@
-"""Find out whether a filter keeps one of the two multicast groups from this node.
+"""Find out whether the network filters out one of the two multicast groups on which peers send.
 
 A group can be quiet for hours in a healthy swarm, so silence proves nothing. The node asks a peer on the link to send
-an empty datagram to that group, and to confirm by unicast that it has. That satisfies every node that hears it.
+an empty datagram to the quiet group, and to confirm by unicast. Every node that hears the datagram knows that the group
+works.
 """
 
 from __future__ import annotations

@@ -60,13 +60,17 @@ class HistoryExchange:
         self.requests.handle_reply(source, page.number, page, now)
 
     def handle_request(self, source: Address, request: m.PeriodsRequest | m.HistoryRequest) -> None:
-        """Send a peer a page of this node's history; nothing if the store is unreadable, so that the gap shows."""
+        """Send a peer a page of this node's history.
+
+        If the store is unreadable, nothing is sent, so that the peer knows that its result is incomplete.
+        """
         if isinstance(request, m.HistoryRequest):
             at = min(request.at, LATEST)
             query = HistoryQuery(request.subject, at, at or LATEST)
             skip = 0
         else:
-            query, skip = request.query, request.skip
+            query = request.query
+            skip = request.skip
 
         def reply(rows: list[HistoryRow] | Exception) -> None:
             if isinstance(rows, Exception):

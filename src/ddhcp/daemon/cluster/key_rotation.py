@@ -1,4 +1,4 @@
-"""Replace the swarm key on all servers, so that each accepts what the others sign throughout.
+"""Replace the swarm key on all servers, without a moment in which one server rejects another's messages.
 
 The operator brings the new key to each server; it never crosses the server link. A server then signs with its former
 key, and accepts both. ``ddhcp rotate-key --finish`` takes the remaining steps, each only after all servers have
@@ -23,7 +23,7 @@ from .requests import Requests, RoundTrips
 
 
 class KeyRotation:
-    """Adds the former key to those of the key file, and takes the steps that remove it."""
+    """Keeps the former key in use beside the keys of the key file, until the steps of the rotation remove it."""
 
     def __init__(self, node: Node, feed: Callable[[e.Event], None], send: Send, round_trips: RoundTrips) -> None:
         self._node = node

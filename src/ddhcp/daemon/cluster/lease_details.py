@@ -1,4 +1,4 @@
-"""Rebuild a lease from an entry of a peer's client list, and encode the fields for which that entry has no place.
+"""Carry the fields of a lease ("details") that do not fit in a ``Client``, the entry in a reply to a lease query.
 
 Each detail is a tag (1 byte), a length (2) and a value. A field is sent only if the receiver would otherwise assume
 another value. Receivers skip unknown tags, so a later version can add fields.
@@ -24,7 +24,7 @@ _MAX_VALUE_SIZE: Final = 256
 
 
 def with_details(client: Client, lease: StoredLease) -> Client:
-    """Return the entry of a client list, completed from its lease."""
+    """Return ``client`` with the encoded details of its lease."""
     assumed = lease_of(client, 0.0)
     details = b""
     for tag, name in FIELDS.items():

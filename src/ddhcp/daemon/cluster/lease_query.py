@@ -130,7 +130,7 @@ class LeaseQuery:
         self._end_if_done(now)
 
     def forget(self, address: int) -> None:
-        """Drop the report of a lease that is known to have ended, which the next round would take seconds to do."""
+        """Remove an ended lease from the result at once. The next round of queries would take seconds."""
         self._clients.pop(address, None)
         if (found := self.result) is not None:
             self.result = replace(found, clients=tuple(x for x in found.clients if x.client.address != address))
@@ -167,7 +167,10 @@ class LeaseQuery:
         return END if self._is_cut or (reply.following >= FIRST_SLOT) != self._ipv6 else reply.following
 
     def _is_wanted(self, client: Client) -> bool:
-        """Version 0.3 may store slots, and reports them as if they were IPv4 leases."""
+        """Return whether a lease is of the queried address family.
+
+        Version 0.3 may store DHCPv6 leases, and reports their slots as if they were IPv4 addresses.
+        """
         return bool(client.binding.address) if self._ipv6 else client.address < FIRST_SLOT
 
     def _finish(self, address: Address, outcome: Outcome | Exception) -> None:

@@ -54,7 +54,7 @@ class LeaseResponder:
         return next((self._client(x, now) for x in leases if x.address == address and x.state == "leased"), None)
 
     def kept(self, address: Address, now: float) -> Client | None:
-        """Return the ended lease for whose client this node keeps an address, if the operator may release it."""
+        """Return an ended lease whose address this node still keeps for the client, if the operator may release it."""
         inspect = self._node.inspect
         lease = inspect.record(address) if inspect.forecast.is_releasable(address, now) else None
         return self._client(lease, now) if lease is not None and lease.state == "kept" else None

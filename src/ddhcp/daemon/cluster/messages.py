@@ -76,7 +76,7 @@ class MessageError(ValueError):
 
 @dataclass(slots=True, frozen=True)
 class ClientsRequest:
-    """Asks a peer for a page of its leases, starting at address ``first``: of IPv6 if that is a slot."""
+    """Asks a peer for a page of its leases, starting at ``first``: an IPv4 address, or a slot for DHCPv6 leases."""
 
     number: int
     first: int
@@ -312,7 +312,7 @@ def client_size(client: Client) -> int:
 
 
 def _slot_of_holder(address: Address, holder: bytes) -> Address:
-    """Complete a slot, of which a row has only the low half, from the IPv6 address that the row names."""
+    """Return the full slot of a history row. The row has only the slot's low half, but names the IPv6 address."""
     binding = read_holder(holder)
     return slot_of(binding.address, binding.length) if address >= FIRST_SLOT and binding.address else address
 
@@ -445,7 +445,11 @@ def _read_subject(kind: type, data: bytes) -> Subject | None:
         return Prefix(int.from_bytes(address, "big"), length)
     if kind is int:
         return int(_NUMBER.unpack(data)[0])
-    return data.decode() if kind is str else data if kind is bytes else None
+    if kind is str:
+        return data.decode()
+    if kind is bytes:
+        return data
+    return None
 
 
 def _write_period(row: HistoryRow) -> bytes:

@@ -33,7 +33,7 @@ class Answer(NamedTuple):
 
 
 class PoolWait(NamedTuple):
-    """A pool in which the sender serves no new client for so long; ``NEVER`` if no running wait helps."""
+    """A pool in which the sender serves no new client for ``wait_ms``; ``NEVER`` if waiting will not help."""
 
     pool: str
     wait_ms: int
@@ -42,9 +42,11 @@ class PoolWait(NamedTuple):
 class SubnetReport(NamedTuple):
     """A subnet that the sender has served for ``served_age``.
 
-    ``informed_age``: of its last reply to a trial request on the link. ``trial_age``: of its own last trial request
-    there, which got the ``answers``. ``unready_age``: since when it could not serve there alone; ``NEVER`` if it can.
-    ``hears_router``: in that trial, a router answered on the link. ``withheld_ms``: until its last wait there ends.
+    ``informed_age``: since the sender last answered a trial request on the link. ``trial_age``: since its own last
+    trial request there, which got the ``answers``. ``hears_router``: a router answered on the link in that trial.
+
+    ``unready_age``: how long the sender has been unable to serve the subnet alone; ``NEVER`` if it is able to.
+    ``withheld_ms``: the time until its last wait in the subnet ends.
     """
 
     network: str
@@ -105,7 +107,7 @@ NO_DEVICE_NEWS: Final = DeviceNews([], [])
 
 
 class Report(NamedTuple):
-    """A server's evidence. ``identifiers``: its machine's IP addresses, and its DUID."""
+    """A server's report to its peers. ``identifiers``: its machine's IP addresses, and its DUID."""
 
     identifiers: list[str]
     subnets: list[SubnetReport]
@@ -159,7 +161,7 @@ class Complaint(NamedTuple):
 
 
 class Trial(NamedTuple):
-    """A server's part of ``ddhcpctl check``, beside the trial requests, whose results are in its next report."""
+    """A server's results for ``ddhcpctl check``. The replies to its DHCP trial requests follow in its next report."""
 
     offered: list[Offered]
     resolvers: list[Resolver]

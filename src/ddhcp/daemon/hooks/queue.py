@@ -101,4 +101,8 @@ def _dedup_keys(call: Call) -> list[tuple[bool, str]]:
 
 
 def _priority(call: Call) -> int:
-    return 0 if call.event in LOW_PRIORITY else 1 if call.event in RECURRING else 2
+    if call.event in LOW_PRIORITY:
+        return 0
+    if call.event in RECURRING:
+        return 1
+    return 2

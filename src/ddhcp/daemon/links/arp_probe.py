@@ -94,7 +94,10 @@ class ArpProber:
 
 
 def own_address_near(interface: Interface, address: int) -> int:
-    """Return the interface's first address in the network of ``address``, or 0: hosts may not answer any other."""
+    """Return the interface's first address in the network of ``address``, or 0.
+
+    Some hosts answer ARP requests only from their own network.
+    """
     if interface.ipv4 is not None:
         for own, prefix_len in (interface.ipv4, *interface.more_ipv4):
             if not (own ^ address) >> (32 - prefix_len):
@@ -110,8 +113,8 @@ def probe_frame(mac: bytes, address: int, sender: int = 0, to: bytes = _BROADCAS
 def parse_sender(frame: bytes, own_mac: bytes) -> tuple[Address, bytes] | None:
     """Return the IPv4 and hardware address of an ARP reply's sender; None for own or malformed frames and requests.
 
-    A host that has the address replies. A request soon after a probe is more likely from the client that has just got
-    it, and a Wi-Fi repeater would forward that under its own hardware address.
+    Requests do not count as conflicts, since a host that has the address replies. A request soon after a probe more
+    likely comes from the client that has just got the address, perhaps under the MAC address of a Wi-Fi repeater.
     """
     if len(frame) < _FRAME_SIZE:
         return None

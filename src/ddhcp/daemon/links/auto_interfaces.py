@@ -1,6 +1,7 @@
-"""Find the interfaces that have an address in a subnet, and hold back where a foreign DHCP server answers.
+"""Find further client interfaces for ``auto-interfaces``: those with an address in a configured subnet.
 
-Nobody has named such an interface, so it may be a network that another server still serves.
+The operator has not listed such an interface, so another DHCP server may still serve its network. DHCPv4 is not served
+there while such a foreign server answers.
 """
 
 from __future__ import annotations
@@ -35,18 +36,18 @@ class PeerAddresses(Protocol):
     """The addresses from which the other nodes answer clients."""
 
     def ask_for_addresses(self, now: float) -> None:
-        """Ask the running peers."""
+        """Ask the running peers for their addresses."""
 
     def peer_addresses(self) -> Collection[object]:
-        """Return what they have replied."""
+        """Return the addresses that the peers have reported."""
 
 
 @dataclass(slots=True)
 class _Candidate:
-    """What is known about DHCPv4 on an interface.
+    """The state of the search for foreign DHCPv4 servers on one interface.
 
-    Silence may only mean that the switch does not forward yet, so the search goes on during a probation. After that,
-    or after the first lease, an interface that ``is_clear`` stays so: a rogue server stops nothing.
+    Silence may only mean that the switch does not forward yet, so the search continues during a probation period. After
+    the probation or the first lease, ``is_clear`` stays true, so that a rogue server cannot stop the service.
     """
 
     is_clear: bool = False
@@ -124,7 +125,8 @@ class AutoInterfaces:
         return True
 
     def _on_answers(self, answers: dict[str, list[IPv4Address]] | Exception) -> None:
-        self._is_asking, now = False, boot_time()
+        self._is_asking = False
+        now = boot_time()
         if isinstance(answers, Exception):
             raise answers
         if any(answers.values()):
@@ -170,7 +172,10 @@ def _named(server: IPv4Address) -> str:
 
 
 def _subnet6_at(policy: Policy, address: int) -> int | None:
-    """Leave out a followed prefix, which is a subnet only because its interface is served."""
+    """Return the position of the IPv6 subnet that contains an address, or None.
+
+    A subnet ``::/64`` does not count: it has a prefix only because its interface is already served.
+    """
     found = None if policy.slots is None else policy.slots.subnet_at(address)
     return None if found is None or policy.subnets6[found].is_followed else found
 
@@ -178,9 +183,9 @@ def _subnet6_at(policy: Policy, address: int) -> int | None:
 def _attached(
     networks: Sequence[Network], subnet6_at: Callable[[int], int | None], listed: Sequence[str], known: Collection[str]
 ) -> Iterator[tuple[Interface, Subnets]]:
-    """Yield each further Ethernet interface with the subnets that no earlier one has.
+    """Yield each unlisted Ethernet interface with its subnets, except for subnets that an earlier interface has.
 
-    One interface serves a subnet, or clients would get two replies. The device of a virtual address comes last.
+    Only one interface serves a subnet, or clients would get two replies. The device of a virtual address comes last.
     """
     subnet_at = finder(networks)
     by_name: dict[str, Subnets] = {}

@@ -87,8 +87,9 @@ class ClientSockets:
     def follow_addresses(self) -> None:
         """Bind a socket to each of the interface's addresses. The old ``descriptors`` must no longer be watched.
 
-        Of two sockets on the wildcard address, the one bound last would get the unicasts of relay agents and renewing
-        clients, such as that of a dnsmasq that has restarted. A socket on the exact address takes precedence.
+        If two sockets are bound to the wildcard address, the later socket gets the unicasts of relay agents and
+        renewing clients. That could be a dnsmasq that has restarted. A socket on the exact address takes precedence
+        over both.
         """
         own = [address for address, _ in filter(None, (self.interface.ipv4, *self.interface.more_ipv4))]
         wanted = [] if self.interface.is_borrowed else own[:MAX_UNICAST_SOCKETS]

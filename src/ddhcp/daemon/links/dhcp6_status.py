@@ -10,8 +10,9 @@ from dataclasses import dataclass, field
 class Dhcp6Status:
     """The state of DHCPv6 on the client interfaces; all empty without IPv6 subnets.
 
-    ``up``: where port 547 is open. ``down``: by interface, why it is not, though it should be. ``unadvertised``: by
-    interface, why its hosts will not ask. ``routes``: the number of routes to delegated prefixes.
+    ``up``: the interfaces on which port 547 is open. ``down``: by interface, why the port could not be opened.
+    ``unadvertised``: by interface, why hosts there will not use DHCPv6. ``routes``: the number of routes to delegated
+    prefixes.
     """
 
     up: tuple[str, ...] = ()

@@ -1,4 +1,7 @@
-"""What ``ddhcpctl check`` tries, and what it finds. ``trial.py`` has the packets, and is loaded at the first check."""
+"""The input and the results of the network tests of ``ddhcpctl check``.
+
+``trial.py`` sends the packets, and is not loaded until the first check.
+"""
 
 from __future__ import annotations
 
@@ -19,9 +22,10 @@ class Link(NamedTuple):
 
 
 class Examination(NamedTuple):
-    """The links on which to ask, the addresses of the DNS servers, and the routers.
+    """The links, DNS servers and routers to test.
 
-    ``seeks_conflicts``: no other host should have this machine's addresses, as the nodes of a mesh do.
+    ``seeks_conflicts``: also look for other hosts that have this machine's addresses. This is off in a mesh, whose
+    nodes may share an address.
     """
 
     links: list[Link]
@@ -32,10 +36,11 @@ class Examination(NamedTuple):
 
 @dataclass(slots=True)
 class Results:
-    """Who has answered on each link that could be tried, and why clients cannot use each DNS server, or "".
+    """The results of the network tests.
 
-    ``routers``: whether each that could be asked has answered. ``conflicts``: the MAC of another host that has
-    one of this machine's addresses.
+    ``answers``: the DHCP servers that answered on each tested link. ``resolvers``: why clients cannot use each DNS
+    server, or "". ``routers``: whether each tested router answered. ``conflicts``: the MAC address of any other host
+    that has one of this machine's addresses.
     """
 
     answers: dict[Link, list[Sender]]

@@ -12,9 +12,10 @@ from .interfaces import Interface
 
 
 def as_served(settings: Settings, interface: Interface | None) -> Interface | None:
-    """Give the only client interface the server identifier as its address, if it has none. ddhcpd serves that way.
+    """Return the interface with the IPv4 address from which it is served.
 
-    Among several interfaces, the address is what tells their subnets apart.
+    If the only client interface has no IPv4 address, it borrows the server identifier, as in ddhcpd. With several
+    interfaces, each needs a real address, which tells their subnets apart.
     """
     if interface is None or interface.ipv4 is not None or schema.ipv4_interfaces(settings) != (interface.name,):
         return interface
@@ -25,12 +26,15 @@ def as_served(settings: Settings, interface: Interface | None) -> Interface | No
 
 
 def is_ipv6_only(settings: Settings, name: str, has_ipv4: bool) -> bool:
-    """Return whether DHCPv4 is neither served nor missed on an interface."""
+    """Return whether an interface is meant for DHCPv6 alone, so that the lack of DHCPv4 there is no fault."""
     return name in settings[schema.IPV6_ONLY_INTERFACES] or not (has_ipv4 or _needs_ipv4(settings, name))
 
 
 def _needs_ipv4(settings: Settings, name: str) -> bool:
-    """An interface that only IPv6 subnets name needs no IPv4 address, unless no other could serve the IPv4 pool."""
+    """Return whether an interface is expected to have an IPv4 address.
+
+    If only IPv6 subnets name the interface, it needs none, unless no other interface could serve the IPv4 pool.
+    """
     subnets = [each for each in settings.all_of(dhcp.SUBNET) if each.get(dhcp.SUBNET_INTERFACE) == name]
     is_for_ipv6 = {type(each.get(dhcp.SUBNET_NETWORK)) for each in subnets} == {IPv6Network}
     return schema.expects_ipv4(settings) and (not is_for_ipv6 or schema.ipv4_interfaces(settings) == (name,))

@@ -77,9 +77,10 @@ def detect_network_defaults(interface: Interface) -> Surroundings:
 
 
 def _serves(server: int, interface: Interface, *, is_router: bool) -> bool:
-    """Return whether clients on ``interface`` can use a resolver of this host. ``is_router``: this host is theirs.
+    """Return whether clients on ``interface`` can use ``server``, one of this host's DNS resolvers.
 
-    A private address behind a tunnel, a container bridge or a management port is taken to be out of their reach.
+    ``is_router``: this host is the clients' router. A private address behind a tunnel, a container bridge or a
+    management port is taken to be out of their reach.
     """
     address = ipaddress.IPv4Address(server)
     route = route_to(server)
@@ -112,7 +113,10 @@ def name_server_addresses6(own: Iterable[int], table: Path = SOCKET_TABLES[1]) -
 
 
 def _has_resolver(address: ipaddress.IPv4Address | ipaddress.IPv6Address, listeners: dict[str, int]) -> bool:
-    """Judge the socket that gets the queries for ``address``. A slow server keeps the benefit of the doubt."""
+    """Return whether a local DNS server listens on ``address`` and offers recursion.
+
+    If the server does not answer in time, its previous result stands. Without one, it is assumed to recurse.
+    """
     candidates = (_in_host_order(int(address), len(address.packed)), "0" * 8, "0" * 32)
     inode = next((listeners[each] for each in candidates if each in listeners), None)
     if inode is None:

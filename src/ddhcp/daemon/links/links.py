@@ -393,7 +393,12 @@ class Links:
         is_ipv6_only = is_ipv6_only or not self._found.get(name, True)
         fault = _IPV6_ONLY if is_ipv6_only else interface_fault(interface)
         if interface is not None and not fault:
-            fault = _NO_POLICY if self._lacks_policy(interface) else "" if interface.ipv4 else _NO_IPV4
+            if self._lacks_policy(interface):
+                fault = _NO_POLICY
+            elif interface.ipv4:
+                fault = ""
+            else:
+                fault = _NO_IPV4
         if interface is None or fault:
             if sockets is not None:
                 self._close_client(sockets)

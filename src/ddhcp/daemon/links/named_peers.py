@@ -105,7 +105,7 @@ class NamedPeers:
         return tuple(f"{name} ({host.error})" for name, host in self._hosts.items() if host.error)
 
     def awaited_until(self) -> float:
-        """Return until when a first answer is worth waiting for."""
+        """Return the time until which the node waits for the first lookups of the peers' names."""
         return max((host.awaited_until for host in self._hosts.values()), default=-math.inf)
 
     def deadline(self) -> float:

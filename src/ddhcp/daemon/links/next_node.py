@@ -1,7 +1,7 @@
-"""Receive the unicasts to a server identifier that is not on the client bridge, but on a veth device plugged into it.
+"""Receive unicasts to the server identifier when that address is on a veth device plugged into the client bridge.
 
-Gluon has its next-node address there. Without this, renewals would go unanswered until clients rebind, and releases
-would be lost.
+Gluon puts its next-node address on such a device. Without a socket there, renewals would go unanswered until clients
+rebind, and releases would be lost.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from .stacking import plugged_into
 
 
 class NextNode:
-    """Listens on that device, and passes its unicasts to ``feed`` as if they had arrived on the bridge."""
+    """Listens on the veth device, and passes its unicasts to ``feed`` as if they had arrived on the bridge."""
 
     def __init__(
         self,

@@ -94,9 +94,10 @@ def ask_servers(questions: Questions, interface: Interface, probe: Probe, on_err
 
 
 def _ask_this_machine(questions: Questions, interface: Interface, senders: list[Sender]) -> None:
-    """Ask the programs that share port 67, such as dnsmasq. A UDP socket gets nothing that a packet socket sends.
+    """Ask the local programs that share port 67, such as dnsmasq.
 
-    A multicast reaches all of them, and with a TTL of 0 it stays on the machine.
+    Their UDP sockets do not receive what a packet socket sends. A multicast reaches all of them, and with a TTL of 0 it
+    stays on the machine.
     """
     sock = socket.socket(socket.AF_INET, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
     xid = int.from_bytes(os.urandom(4))

@@ -1,7 +1,8 @@
-"""The ways to other servers: the server interface, the routed port, and the registry.
+"""Manage the transports to other servers: the server interface, the routed port, and the etcd registry.
 
-The core sees them as one server link. It is up while the server interface is usable, or while the routed port is open
-and this node has routed peers. A key alone does not count: a node whose interface is down would claim blocks unheard.
+The core sees them as one server link. That link is up while the server interface is usable, or while the routed port is
+open and this node has routed peers. Having a swarm key is not enough: a node whose interface is down would then claim
+blocks without any peer hearing the claims.
 """
 
 from __future__ import annotations
@@ -315,7 +316,7 @@ class PeerLinks:
         return interface, "" if interface.link_local else diagnose_link_local(interface.name, interface.mtu)
 
     def _use(self, interface: Interface, now: float) -> str:
-        """Have sockets on a usable interface. Returns why that failed, or ""."""
+        """Ensure that the peer sockets are open on a usable interface. Returns why that failed, or ""."""
         assert interface.link_local is not None
         state = e.ServerLinkUp(interface.mac, interface.link_local)
         if self._link is not None:

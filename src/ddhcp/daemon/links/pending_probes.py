@@ -26,7 +26,7 @@ class PendingProbes:
         self._until = max(self._until, now + timeout_s)
 
     def accept(self, address: int, now: float, token: bytes = b"") -> bool:
-        """Return whether a reply is the first in time to the latest probe of ``address``."""
+        """Return whether a reply counts: it answers the latest probe of ``address``, in time and for the first time."""
         probe = self._recent.get(address) or self._older.get(address)
         if probe is None or probe[0] < now or probe[1] != token:
             return False

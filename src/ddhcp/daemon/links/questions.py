@@ -40,7 +40,7 @@ class Questions:
             self.receive(boot_time() + wait_s, lambda: True)
 
     def receive(self, until: float, is_waiting: Callable[[], bool]) -> None:
-        """Receive answers while one is awaited, up to an instant of the boot clock."""
+        """Receive answers while ``is_waiting()`` is true, at most up to the boot time ``until``."""
         while is_waiting() and (left_s := until - boot_time()) > 0:
             for key, _ in self._selector.select(left_s):
                 _attempt(*key.data)

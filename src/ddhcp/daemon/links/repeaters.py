@@ -31,7 +31,7 @@ _FROM_CLIENTS: Final = (
 
 
 class Repeaters:
-    """The sources of the latest such frames on an Ethernet. Raises OSError."""
+    """Remembers the source MAC address of recent DHCP frames whose source is not their chaddr. Raises OSError."""
 
     def __init__(self, name: str) -> None:
         size = _DHCP_AT + _HEAD_SIZE
@@ -43,7 +43,7 @@ class Repeaters:
         self._sources: dict[bytes, bytes] = {}
 
     def annotate(self, events: list[DhcpReceived]) -> None:
-        """Name the repeater in those messages that came through one."""
+        """Set ``repeater`` to the repeater's MAC address in each message that came through a repeater."""
         if len(self._sources) >= MAX_REMEMBERED:
             self._sources.clear()
         self._read()

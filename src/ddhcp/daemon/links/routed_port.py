@@ -1,7 +1,7 @@
 """The UDP port for peers that are reached by address, over IPv4 or IPv6.
 
-The core sees IPv4 peers as mapped addresses (RFC 4291 2.5.5.2). Firewalls admit the addresses that the operator has
-named, which the kernel would not choose as sources on a host with several.
+The core sees IPv4 peers as mapped addresses (RFC 4291 2.5.5.2). Source addresses are chosen here: firewalls admit the
+addresses that the operator has named, and on a host with several addresses the kernel might choose another.
 """
 
 from __future__ import annotations
@@ -54,7 +54,7 @@ class RoutedPort:
         self._called_at: OrderedDict[bytes, bytes] = OrderedDict()  # this machine's address, by the peer that used it
 
     def send_from(self, addresses: Iterable[bytes]) -> None:
-        """Use the first of these addresses of each family as the source for peers that have not called yet."""
+        """Set the source address for peers that have sent nothing yet: the first of ``addresses`` in each family."""
         self._named = {address.startswith(IPV4_MAPPED): address for address in sorted(addresses, reverse=True)}
 
     def receive(self) -> list[SwarmReceived]:
@@ -66,7 +66,10 @@ class RoutedPort:
         return events
 
     def _next_destination(self) -> bytes:
-        """Return the address to which the first pending datagram was sent. Greetings come singly, and are repeated."""
+        """Return the local address to which the first pending datagram was sent, or b"".
+
+        Looking at the first datagram is enough, since a peer's greetings arrive singly and are repeated.
+        """
         try:
             control = self.socket.recvmsg(0, _CONTROL_SIZE, socket.MSG_PEEK)[1]
         except (BlockingIOError, ConnectionRefusedError):

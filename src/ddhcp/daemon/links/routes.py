@@ -76,9 +76,10 @@ def _next_hops(value: bytes) -> tuple[int, ...]:
 
 
 def carrier_of(interface: Interface, others: Iterable[Interface]) -> Interface:
-    """Return the interface whose routes serve ``interface``: its parent if it has a virtual address in that network.
+    """Return the interface whose routes apply to ``interface``.
 
-    VRRP puts the virtual address on a macvlan device, which has no routes.
+    VRRP puts a virtual address on a macvlan device, which has no routes. If that address is in a network of the parent
+    device, the result is the parent. Otherwise the result is ``interface`` itself.
     """
     if interface.parent and interface.ipv4 is not None:
         for other in others:

@@ -115,7 +115,11 @@ class ServerLink:
 
     def group_of(self, sock: socket.socket) -> bytes:
         """Return the multicast group that a socket receives, b"" for unicast."""
-        return b"" if sock is self.unicast else MULTICAST_GROUP if sock is self.multicast else DDHCP_GROUP
+        if sock is self.unicast:
+            return b""
+        if sock is self.multicast:
+            return MULTICAST_GROUP
+        return DDHCP_GROUP
 
     def send(self, effect: SendMulticast | SendUnicast) -> None:
         """Send a peer datagram from port 1235. Raises OSError."""

@@ -33,7 +33,10 @@ def bind_server_port(sock: socket.socket, port: int) -> bool:
 
 
 def _may_share(sock: socket.socket, port: int) -> bool:
-    """Test whether a port's holder has it on all interfaces, or is a PXE proxy. No server binds only the loopback."""
+    """Return whether the program that holds a port has bound it on all interfaces, or is a PXE proxy.
+
+    No DHCP server binds only the loopback interface, so a port that is taken there is taken on all interfaces.
+    """
     device = sock.getsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, _NAME_BYTES)
     return _is_taken(sock.family, b"lo", port) or _is_taken(sock.family, device, _PXE_PORT)
 

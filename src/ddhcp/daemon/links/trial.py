@@ -121,7 +121,7 @@ def _sender6(frame: bytes, xid: int) -> Sender | None:
 
 
 def _ask_neighbours(wanted: Examination, results: Results, questions: Questions) -> None:
-    """Ask for the routers as a client would, as many ignore an echo request, and probe this machine's addresses."""
+    """Send ARP requests for the routers and for this machine's own addresses. Many routers would ignore a ping."""
     sock = _packet_socket(_ETH_P_ARP)
     probed: set[Neighbour] = set()
 
@@ -157,7 +157,7 @@ def _addresses(interface: Interface) -> list[int]:
 
 
 def _is_own_mac(mac: bytes) -> bool:
-    """Return whether this machine has replied, as Linux does on each of its interfaces on one link."""
+    """Return whether a MAC address is this machine's. Linux answers ARP on each interface that it has on a link."""
     return any(each.mac == mac for _, name in socket.if_nameindex() if (each := get_interface(name)))
 
 

@@ -12,11 +12,14 @@ VALUE_BYTES: Final = 16  # what a value counts besides its text: parsed, many sh
 
 
 class OverBudget(Exception):
-    """Others hold the bytes that a request or an answer needs."""
+    """A request or an answer needs more bytes than its budget has left."""
 
 
 class Budget:
-    """``most`` bytes for ``what``. One holder alone may exceed them, or a large list could never be sent."""
+    """A limit of ``most`` bytes, shared by all holders. ``what`` names the holders in the error message.
+
+    A sole holder may exceed the limit, or a large list could never be sent.
+    """
 
     def __init__(self, what: str, most: int) -> None:
         self._what = what
@@ -40,7 +43,8 @@ class Budget:
         self.hold(holder, 0)
 
 
-# One of each, as they divide the memory of the process. Readers have their own, so they cannot keep a change out.
+# The budgets are global, as they divide the memory of the process. Read-only users have a separate budget, so that they
+# cannot block a change.
 REQUESTS: Final = Budget("requests in progress", 16 << 20)
 READERS_REQUESTS: Final = Budget("readers' requests in progress", 4 << 20)
 ANSWERS: Final = Budget("answers that are being sent", 32 << 20)

@@ -25,7 +25,9 @@ class Deferred(Generic[T]):
 
     def settle(self, outcome: T | Exception) -> None:
         """Deliver the value or exception of this deferred result to its callbacks."""
-        callbacks, self._callbacks, self._outcome = self._callbacks, [], (outcome,)
+        callbacks = self._callbacks
+        self._callbacks = []
+        self._outcome = (outcome,)
         for done in callbacks:
             done(outcome)
 

@@ -57,7 +57,7 @@ class CheckableNode(Protocol):
 
 
 class GuardedNode:
-    """Passes events to ``node``, whose exceptions are raised on. ``is_broken``: it awaits :meth:`reset`."""
+    """Passes events to ``node``, and re-raises its exceptions. ``is_broken``: the node awaits :meth:`reset`."""
 
     def __init__(self, node: CheckableNode, log: EventLog, counters: MutableMapping[str, int]) -> None:
         self._node = node
@@ -66,7 +66,7 @@ class GuardedNode:
         self._muted = MutedSenders()
         self.is_broken = False
         self.check_at = math.inf  # when :meth:`check` is due
-        # Each check and rebuild moves its instant ahead. It is allowed unless that lies in the future.
+        # The earliest times for the next check and the next rebuild. Each check or rebuild moves its time ahead.
         self._may_check_at = self._may_rebuild_at = -math.inf
         self._may_log_at = -math.inf
         self._commands: dict[tuple[str, int], e.Event] = {}  # in force, but in neither configuration nor store
@@ -109,7 +109,8 @@ class GuardedNode:
         """Check the invariants if that is due."""
         if now < self.check_at:
             return
-        self.check_at, began = math.inf, perf_counter()
+        self.check_at = math.inf
+        began = perf_counter()
         self._counters["daemon.invariant_checks"] += 1
         try:
             self._node.check_invariants()
@@ -128,7 +129,8 @@ class GuardedNode:
         credit_s = (REBUILDS_IN_A_ROW - 1) * REBUILD_EVERY_S
         self._may_rebuild_at = max(self._may_rebuild_at, now - credit_s) + REBUILD_EVERY_S
         commands = [*self._commands.values(), *self._postponed]
-        self.is_broken, self._postponed = False, []
+        self.is_broken = False
+        self._postponed = []
         return commands
 
     def _suspect(self, now: float) -> None:

@@ -8,14 +8,18 @@ from ...core import events as e
 from ...core.identity.peer import address_text
 
 MAX_MUTED: Final = 1024  # the oldest is forgotten beyond that
-# The first and the longest time, which doubles in between. A peer's first is too short for it to count as failed.
+# How long a sender is muted: the first and the longest time. Each repetition doubles the time. A peer's first time is
+# so short that the peer does not count as failed.
 CLIENT_S: Final = (30.0, 600.0)
 PEER_S: Final = (4.0, 120.0)
 FORGIVEN_AFTER_S: Final = 3600.0
 
 
 class MutedSenders:
-    """A client is known by its hardware address or DUID, so that the others behind its relay are not affected."""
+    """The senders that are ignored at present.
+
+    A client is identified by its hardware address or DUID, so that other clients behind its relay are not affected.
+    """
 
     def __init__(self) -> None:
         self._muted: dict[str, tuple[float, float]] = {}  # by sender: until when, and for how long

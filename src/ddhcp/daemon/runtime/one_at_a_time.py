@@ -13,7 +13,7 @@ T = TypeVar("T")
 
 
 class OneAtATime:
-    """``background`` runs a function in a thread. For use in the loop's thread only."""
+    """A queue of background work. ``background`` runs a function in a thread. For use in the loop's thread only."""
 
     def __init__(self, background: Callable[[Callable[[], Any]], Deferred[Any]]) -> None:
         self._background = background

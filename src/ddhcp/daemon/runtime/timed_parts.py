@@ -14,10 +14,10 @@ Deadline = Callable[[], float | None]
 
 
 class TimedParts:
-    """The one list of parts with timers. ``due_at``: their earliest deadline at the latest survey.
+    """The daemon's parts that have timers. A survey asks each part for its deadline; ``due_at`` is the earliest.
 
-    To ask every part for its deadline costs as much as a packet. So iterations in quick succession share one survey,
-    and sleep only until the next is due, at ``survey_at``.
+    A survey costs as much as a packet, so loop iterations in quick succession share one survey. They sleep at most
+    until ``survey_at``, when the next survey is due.
     """
 
     def __init__(self, guard: ExceptionGuard) -> None:

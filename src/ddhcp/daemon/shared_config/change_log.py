@@ -60,7 +60,7 @@ def _text(value: object) -> str | None:
 
 
 def _edited(rows: Difference) -> Difference:
-    """Keep the rows of entries and labels. A name that a device has sent counts as no label."""
+    """Keep only the changes to entries and labels. A name that a device has sent is treated as an absent label."""
     pairs = {key: (operators_value(key, before), operators_value(key, after)) for key, (before, after) in rows.items()}
     return {key: pair for key, pair in pairs.items() if pair != (None, None)}
 
@@ -86,7 +86,10 @@ def describe(edit: Record, origin: Origin, difference: Difference) -> Record:
 
 
 def completed(shared: RecordMap) -> RecordMap:
-    """Add the changes that were made on nodes of version 0.3, which keep no log, and drop the oldest ones."""
+    """Return the records with an up-to-date change log.
+
+    Nodes of version 0.3 keep no log, so their changes are added here. The oldest changes beyond the limit are dropped.
+    """
     kept = _kept(shared)
     since = kept[-1].version if kept else shared.version  # of earlier edits, only parts may be left
     unlogged = {

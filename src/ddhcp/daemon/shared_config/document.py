@@ -99,7 +99,8 @@ def _values(settings: Settings, raw: Callable[[tuple[str | int, ...], Any, _Conv
         keys = []
         for entry in settings.all_of(table):
             keys.append(unused_key(table_key(table, entry), found))
-            written, shared = raw(entry.place, entry.values, to_toml_table), shared_fields(name, entry.values)
+            written = raw(entry.place, entry.values, to_toml_table)
+            shared = shared_fields(name, entry.values)
             found[keys[-1]] = {field: value for field, value in written.items() if field in shared}
         if table is not dhcp.RESERVATION and keys != sorted(keys):
             found[ORDER + name] = keys

@@ -107,7 +107,8 @@ def _joined(four: Any, six: Any, concatenate: Callable[[Any, Any], object]) -> o
 def _join(values: Mapping[str, Any], concatenate: Callable[[Any, Any], object]) -> dict[str, Any]:
     found = dict(values)
     for key in [key for key in values if key.startswith(IPV6)]:
-        six, subject = found.pop(key), key.removeprefix(IPV6)
+        six = found.pop(key)
+        subject = key.removeprefix(IPV6)
         if subject in values:
             found[subject] = _joined(values[subject], six, concatenate)
         elif subject in _LISTS or (subject.startswith(_RESERVATION) and not _IDENTIFIERS.isdisjoint(six)):
@@ -116,9 +117,13 @@ def _join(values: Mapping[str, Any], concatenate: Callable[[Any, Any], object]) 
 
 
 def _items(value: object) -> list[object]:
-    return value if isinstance(value, list) else [value] if value else []
+    if isinstance(value, list):
+        return value
+    if value:
+        return [value]
+    return []
 
 
 def entry_of(key: str, values: Mapping[str, object]) -> str:
-    """Return the key of the entry that stands for a whole value: its IPv6 part if there is no other."""
+    """Return the key under which a value is stored: ``ipv6 KEY`` if it has only an IPv6 part, else ``key``."""
     return key if key in values else IPV6 + key

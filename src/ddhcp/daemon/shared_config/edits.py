@@ -69,8 +69,9 @@ class HostEdit:
 def replace_all(current: Values, wanted: Values, *, prune: bool) -> Changes:
     """Replace the shared configuration with that of a file.
 
-    Subnets, reservations, labels and the deny list are often maintained by command, so a file that has none keeps them,
-    unless ``prune`` is set. No file turns the lease history off by omission, as that deletes it.
+    Subnets, reservations, labels and the deny list are often maintained by command. If the file has no entry of such a
+    kind, the current entries of that kind stay, unless ``prune`` is set. If the file omits the setting of the lease
+    history, that setting always stays, since turning the history off deletes it.
     """
 
     def lacks(prefixes: tuple[str, ...]) -> bool:
@@ -108,7 +109,7 @@ def _merged_fields(old: Mapping[str, Any], new: Mapping[str, Any]) -> dict[str, 
 
 
 def _option_identity(option: str, *, is_ipv6: bool) -> int | str:
-    """Return what the spellings of one option have in common."""
+    """Return a key that is equal for all spellings of one option; usually the option's code."""
     if not is_ipv6:
         return code_of(option)
     return "domain" if names_domain(option) else code6_of(option)
@@ -121,7 +122,8 @@ def _order(table: Entries, keys: list[str]) -> dict[str, str | None]:
 def table_named(values: Values, subject: str) -> str | None:
     """Return the key for "subnet NETWORK", "subnet NAME" or "class NAME", if there is such an entry."""
     kind, _, name = subject.strip().partition(" ")
-    table, name = next((each for each in _ORDERED if each.name == kind), None), name.strip()
+    table = next((each for each in _ORDERED if each.name == kind), None)
+    name = name.strip()
     if table is None or not name:
         raise ValueError(f'{excerpt(subject)} cannot be removed; write "subnet NETWORK" or "class NAME"')
     keys = keys_of(table, values)
@@ -151,7 +153,10 @@ def remove_tables(current: Values, keys: Sequence[str], *, prune: bool) -> Chang
 
 
 def restore(current: Values, past: Values) -> Changes:
-    """Return to an earlier version, but keep the lease history's retention time: a shorter one would delete it."""
+    """Return the changes that restore an earlier version.
+
+    The lease history keeps its current retention time, since a shorter time would delete history.
+    """
     return replace_all(current, {key: value for key, value in past.items() if key != schema.HISTORY.key}, prune=True)
 
 
@@ -161,7 +166,8 @@ def set_values(values: Mapping[str, object]) -> Changes:
     changes = {}
     for given, value in values.items():
         name = given.strip().lower().replace("_", "-")
-        key, option = short.get(name, name), name.removeprefix(OPTION)
+        key = short.get(name, name)
+        option = name.removeprefix(OPTION)
         if key.startswith(OPTION6):
             key = OPTION6 + option6_key(code6_of(key.removeprefix(OPTION6)))
         elif key not in SCALARS:
@@ -201,7 +207,7 @@ def reservations_by_device(hosts: Values) -> dict[bytes, list[str]]:
 
 
 def keys_in(current: Values, device: bytes, subnet: Network | None) -> list[str]:
-    """Return the configuration keys of a device's reservations, or of that in ``subnet``."""
+    """Return the configuration keys of a device's reservations; with ``subnet``, only in that subnet."""
     hosts = reservations(current)
     return [key for key in reservations_by_device(hosts).get(device, ()) if _is_in(try_parse(key, hosts[key]), subnet)]
 
@@ -214,7 +220,10 @@ def _is_in(fields: Mapping[str, Any], subnet: Network | None) -> bool:
 
 
 def unreserve(current: Values, device: bytes, address: Reserved | None, subnet: Network | None = None) -> Changes:
-    """Remove the reservations of a MAC address or DUID: all, that in ``subnet``, or ``address`` but no other one."""
+    """Remove the reservations of a MAC address or DUID; with ``subnet``, only in that subnet.
+
+    With ``address``, only that address is removed. A reservation that has further addresses keeps them.
+    """
     hosts = reservations(current)
     changes: dict[str, str | None] = {}
     for key in keys_in(current, device, subnet):
@@ -226,7 +235,7 @@ def unreserve(current: Values, device: bytes, address: Reserved | None, subnet: 
 
 
 def allow(current: Values, device: bytes) -> Changes:
-    """Remove the key ``deny`` from a device's reservations, and those that then only name the device."""
+    """Remove the key ``deny`` from a device's reservations. A reservation that then sets nothing is removed too."""
     hosts = reservations(current)
     changes: dict[str, str | None] = {}
     for key in keys_in(current, device, None):
@@ -239,12 +248,14 @@ def allow(current: Values, device: bytes) -> Changes:
 def reserve(current: Values, hosts: Sequence[HostEdit]) -> tuple[Changes, list[str]]:
     """Add or update reservations, keeping their options. Returns the changes and the configuration key of each host."""
     values = dict(reservations(current))
-    index, taken = reservations_by_device(values), {**current, **values}
+    index = reservations_by_device(values)
+    taken = {**current, **values}
     changes: dict[str, str | None] = {}
     keys = []
     given: set[tuple[str, type]] = set()  # a second address of one kind is for another subnet
     for host in hosts:
-        kind, device = type(host.address), host.old_mac or host.mac
+        kind = type(host.address)
+        device = host.old_mac or host.mac
         own = [key for key in index.get(device, ()) if _is_in(try_parse(key, values[key]) or {}, host.subnet)]
         key = _closest(values, [key for key in own if (key, kind) not in given], host.address)
         fields: dict[str, Any] = json.loads(values[key]) if key else {host.kind: host.mac.hex(":")}
@@ -252,12 +263,10 @@ def reserve(current: Values, hosts: Sequence[HostEdit]) -> tuple[Changes, list[s
         if key and device != host.mac:
             macs = try_parse(key, values[key])["mac"]
             fields["mac"] = [(host.mac if mac == device else mac).hex(":") for mac in macs]
-            changes[key], key = None, None
+            changes[key] = None
+            key = None
             index[device] = [each for each in index[device] if changes.get(each, "") is not None]
-        if host.address is not None or host.replaces:
-            replaced = IPv4Address if host.address is None else kind
-            others = [each for each in reserved if not isinstance(each, replaced)]
-            fields = _with_reserved(fields, others if host.address is None else [*others, host.address])
+        fields = _with_address(fields, reserved, host)
         if host.name:
             fields["hostname"] = host.name
         elif host.replaces:
@@ -272,11 +281,25 @@ def reserve(current: Values, hosts: Sequence[HostEdit]) -> tuple[Changes, list[s
     return dual_stack.split(changes), keys
 
 
+def _with_address(fields: dict[str, Any], reserved: Sequence[Reserved], host: HostEdit) -> dict[str, Any]:
+    """Return a reservation's TOML table with the edit's address in place of the ``reserved`` address of that kind.
+
+    An edit that ``replaces`` the reservation and has no address removes the IPv4 address.
+    """
+    if host.address is not None:
+        others = [each for each in reserved if not isinstance(each, type(host.address))]
+        return _with_reserved(fields, [*others, host.address])
+    if host.replaces:
+        return _with_reserved(fields, [each for each in reserved if not isinstance(each, IPv4Address)])
+    return fields
+
+
 def _with_values(fields: dict[str, Any], host: HostEdit) -> dict[str, Any]:
     """Return a reservation's TOML table with the edit's ``values`` and ``options``."""
     given = dict(host.values)
     if host.options:
-        codes, before = set(map(code_of, host.options)), (fields | given).get(dhcp.OWN_OPTIONS.name) or {}
+        codes = set(map(code_of, host.options))
+        before = (fields | given).get(dhcp.OWN_OPTIONS.name) or {}
         kept = {name: value for name, value in before.items() if code_of(name) not in codes}
         given[dhcp.OWN_OPTIONS.name] = kept | {name: value for name, value in host.options.items() if value is not None}
     return {name: value for name, value in (fields | given).items() if value or name not in given}
@@ -344,7 +367,7 @@ def set_subnet(current: Values, network: IPv4Network | IPv6Network, given: Mappi
 
 
 def _is_same(option: str, code: int | None, network: IPv4Network | IPv6Network) -> bool:
-    """Whether a key of a subnet's options says what the DHCPv4 option ``code`` would."""
+    """Whether ``option``, a key in a subnet's options, is the DHCPv4 option ``code`` or its DHCPv6 equivalent."""
     if network.version == 4:
         return code_of(option) == code
     return code == OPT_DNS and not names_domain(option) and code6_of(option) == DNS_SERVERS

@@ -33,7 +33,7 @@ RESERVATION: Final = f"{dhcp.RESERVATION.name} "
 _UNSUPPORTED: Final = "this version of ddhcp does not support it as a shared setting"
 _BASIC_FIELDS: Final = {dhcp.HOST_MAC.name, dhcp.HOST_CLIENT_ID.name, dhcp.HOST_ADDRESS.name, dhcp.HOST_HOSTNAME.name}
 _BASIC_FIELDS6: Final = {*_BASIC_FIELDS, dhcp.HOST_DUID.name, dhcp.HOST_ADDRESS6.name, dhcp.HOST_PREFIX.name}
-# The first one given names a table.
+# A table is named after the first of these fields that it has.
 _IDENTIFIERS: Final = ("mac", "network", "name", "address", "hostname", "ranges", "address6", "prefix")
 
 
@@ -56,9 +56,10 @@ FIELDS: Final = {
 
 
 def shared_fields(kind: str, table: Mapping[str, object]) -> Mapping[str, Setting[object]]:
-    """Return the keys that are shared of a table, parsed or as written.
+    """Return the fields of a subnet, class or reservation that nodes share. ``table`` may be parsed or as written.
 
-    A subnet ``::/64`` has only its ``interface`` to say where it is, and can name none but a client interface.
+    A subnet ``::/64`` also shares ``interface``, since nothing else says where that subnet is. The field can only name
+    a client interface.
     """
     is_follower = kind == dhcp.SUBNET.name and is_followed(table.get(dhcp.SUBNET_NETWORK.name))
     return FIELDS[kind] | {dhcp.SUBNET_INTERFACE.name: dhcp.SUBNET_INTERFACE} if is_follower else FIELDS.get(kind, {})
@@ -81,7 +82,8 @@ def table_key(table: Entries, entry: Entry) -> str:
 
 def unused_key(key: str, taken: Mapping[str, object]) -> str:
     """Add a number to a configuration key if it is taken: a host may have a reservation in each subnet."""
-    number, candidate = 1, key
+    number = 1
+    candidate = key
     while candidate in taken:
         number += 1
         candidate = f"{key} #{number}"
@@ -90,7 +92,8 @@ def unused_key(key: str, taken: Mapping[str, object]) -> str:
 
 def keys_of(table: Entries, values: Values) -> list[str]:
     """List the configuration keys of one kind of table in the order of the applied file; later additions follow."""
-    prefix, order_key = f"{table.name} ", ORDER + table.name
+    prefix = f"{table.name} "
+    order_key = ORDER + table.name
     positions = try_parse(order_key, values.get(order_key)) or {}
     keys = (key for key in values if key.startswith(prefix))
     return sorted(keys, key=lambda key: (positions.get(key, len(positions)), key))
@@ -103,7 +106,8 @@ def parse(key: str, value: str) -> Any:
         raw = json.loads(value)
     except RecursionError:
         raise ValueError("the value is nested too deeply") from None
-    is_part, key = key.startswith(IPV6), key.removeprefix(IPV6)
+    is_part = key.startswith(IPV6)
+    key = key.removeprefix(IPV6)
     kind = key.partition(" ")[0]
     if is_part and not has_parts(key):
         raise ValueError(_UNSUPPORTED)
@@ -147,7 +151,8 @@ def reserved_address(key: str, value: str | None) -> IPv4Address | IPv6Address |
 
 def reserved(key: str, value: str | None) -> set[IPv4Address | IPv6Address | IPv6Network]:
     """Return all addresses and prefixes that a shared configuration entry reserves."""
-    fields, settings = _host_fields(key, value), (dhcp.HOST_ADDRESS, dhcp.HOST_ADDRESS6, dhcp.HOST_PREFIX)
+    fields = _host_fields(key, value)
+    settings = (dhcp.HOST_ADDRESS, dhcp.HOST_ADDRESS6, dhcp.HOST_PREFIX)
     return {found for each in settings if (found := fields.get(each.name))}
 
 

@@ -1,4 +1,7 @@
-"""Finds shared reservations by what they claim, whether or not they are in force. A change updates only its own."""
+"""Indexes the shared reservations by their claims: the client identifiers and the IPv4 address that each one names.
+
+Reservations that are not in force are included. A change updates only the index entries of the changed reservations.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +21,7 @@ _BINARY: Final = (dhcp.HOST_MAC, dhcp.HOST_DUID, dhcp.HOST_CLIENT_ID, dhcp.HOST_
 
 
 def claims_of(key: str, fields: Mapping[str, Any]) -> set[Claim]:
-    """Return what a reservation claims. Two that have no claim in common cannot clash, unless in IPv6."""
+    """Return a reservation's claims. Reservations without a common claim cannot clash, except in IPv6."""
     found: set[Claim] = {value for setting in _BINARY for value in fields.get(setting.name, ())}
     found.update(name.lower().encode() for name in fields.get(dhcp.HOST_CALLED.name, ()))
     if isinstance(address := fields.get(dhcp.HOST_ADDRESS.name), IPv4Address):
@@ -43,9 +46,11 @@ def is_listed(key: str, values: Values) -> bool:
 class HostIndex:
     """The keys of the reservations in ``shared``; one key stands for both the IPv4 and the IPv6 part.
 
-    ``listed``: those for which :func:`is_listed` holds, ascending.
-    ``context``: the entries that can affect whether a reservation is valid, other than by its claims. They are all but
-    the denials and reservations, plus the reservations that assign a class, as a class may exist for them alone.
+    ``listed``: the keys for which :func:`is_listed` holds, in ascending order.
+
+    ``context``: the keys of the entries that can affect a reservation's validity without sharing a claim. These are all
+    entries except denials and reservations. Reservations that assign a class are included, since a class may exist for
+    them alone.
     """
 
     shared: RecordMap
@@ -66,7 +71,8 @@ class HostIndex:
     def entries_of(self, devices: Iterable[bytes]) -> Values:
         """Return the entries that an edit of the reservations of these MAC addresses or DUIDs has to consider."""
         claims = (claim for device in devices for claim in (device, RESERVATION + device.hex(":")))
-        keys, values = {key for claim in claims for key in self.claimants.get(claim, ())}, self.shared.values
+        keys = {key for claim in claims for key in self.claimants.get(claim, ())}
+        values = self.shared.values
         return {part: values[part] for key in sorted(keys) for part in (key, IPV6 + key) if part in values}
 
     def claims(self, key: str) -> set[Claim]:
@@ -92,7 +98,9 @@ class HostIndex:
         return result
 
     def _replace(self, key: str, before: HostIndex) -> None:
-        old, new, values = before.claims(key), self.claims(key), self.shared.values
+        old = before.claims(key)
+        new = self.claims(key)
+        values = self.shared.values
         for claim in old - new:
             if others := tuple(each for each in self.claimants.pop(claim) if each != key):
                 self.claimants[claim] = others

@@ -1,8 +1,8 @@
-"""Applies a change of reservations at a cost in proportion to it, with the result that ``overlay`` would have.
+"""Applies a change of a few reservations without rebuilding the whole configuration. The result equals ``overlay``'s.
 
-A reservation that shares no identifier or address with another is valid or not whatever the others are. So ``overlay``
-checks and builds the changed ones without the others, and they are then put in their places. Any other change, and
-every conflict and refusal, is left to ``overlay`` with all entries.
+If a reservation shares no identifier or address with another, its validity does not depend on the others. So
+``overlay`` checks and builds only the changed reservations, which are then inserted into the current configuration. For
+any other change, and after any conflict or refusal, ``overlay`` runs with all entries.
 """
 
 from __future__ import annotations
@@ -20,7 +20,10 @@ from .records import IPV6, RecordMap, is_entry
 
 
 class OwnHosts:
-    """What the reservations in a node's own ``settings`` claim. ``context`` has only those that assign a class."""
+    """The identifiers and addresses that the reservations in a node's own ``settings`` claim.
+
+    ``context``: the same settings, with only the reservations that assign a class.
+    """
 
     def __init__(self, settings: Settings) -> None:
         hosts = settings.all_of(dhcp.RESERVATION)
@@ -56,15 +59,18 @@ def _stands_alone(key: str, index: HostIndex, local: OwnHosts) -> bool:
 
 
 def _apart_from_hosts(effective: Effective) -> object:
-    pool, policy = effective.config.pool, effective.config.policy
+    pool = effective.config.pool
+    policy = effective.config.policy
     home = Pool(pool.prefix, pool.prefix_len, pool.block_size)
     return replace(effective.config, pool=home, policy=Policy()), policy.serves_prefix, policy.serves_links
 
 
 def _spliced(current: Effective, trial: Effective, shared: RecordMap, keys: set[str]) -> Effective | None:
     """Replace the reservations ``keys`` by those that ``trial`` has built. None if one of them concerns IPv6."""
-    policy, own = current.config.policy, len(current.local.all_of(dhcp.RESERVATION))
-    order, hosts = list(current.order), list(policy.reservations)
+    policy = current.config.policy
+    own = len(current.local.all_of(dhcp.RESERVATION))
+    order = list(current.order)
+    hosts = list(policy.reservations)
     tables = list(current.settings.all_of(dhcp.RESERVATION))
     removed: list[Reservation] = []
     added: list[Reservation] = []

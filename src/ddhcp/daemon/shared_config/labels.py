@@ -1,8 +1,10 @@
-"""Keeps the labels of devices, and the names of denied and reserved ones, which would be lost with their leases.
+"""Stores the labels that operators give to devices, and remembers the names of denied and reserved devices.
 
-Both are for people only. Unlike the host name of a reservation, they are never sent to a client or to DNS. A record
-holds either a name that the device has sent, as a string, or the operator's label, as an object, which version 0.4
-passes on unread. Where it can, a label is kept in the device's reservation instead.
+Such a name would otherwise be lost with the device's lease. Labels and remembered names are only displayed. Unlike the
+host name of a reservation, they are never sent to a client or to DNS.
+
+A record holds either a remembered name, as a JSON string, or a label, as a JSON object, which version 0.4 passes on
+unread. Where possible, a label is kept in the device's reservation instead.
 """
 
 from __future__ import annotations
@@ -83,7 +85,7 @@ def called(shared: RecordMap, name: str) -> list[bytes]:
 
 
 def remember(shared: RecordMap, mac: bytes, name: str) -> Changes:
-    """Return the changes that keep a device's name, and drop those of devices neither denied nor reserved."""
+    """Return the changes that remember a device's name, and forget names of devices no longer denied or reserved."""
     if not name or name[:MAX_LENGTH] == name_of(shared, mac) or label_of(shared, mac):
         return {}
     unused = dict.fromkeys(_unused(shared, shared.labels))
@@ -91,7 +93,10 @@ def remember(shared: RecordMap, mac: bytes, name: str) -> Changes:
 
 
 def _unused(shared: RecordMap, keys: Iterable[str]) -> list[str]:
-    """Return the remembered names of devices that are neither reserved nor denied. No Python runs for the reserved."""
+    """Return the keys of remembered names whose devices are neither reserved nor denied.
+
+    Reserved devices can be many, so built-in functions filter them out without a Python loop.
+    """
     without_entry = filterfalse(shared.values.__contains__, map(methodcaller("replace", LABEL, RESERVATION, 1), keys))
     macs = [key.removeprefix(RESERVATION) for key in without_entry]
     unlisted = (

@@ -132,7 +132,11 @@ class ConfigManager:
         return not self._overlay(self.effective.local, shared).rejected
 
     def matching_digests(self, theirs: tuple[int, ...]) -> tuple[int, ...]:
-        """Return the digests to compare with a peer's: without annotations if that is all that it cannot take."""
+        """Return this node's digests, for comparison with a peer's.
+
+        Without the swarm key, a peer of version 0.3 drops annotations. If nothing else differs, the digests without
+        annotations are returned, so that the two nodes count as equal.
+        """
         shared = self.shared
         is_bare = theirs != shared.digests and not self.has_key and theirs == shared.bare_digests
         return theirs if is_bare else shared.digests
@@ -182,8 +186,10 @@ class ConfigManager:
             return settled(NotEditable(_OPTED_OUT))
         if len(self._queue) >= MAX_QUEUED:
             return settled(NotEditable("too many changes are in progress; try again in a moment"))
-        node, has_key = self.runtime.node, self.has_key
-        author, name = node.view().node_id.hex(), node.config.name
+        node = self.runtime.node
+        has_key = self.has_key
+        author = node.view().node_id.hex()
+        name = node.config.name
 
         def work(current: Effective) -> _Outcome:
             before = current.shared
@@ -196,7 +202,8 @@ class ConfigManager:
                 raise NotEditable(NEEDS_KEY)
             if not changes:
                 return _Outcome(Edit(before, changes))
-            at, logged = int(time.time()), change_log.completed(before)
+            at = int(time.time())
+            logged = change_log.completed(before)
             shared = logged.edited(changes, author, name, at)
             labels.require_room(before, shared)
             difference = change_log.difference_of(before, changes)
@@ -215,7 +222,8 @@ class ConfigManager:
         """Merge a peer's shared configuration records, even if saving them fails. ``read`` runs in a thread."""
 
         def work(current: Effective) -> _Outcome:
-            received, now = list(read()), time.time()
+            received = list(read())
+            now = time.time()
             accepted = [record for record in received if is_plausible(record, now)]
             shared = current.shared.merged(accepted)
             edit = Edit(current.shared, {}, len(accepted) < len(received))
@@ -263,7 +271,8 @@ class ConfigManager:
         return result
 
     def _run_next(self) -> None:
-        work, current = self._queue[0][0], self.effective
+        work = self._queue[0][0]
+        current = self.effective
 
         def work_and_prepare() -> _Outcome:
             outcome = work(current)

@@ -1,10 +1,11 @@
 """Combines the shared configuration with a node's own settings, which take precedence.
 
-Entries that are valid alone can clash with the node's file or, after concurrent edits, with each other. These are
-left out and reported; the rest still applies. So are the file's reservations that lack their shared subnet or class.
+A shared entry that is valid alone can clash with the node's file or, after concurrent edits, with another entry. Such
+an entry is left out and reported, and the rest still applies. A reservation in the node's file is left out too
+("stranded") if the shared subnet or class that it needs is missing.
 
-This is the only judge of validity. A start and a peer's change go on without what is left out; an edit, a reload and
-``--check-config`` refuse instead.
+Only this module decides what is valid. At a start and after a peer's change, the node runs without the entries that
+were left out. An edit, a reload and ``--check-config`` fail instead.
 """
 
 from __future__ import annotations
@@ -64,7 +65,8 @@ def standing_alone(local: Settings, build: Build) -> Effective:
 
     All other settings must be valid by themselves, so that nothing a peer removes can keep this node from starting.
     """
-    settings, stranded = local, list[Problem]()
+    settings = local
+    stranded = list[Problem]()
     while True:
         try:
             combine(settings, Settings())
@@ -83,14 +85,17 @@ def _without(local: Settings, problems: Sequence[Problem]) -> Settings:
 
 def overlay(local: Settings, shared: RecordMap, build: Build) -> Effective:
     """Build the node's configuration. Raises :class:`StartError` only if :func:`standing_alone` does."""
-    parsed, rejected = {}, {}
+    parsed = {}
+    rejected = {}
     for key, value in shared.values.items():
         try:
             parsed[key] = entries.parse(key, value)
         except ValueError as error:
             rejected[key] = str(error)
     alone = cache(partial(standing_alone, local, build))
-    rounds, own, stranded = 0, local, list[Problem]()
+    rounds = 0
+    own = local
+    stranded = list[Problem]()
     while parsed:
         merge = _Merge(own, shared, parsed, len(stranded))
         try:
@@ -99,7 +104,8 @@ def overlay(local: Settings, shared: RecordMap, build: Build) -> Effective:
             return replace(found, stranded=tuple(stranded))
         except StartError as error:
             problems = error.problems if isinstance(error, InvalidSettings) else [Problem(str(error))]
-        blamed, reason = merge.blame(problems), str(problems[0])
+        blamed = merge.blame(problems)
+        reason = str(problems[0])
         if not blamed and (baseless := _of_dependent_hosts(problems, alone())):
             stranded += baseless
             own = _without(local, stranded)
@@ -112,7 +118,7 @@ def overlay(local: Settings, shared: RecordMap, build: Build) -> Effective:
 
 
 def _of_dependent_hosts(problems: Iterable[Problem], alone: Effective) -> list[Problem]:
-    """Select the problems of own reservations that leaving out shared entries would not mend."""
+    """Select the problems of local reservations that are also invalid without any shared entries."""
     dependent = {problem.place[:2] for problem in alone.stranded}
     return [problem for problem in problems if problem.place[:2] in dependent]
 
@@ -153,7 +159,9 @@ class _Merge:
         self.overridden: dict[str, str] = {}
         self.order: list[Position] = []
         self.settings = merged = copy.copy(local)
-        merged.given, merged.sources, merged.entries = dict(local.given), dict(local.sources), dict(local.entries)
+        merged.given = dict(local.given)
+        merged.sources = dict(local.sources)
+        merged.entries = dict(local.entries)
         self._add_scalars()
         self._add_options(dhcp.GLOBAL_OPTIONS)
         self._add_options(dhcp.GLOBAL_OPTIONS6)
@@ -179,7 +187,8 @@ class _Merge:
                 self.overridden[key] = f"set locally by {self._local.source(setting)}"
 
     def _add_options(self, table: Setting[Mapping[int, bytes]]) -> None:
-        options, prefix = dict(self._local[table]), f"{table.key}."
+        options = dict(self._local[table])
+        prefix = f"{table.key}."
         for key in sorted(key for key in self._parsed if key.startswith(prefix)):
             for code, value in self._parsed[key].items():
                 if code not in options:
@@ -271,7 +280,11 @@ class _Merge:
 def _families(host: Entry) -> set[int]:
     """Return the IP versions that a reservation is about."""
     has_ipv6 = host.has(dhcp.HOST_ADDRESS6) or host.has(dhcp.HOST_PREFIX)
-    return {4} if not has_ipv6 else {4, 6} if host.has(dhcp.HOST_ADDRESS) else {6}
+    if not has_ipv6:
+        return {4}
+    if host.has(dhcp.HOST_ADDRESS):
+        return {4, 6}
+    return {6}
 
 
 def _has_addresses_of(own: Entry, shared: Entry) -> bool:

@@ -19,7 +19,8 @@ def lacks_policy(effective: Effective, interface: Interface) -> bool:
         return False
     if interface.ipv4 is None:
         return awaits_ipv6_subnet(effective.settings, interface)
-    policy, prefix = effective.config.policy, effective.settings[schema.NETWORK_SETTING]
+    policy = effective.config.policy
+    prefix = effective.settings[schema.NETWORK_SETTING]
     networks = [IPv4Network(each, strict=False) for each in filter(None, (interface.ipv4, *interface.more_ipv4))]
     named = [IPv4Network((each.network.prefix, each.network.prefix_len)) for each in policy.subnets]
     named += [IPv4Network(IPv4Address(each.first)) for each in policy.ranges]

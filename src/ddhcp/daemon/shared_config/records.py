@@ -25,8 +25,8 @@ MAX_ENTRIES: Final = 32_768  # that an edit may leave; concurrent edits elsewher
 MAX_SIZES: Final = {"bytes": 8 << 20, "values": SHARED.values}  # of all entries, likewise
 MAX_TOMBSTONES: Final = 32_768  # a node that missed more removals brings the oldest entries back
 MAX_RECORDS: Final = 2 * MAX_ENTRIES + MAX_TOMBSTONES
-# By which a version may be ahead of the clock. The limit moves, so no record can win forever. It leaves room for a node
-# that starts in 1970, and stays below the 2^32 by which version 0.3 lets a version leap.
+# How far a record's version may be ahead of Unix time. The limit moves with the clock, so no record can win forever. It
+# leaves room for a node that starts in 1970, and stays below the 2^32 by which version 0.3 lets a version leap.
 MAX_AHEAD_S: Final = 3 << 30
 MAX_ANCESTORS: Final = 8  # authors in a record's version vector
 MAX_ENCODED_BYTES: Final = 64 << 20  # uncompressed
@@ -208,7 +208,7 @@ class RecordMap:
             at = self._end_of(*edits[at][:2])
 
     def records_of(self, version: int, author: str) -> list[Record]:
-        """Return the records of the entries and labels that one edit has set or removed, and none since."""
+        """Return the records of entries and labels that an edit set or removed, unless a later edit changed them."""
         edits = self._index.edits
         found = edits[bisect_left(edits, (version, author)) : self._end_of(version, author)]
         return [self.records[key] for _, _, key in found]
@@ -265,7 +265,8 @@ class RecordMap:
 
     def merged(self, incoming: Iterable[Record]) -> RecordMap:
         """Merge configuration records, keeping the latest edit of each key. Returns ``self`` if nothing changes."""
-        records, digests = dict(self.records), list(self.digests)
+        records = dict(self.records)
+        digests = list(self.digests)
         pending = [record for record in incoming if record.version > 0]
         before: dict[str, Record | None] = {}
         while pending:
@@ -357,7 +358,8 @@ def _digest(record: Record) -> int:
 
 def encode(records: Iterable[Record]) -> bytes:
     """Serialise configuration records for disk or wire: a format number, then one JSON array per line, compressed."""
-    stream, lines = zlib.compressobj(zlib.Z_BEST_SPEED), map(_line, records)
+    stream = zlib.compressobj(zlib.Z_BEST_SPEED)
+    lines = map(_line, records)
     parts = [stream.compress(str(_FORMAT).encode())]
     while batch := list(islice(lines, _LINES_AT_ONCE)):
         parts.append(stream.compress("\n".join(("", *batch)).encode()))

@@ -1,7 +1,7 @@
 """Persists the shared configuration in a file beside the lease database.
 
 The file is a snapshot of all records, followed by one section in the same encoding for each later change. Versions up
-to 0.4.0 read the snapshot and ignore the rest, so a daemon that stops leaves a snapshot alone.
+to 0.4.0 read only the snapshot, so the daemon merges the later sections into the snapshot when it stops.
 """
 
 from __future__ import annotations
@@ -61,7 +61,8 @@ class ConfigFile:
         if self._path is None:
             return
         with self._lock:
-            saved, self._saved = self._saved, None
+            saved = self._saved
+            self._saved = None
             changed = None if saved is None else shared.changed_since(saved.digests)
             room = min(MAX_APPENDED, MAX_RECORDS - len(shared.records)) - self._appended
             if changed is None or len(changed) > room or not self._append(self._path, shared, changed):
@@ -71,7 +72,8 @@ class ConfigFile:
     def close(self) -> None:
         """Fold the appended changes into the snapshot, if the disk allows it."""
         with self._lock, contextlib.suppress(OSError):
-            saved, self._saved = self._saved, None
+            saved = self._saved
+            self._saved = None
             if self._path is not None and saved is not None and self._appended:
                 self._replace(self._path, saved)
 
@@ -105,7 +107,9 @@ class ConfigFile:
         data = encode(shared.records.values())
         with replacing(path) as file:
             file.write(data)
-        self._size, self._appended, self._appended_bytes = len(data), 0, 0
+        self._size = len(data)
+        self._appended = 0
+        self._appended_bytes = 0
 
 
 def _replay(data: bytes) -> list[Record]:
@@ -135,6 +139,9 @@ def _has_later_section(data: bytes) -> bool:
 
 
 def _within_reach(record: Record) -> Record:
-    """Lower a version that no edit could outrank, which version 0.3 accepted from peers, to the time of its edit."""
+    """If a record's version is so high that no edit could outrank it, lower the version to the time of the edit.
+
+    ddhcp 0.3 accepted such records from peers.
+    """
     now = int(time.time())
     return record if is_plausible(record, now) else record._replace(version=max(1, min(record.edited_at, now)))

@@ -1,4 +1,4 @@
-"""Hides the records that version 0.3 does not know from it, on disk and on the wire.
+"""Renames newer records of the shared configuration, on disk and on the wire, so that version 0.3 ignores them.
 
 A node of 0.3 warns about an unknown key, and ``config apply`` there deletes it. But it stores and passes on any record
 whose key begins with "conflict " and otherwise ignores it, so all newer keys travel under such a prefix.

@@ -94,9 +94,10 @@ class AdvertisementWatch:
             self._solicit()
 
     def _solicit(self) -> None:
-        """Solicit first from the unspecified address, since a solicitation makes routers take its sender for a host.
+        """Send a Router Solicitation.
 
-        Some routers ignore that address or answer it late, so the last one has the link-local address.
+        Routers take the sender of a solicitation for a host, so the first attempts come from the unspecified address.
+        Some routers ignore that address or answer late, so the last attempt comes from the link-local address.
         """
         source = self._interface.link_local if self._solicited == SOLICITATIONS else None
         with contextlib.closing(RawSender()) as sender:

@@ -16,7 +16,8 @@ _Queue = deque[tuple[Dhcp6Received, float]]  # with the time of receipt
 class Backlog:
     """The priority queues of one client interface. ``dropped`` counts overflows.
 
-    ``is_known``: whether a message names what its client holds or was offered. Any host can send a Renew.
+    ``is_known`` tests whether a message names a lease that its client holds or was offered. The message type alone
+    proves nothing, since any host can send a Renew.
     """
 
     def __init__(self, is_known: Callable[[Dhcp6Received], bool]) -> None:

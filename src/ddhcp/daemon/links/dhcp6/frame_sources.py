@@ -38,7 +38,7 @@ class FrameSources:
         self._older: dict[bytes, bytes] = {}
 
     def learn(self) -> None:
-        """Read the pending frames, which include those of all datagrams that were read before."""
+        """Record the sources of the pending frames. The frame of every datagram read so far has already arrived."""
         slots = self._slots
         for _ in range(MAX_REMEMBERED // _BATCH):
             try:

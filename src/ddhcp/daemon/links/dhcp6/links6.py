@@ -187,7 +187,10 @@ class Links6:
             feed(event, now)
 
     def _astray(self, event: e.Dhcp6Received, now: float) -> tuple[int, ...]:
-        """Return the addresses of a relayed message to which the routes lead by other interfaces alone."""
+        """Return the relay addresses in a message that fail the reverse path check.
+
+        An address fails if all routes to it use other interfaces than the one on which the message arrived.
+        """
         interface = self._sockets[event.link].interface
         indices = [index for index in (interface.index, interface.parent) if index]
         routable = [x for x in (event.source, *link_addresses(event.data)) if x >> 32 and not is_link_local(x)]

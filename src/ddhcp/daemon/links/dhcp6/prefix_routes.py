@@ -1,7 +1,8 @@
-"""Keep a kernel route to each delegated prefix that the lease table has as leased, on every server that stores it.
+"""Keep a kernel route to each delegated prefix while it is leased. Every server that stores the lease does so.
 
-Changed records, expiry times and a periodic comparison with the kernel only say which prefixes to look at. What is done
-depends on the lease table alone. The routes outlast the daemon, so that a restart interrupts no traffic.
+A prefix is examined when its record changes, when its lease expires, and in a periodic comparison with the kernel's
+routes. The lease table alone then decides whether the prefix gets a route. The routes outlast the daemon, so that a
+restart interrupts no traffic.
 """
 
 from __future__ import annotations
@@ -40,7 +41,10 @@ _HELD: Final = ("leased", "kept")
 
 
 class PrefixRoutes:
-    """``lease_at(slot)``: the current record of a slot, or None. ``policy()``: the policy in force."""
+    """Adds and removes the routes to delegated prefixes.
+
+    ``lease_at(slot)``: the current record of a slot, or None. ``policy()``: the policy in force.
+    """
 
     def __init__(
         self,
@@ -151,7 +155,7 @@ class PrefixRoutes:
         self._due |= dict.fromkeys((*self._installed, *self._held.values(), *filter(None, self._failed)))
 
     def _is_ours(self, destination: Destination, hop: Hop) -> bool:
-        """Tell a route from those of another daemon on this host, which has other interfaces and pools."""
+        """Return whether a route is this daemon's. Another daemon on this host has other interfaces and pools."""
         if destination in self._installed or hop.interface in self._own_links:
             return True
         plan = self._policy().slots

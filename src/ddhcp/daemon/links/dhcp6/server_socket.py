@@ -120,7 +120,10 @@ class ServerSocket:
                 del asked_at[next(iter(asked_at))]
 
     def source_for(self, relay: int) -> bytes | None:
-        """Return the unicast address to which a relay agent has sent, from which its firewall expects the reply."""
+        """Return the local unicast address to which a relay agent has sent, or None.
+
+        The relay agent's firewall expects the reply from that address.
+        """
         own = self._asked_at.get(relay, _ANY)
         return None if own == _ANY else own
 
