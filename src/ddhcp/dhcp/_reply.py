@@ -39,7 +39,7 @@ _T1: Final = bytes((c.OPT_T1, 4))
 _T2: Final = bytes((c.OPT_T2, 4))
 _U32_OPTION: Final = struct.Struct("!BBI")
 _OVERLOAD: Final = struct.Struct("!BBB")
-# the fields by their values in option 52
+# The values by which option 52 names the overloaded fields.
 _FILE = 1
 _SNAME = 2
 _END: Final = b"\xff"

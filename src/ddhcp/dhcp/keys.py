@@ -72,7 +72,7 @@ def identity(message: Message, *, ignore_client_id: bool = False) -> bytes:
 def binding_identity(message: Message, *, ignore_client_id: bool = False) -> bytes:
     """Return :func:`identity`, but with a first byte of 4 if the client identifier repeats the hardware address.
 
-    Such a client is the same as one without an identifier, yet differs from one with another identifier.
+    Such a client matches a lease that has no identifier, but not a lease that has a different identifier.
     """
     key = identity(message, ignore_client_id=ignore_client_id)
     is_repeated = key[0] and not ignore_client_id and message.options.get(c.OPT_CLIENT_ID)
@@ -111,7 +111,7 @@ def ia_identity(kind: int, iaid: int, duid: bytes) -> bytes:
 
 
 def ia_chaddr(key: bytes) -> bytes:
-    """Return what stands for an IA's hardware address; a DHCPv6 client's MAC is not known on every path."""
+    """Return a substitute hardware address for an IA, since a DHCPv6 client's MAC address is not always known."""
     digest = _new_ia_digest()
     digest.update(key)
     return digest.digest()
@@ -123,9 +123,16 @@ def canonical(key: bytes) -> bytes:
 
 
 def on_other_hardware(key: bytes) -> bytes:
-    """Return the other key that a client identifier can have: the usual one counts as distinct on another chaddr."""
+    """Convert a key between kinds 0 and 4. Keys of other kinds are returned unchanged.
+
+    Example: the identifier 01:MAC has kind 4 when sent from that MAC address, and kind 0 when sent from another.
+    """
     kind = key[:1]
-    return _USUAL_ID + key[1:] if kind == _CLIENT_ID else _CLIENT_ID + key[1:] if kind == _USUAL_ID else key
+    if kind == _CLIENT_ID:
+        return _USUAL_ID + key[1:]
+    if kind == _USUAL_ID:
+        return _CLIENT_ID + key[1:]
+    return key
 
 
 # --- reading ----------------------------------------------------------------------------------------

@@ -168,7 +168,7 @@ class Message:
     def link_address(self) -> int:
         """The link-address that identifies the client's link (RFC 8415 13.1); 0 if no relay is a router.
 
-        It is the innermost one that is not zero. A link-local one fits any link, so it counts only if all are.
+        The innermost non-zero address counts. A link-local address fits any link, so it is used only as a last resort.
         """
         found = 0
         for relay in reversed(self.relays):

@@ -47,7 +47,7 @@ def build_reply(
 
 
 def _pack_time_servers(value: bytes) -> bytes:
-    """Encode an instance of option 56 for each sub-option, since one may hold only one server (RFC 5908 4)."""
+    """Encode a separate option 56 for each sub-option, since an option may name only one server (RFC 5908 4)."""
     try:
         servers = [pack_option(code, server) for code, server in read_options(value)]
     except DecodeError:  # configured as raw bytes
@@ -56,7 +56,10 @@ def _pack_time_servers(value: bytes) -> bytes:
 
 
 def _mirrored(relay: Relay) -> Relay:
-    """Return the level with the options that go back: Interface-Id, Relay Source Port, and those it asks for."""
+    """Return the Relay-reply level for a Relay-forward.
+
+    It echoes Interface-Id, Relay Source Port, and the options that the relay agent lists in its Echo Request.
+    """
     sent = relay.options
     codes = (c.OPT_INTERFACE_ID, c.OPT_RELAY_PORT, *read_codes(sent.get(c.OPT_ECHO_REQUEST, b"")))
     echoed = {code: sent[code] for code in codes if code in sent}

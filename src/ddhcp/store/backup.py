@@ -1,4 +1,4 @@
-"""Copy a lease store that is in use, and tell a restored copy that it lacks what happened since."""
+"""Back up a lease store that is in use, and mark a restored store as lacking the leases granted since the backup."""
 
 from __future__ import annotations
 
@@ -47,12 +47,16 @@ def mark_restored(path: Path) -> Start:
 
 
 def rollback_rows(stored: Start, now: float) -> Iterator[StoreEffect]:
-    """Yield the rows of a node that has lost records until ``now``. No partner may be left that could tell it so."""
+    """Yield the rows that tell a restored node that it has lost records up to ``now``.
+
+    The node cannot rely on a partner to notice the loss, since no partner may be left.
+    """
     if stored.node is not None:
         node = _with_own_loss(stored.node, now)
         yield SaveNode(replace(node, alive_at=None, forgotten_until=now + GRACE_S))  # the start prolongs it
     if stored.node is not None and stored.node.has_partner:
-        # The node stays an active member: a joining one would not believe the clients that have come since.
+        # The node stays an active member. A joining member would not let the clients that came after the backup keep
+        # the addresses that they request.
         for each in stored.replica_sets:
             members = (replace(x, lost_at=now, is_cleared=False) if x.node == SELF else x for x in each.members)
             yield SaveReplicaSet(replace(each, members=tuple(members)))
@@ -65,7 +69,10 @@ def rollback_rows(stored: Start, now: float) -> Iterator[StoreEffect]:
 
 
 def _with_own_loss(node: StoredNode, now: float) -> StoredNode:
-    """Enter the rollback into the ledger. A partner that has been off since before the backup would not notice it."""
+    """Record the rollback in the node's ledger of losses.
+
+    A partner that has been off since before the backup would not notice the rollback by itself.
+    """
     ledger = read_ledger(node.ledger, node.address, node.ledger_at)
     if ledger is None:
         return node

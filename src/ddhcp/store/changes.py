@@ -66,8 +66,8 @@ def pack(effects: Iterable[StoreEffect]) -> bytes:
     for effect in effects:
         if isinstance(effect, SaveLease):
             row = effect.lease
-            # StoredLease's arguments, spelt out for the compiled event loop. Then ``relay_info``, which the
-            # constructor would decode, although the writer has no use for ``ipv6``.
+            # The arguments of StoredLease, listed one by one for speed in compiled code. ``relay_info`` follows
+            # separately: the constructor would decode it into ``ipv6``, which the writer does not need.
             leases += (
                 row.address, row.identity, row.chaddr, row.state, row.expires_at, row.hostname, row.granted_s,
                 row.held_until, 0, row.generation, row.allocator, row.term_s, row.is_pending, row.has_agreed,

@@ -119,7 +119,8 @@ class Committer:
         """Start committing the collected batch of lease store changes unless a commit is in flight."""
         if self._in_flight is not None or self.failure or not (self._pending.rows or self._pending.waiting):
             return
-        self._in_flight, self._pending = self._pending, Batch()
+        self._in_flight = self._pending
+        self._pending = Batch()
         self._began_at = time.monotonic()
         if self._writer is None:
             os.eventfd_write(self._event, 1)

@@ -292,7 +292,9 @@ class SqliteStore:
         except BaseException:
             disk_space.close(db, self.path)
             raise
-        self._db, self._inode, self._is_preallocated = db, _inode(self.path), False
+        self._inode = _inode(self.path)
+        self._db = db
+        self._is_preallocated = False
         if is_new:
             self._is_clock_saved = self._is_marked = False
         return is_new
@@ -306,7 +308,8 @@ class SqliteStore:
         with contextlib.suppress(OSError):
             log = os.open(f"{self.path}-wal", os.O_WRONLY | os.O_CLOEXEC)
             try:
-                disk, size = os.fstatvfs(log), os.fstat(log).st_size
+                disk = os.fstatvfs(log)
+                size = os.fstat(log).st_size
                 if (
                     disk.f_bavail * disk.f_frsize >= _MIN_FREE_FACTOR * _PREALLOCATED_BYTES
                     and size < _PREALLOCATED_BYTES

@@ -1,8 +1,9 @@
 """Let a lease store be opened again on a full disk.
 
-An open database works within the space of its write-ahead log. SQLite deletes that log and its index when it closes the
-database, and whatever fills the disk then takes their space. So while space is low, both files get a second name before
-each close, and are put back empty afterwards. Freed blocks would not do, since ext4 gives its last ones to root.
+An open database needs no more space than its write-ahead log already has. SQLite deletes the log and its index when it
+closes the database, and whatever is filling the disk then takes their space. So while space is low, both files get a
+hard link (a "spare") before each close, and are put back empty afterwards. Freeing reserved space would not help, since
+ext4 gives its last free blocks only to root.
 """
 
 from __future__ import annotations

@@ -85,9 +85,10 @@ class HistoryRow:
 class HistoryQuery:
     """Asks for the periods of a subject that overlap a span of whole Unix seconds.
 
-    The subject is an IPv4 address, a MAC address or DUID, a host name, or an IPv6 address or prefix. The last also
-    finds the delegated prefixes that contain it.
-    Without a subject: for all rows that were written since the start of the span, in the order of their creation.
+    The subject is an IPv4 address, a MAC address or DUID, a host name, or an IPv6 address or prefix. An IPv6 subject
+    also finds the delegated prefixes that contain it.
+
+    A query without a subject asks for all rows written since the start of the span, in the order of their creation.
     """
 
     subject: Subject | None
@@ -132,7 +133,8 @@ def write_history(db: sqlite3.Connection, changes: Iterable[SavePast]) -> None:
 def read_periods(path: Path, query: HistoryQuery, skip: int = 0, limit: int = MAX_ROWS) -> list[HistoryRow]:
     """Return the periods that match a query, newest first. Raises OSError.
 
-    A few that ended earlier are included: they correct a node that missed the end and still counts the period in.
+    A few periods that ended before the span are included. Another node may have missed such an end, and would report
+    the period as still running.
     """
     with _reading(path) as db:
         if query.subject is None:

@@ -1,7 +1,8 @@
-"""The migration to format 9: give each row of IPv6 the high half of its slot.
+"""The migration to format 9, which widens slots, the numbers that stand for IPv6 addresses, beyond 32 bits.
 
-A lease or a period of the history names its address. The other rows of a block follow its leases or, if it has none,
-the configured pool with that low half. Where there is no such pool, or several, the rows are deleted.
+Older rows have only the low half of their slot. A lease or a history row names its IPv6 address, which gives the high
+half. The other rows of a block take the high half from the block's leases, or else from the configured pool with that
+low half. If no pool or several pools match, these rows are deleted.
 """
 
 from __future__ import annotations

@@ -99,7 +99,7 @@ class Sealer:
         self._by_id = {key.key_id: key for key in ring.accepted}
 
     def begin_epoch(self, seed: bytes) -> None:
-        """Leave the epoch for one that follows from ``seed``, which must not come from this node's memory."""
+        """Start a new epoch, derived from the old one and ``seed``. The seed must not come from this node's memory."""
         self.epoch = blake2b(self.epoch + seed, digest_size=len(self.epoch), person=b"ddhcp-epoch").digest()
 
     def seal(self, data: bytes, sender: bytes, destination: bytes) -> bytes:

@@ -1,4 +1,4 @@
-"""The messages that tell a node's identity from its address: ENVELOPE, ROSTER and CLONE-CHECK."""
+"""The messages that identify a node independently of its address: ENVELOPE, ROSTER and CLONE-CHECK."""
 
 from __future__ import annotations
 
@@ -89,8 +89,8 @@ class CloneCheck:
     """CLONE-CHECK: finds out whether two processes use one ``identity``, and which of them keeps it.
 
     ``incarnation`` is the sender's, ``addressee`` the receiver's if the sender knows it. ``uptime_ms``: since the
-    sender started. ``must_yield``: the receiver is to take another identity. ``locator``: sent by a third node, which
-    has known that identity there.
+    sender started. ``must_yield``: the receiver is to take another identity. ``locator``: if a third node sends the
+    message, the address at which that node has known the identity.
     """
 
     identity: NodeIdentity

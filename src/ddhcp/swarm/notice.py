@@ -1,6 +1,7 @@
-"""The notice by which two servers that lease from one range, but are not peers, find out why.
+"""Encode the notice that two servers exchange when they lease from one range but are not peers.
 
-It travels to UDP port 67, the one port that is known to be open, and is not authenticated: it only causes warnings.
+The notice lets them find out why they are not peers. It goes to UDP port 67, the only port that is known to be open. It
+is not authenticated, since it can only cause warnings.
 """
 
 from __future__ import annotations

@@ -1,7 +1,8 @@
-"""The wide form of peer messages, for slots and the indices of their blocks, which have more than 32 bits.
+"""Encode peer messages about DHCPv6 leases, whose numbers do not fit the protocol's 32-bit fields.
 
-Each field keeps the low half of its number. The high halves follow the message, in the order of :func:`renumber`.
-A message without such a number has no high halves, so IPv4 does not pay for them.
+A slot is the number that stands for an IPv6 address or prefix. Slots and the indices of their blocks have more than 32
+bits. In the "wide" form of a message, each field holds the low half of its number. The high halves follow the message,
+in the order of :func:`renumber`. A message without such numbers has no high halves, so IPv4 messages do not grow.
 """
 
 from __future__ import annotations
@@ -25,12 +26,12 @@ Numbering = Callable[[Any], Any]  # from an address or block index to another
 
 
 def per_message(limit: int, numbers: Iterable[int]) -> int:
-    """Return how many of these addresses or block indices fit where ``limit`` of IPv4 do."""
+    """Return how many of these addresses or block indices fit in a message with room for ``limit`` IPv4 entries."""
     return limit if max(numbers, default=0) <= LOW_HALF else limit * 2 // 5
 
 
 def renumber(message: Any, address: Numbering, index: Numbering) -> Any:
-    """Return a copy of a message in which each field that can hold a slot, or its block's index, is converted."""
+    """Return a copy of a message, with ``address`` applied to its slot fields and ``index`` to its block indices."""
     if isinstance(message, Sync):
         sections = [_renumber_section(each, address(each.first)) for each in message.sections]
         return replace(message, sections=sections)
@@ -71,7 +72,10 @@ def _renumber_section(section: BlockSection, first: Address) -> BlockSection:
     if first == section.first:
         return section
     copy = BlockSection(first, section.epoch, section.founder, section.members, section.flags)
-    copy.claim_s, copy.asks, copy.answers, copy.digest = section.claim_s, section.asks, section.answers, section.digest
+    copy.claim_s = section.claim_s
+    copy.asks = section.asks
+    copy.answers = section.answers
+    copy.digest = section.digest
     for each in section.records:
         record = AddressRecord(Address(first & HIGH_HALF | each.address & LOW_HALF), each.generation, each.allocator)
         record.state = each.state
@@ -81,7 +85,8 @@ def _renumber_section(section: BlockSection, first: Address) -> BlockSection:
         record.term_s = each.term_s
         record.age_s = each.age_s
         record.granted_ago_ms = each.granted_ago_ms
-        record.chaddr, record.identity = each.chaddr, each.identity
+        record.chaddr = each.chaddr
+        record.identity = each.identity
         record.hostname = each.hostname
         record.relay_info = each.relay_info
         record.stamp = each.stamp
