@@ -15,7 +15,7 @@ JUST_NOW_S = 5.0  # from an OFFER to the NAK of its first REQUEST
 
 
 class RefusedOfferChecker:
-    """An offer may be overtaken by an edit or a fault, but not otherwise, and not again and again."""
+    """Checks NAKs for offered addresses. Only an edit or a fault may invalidate an offer, and not repeatedly."""
 
     def __init__(self, observer: Observer, configurations: Configurations) -> None:
         self._observer = observer

@@ -21,7 +21,7 @@ LONGEST_PAUSE_S = 66.0  # between the messages of a client that keeps trying
 
 @dataclass(slots=True)
 class _Series:
-    """The DISCOVERs of one device to the same processes. ``is_offered``: an offer came, but no lease."""
+    """One device's consecutive DISCOVERs to the same running servers. ``is_offered``: an offer came, but no lease."""
 
     receivers: tuple[object, ...]
     began_at: float
@@ -39,16 +39,19 @@ class ServiceReportChecker:
         observer.on_ack.append(self._on_ack)
 
     def _on_ack(self, number: int, message: Message, granter: int) -> None:
-        """End the series of a device that a node has served. The request may have been a damaged copy.
+        """End a device's series of DISCOVERs when a node sends it an ACK, even for a damaged copy of its request.
 
-        An address does not serve a router that waits for a prefix.
+        If a router waits for a prefix, an ACK for an address does not end that series.
         """
         if message.yiaddr:
             served = (message.chaddr, is_delegated(message.yiaddr))
             self._series = {client: x for client, x in self._series.items() if x.receivers[:2] != served}
 
     def discovered(self, client: Client, hosts: Sequence[Host]) -> None:
-        """Check the hosts that a DISCOVER reaches. Those that cannot commit report that by other means."""
+        """Count a DISCOVER. If the client has long been asking in vain, check the health that the ``hosts`` report.
+
+        Hosts whose disk fails are exempt, since they report that fault by other means.
+        """
         now = self._observer.engine.now
         running = [host for host in hosts if host.is_up and not host.is_paused and not host.disk_fails]
         is_router = isinstance(client, Client6) and client.is_router

@@ -41,7 +41,7 @@ def widen_range(segment: Segment, usable: range, rng: random.Random) -> Segment:
 
 
 def move_range(segment: Segment, usable: range, rng: random.Random) -> Segment:
-    """Move the range, so that it overlaps the old one or not."""
+    """Move the range by half or all of its size, within the usable addresses."""
     size = len(segment.addresses)
     step = usable.step
     start = segment.addresses.start + step * round(size * rng.choice((-1.0, -0.5, 0.5, 1.0)))
@@ -142,7 +142,10 @@ def change_lifetimes(link: list[Segment], rng: random.Random) -> list[Segment]:
 def edited(
     segments: tuple[Segment, ...], edits: tuple[Edit, ...], servers: int, rng: random.Random
 ) -> tuple[Segment, ...]:
-    """Apply one of these edits to a segment of a LAN. An IPv6 one gets its counterpart, or is renumbered."""
+    """Apply a random one of ``edits`` to a random segment of a LAN.
+
+    An IPv6 segment gets the edit's IPv6 counterpart, or is renumbered.
+    """
     segment = segments[rng.randrange(len(segments))]
     link = [x for x in segments if x.shares_subnet(segment)]
     usable = segment.usable(servers)

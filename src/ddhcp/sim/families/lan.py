@@ -81,12 +81,7 @@ class LanFamily:
         if not 2 <= nodes <= MAX_SERVERS or fixed.get("classic"):
             raise ValueError(f"the family {self.name!r} needs 2 to {MAX_SERVERS} nodes, none of them classic")
         is_limited = "older" in fixed and not older_release(str(fixed["older"])).replicates
-        if self.segments > 1 and is_limited:
-            raise ValueError("releases before 0.3 cannot serve unrelated subnets; leave out --older")
-        if self.is_routed and "older" in fixed:
-            raise ValueError("older releases cannot reach peers by address; leave out --older")
-        if self.has_ipv6 and "older" in fixed:
-            raise ValueError("older releases do not serve DHCPv6; leave out --older")
+        self._check_older_release(fixed, is_limited=is_limited)
         # Releases before 0.3 cap leases at 18 hours.
         leases_s = [lease_s for lease_s in LEASES_S if lease_s < DAY_S or not is_limited]
         if self.is_routed:  # these nodes wake every few seconds, whatever the heartbeat interval
@@ -129,6 +124,15 @@ class LanFamily:
             older_share=1.0,
             has_oddities=self.is_untidy,
         )
+
+    def _check_older_release(self, fixed: Fixed, *, is_limited: bool) -> None:
+        """Raise ValueError if the release in ``--older`` cannot run this family. ``is_limited``: it predates 0.3."""
+        if self.segments > 1 and is_limited:
+            raise ValueError("releases before 0.3 cannot serve unrelated subnets; leave out --older")
+        if self.is_routed and "older" in fixed:
+            raise ValueError("older releases cannot reach peers by address; leave out --older")
+        if self.has_ipv6 and "older" in fixed:
+            raise ValueError("older releases do not serve DHCPv6; leave out --older")
 
     def _draw_segment(
         self, rng: random.Random, fixed: Fixed, position: int, nodes: int, first_client: int, lease_s: int

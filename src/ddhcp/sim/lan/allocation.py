@@ -16,7 +16,7 @@ from .availability import Availability
 
 MAX_WAIT_S = 100.0  # five DISCOVERs
 FAIR_SHARE = 0.5  # of an even split of the free addresses, which a survivor must be able to allocate
-# of the range, by a server that stops cleanly, since it may return alone
+# The share of the range that a server keeps when it stops cleanly, since it may return alone.
 KEPT_SHARE = 0.15
 KEPT_AT_LEAST = 8
 SLACK = 2  # addresses that may be tied up in offers or lost to rounding
@@ -25,8 +25,8 @@ SLACK = 2  # addresses that may be tied up in offers or lost to rounding
 class AllocationChecker:
     """Counts the free addresses of one segment from the ACKs that servers sent.
 
-    Leases that expire during an outage do not count until it is over, because a missing server may have renewed them.
-    Beside a server that was stopped cleanly, those count that began after the stop.
+    A lease that expires during an outage does not count as free until the outage is over, because a missing server may
+    have renewed it. If that server stopped cleanly, leases that began after the stop do count.
     """
 
     def __init__(
@@ -116,9 +116,10 @@ class AllocationChecker:
         return reserved if max(others, default=0.0) <= self._complete_at else None
 
     def _unchanged_reservation(self, client: Client) -> int | None:
-        """Return a reserved address, unless it is in a range and servers were parted while they differed.
+        """Return the address that a client must get from a reservation that was never edited, or None.
 
-        The Reservations rule makes that exception.
+        The Reservations rule makes one exception: the address is in a range, and the servers were separated while their
+        configurations differed.
         """
         reserved = self._segment.reserved_for(client.number)
         segments = self._configurations.in_force(client.number)
@@ -205,7 +206,7 @@ class AllocationChecker:
         return FAIR_SHARE * self._free_then * len(ready) / len(availability.hosts) - used
 
     def _usable_after_stops(self, ready: list[int]) -> float:
-        """Return how many addresses must be usable if all missing servers were stopped cleanly, and still count so."""
+        """Return how many addresses must be usable if every missing server still counts as cleanly stopped."""
         availability = self._availability
         now = self._observer.engine.now
         missing = {host.number for host in availability.hosts}.difference(ready)
@@ -246,7 +247,7 @@ class AllocationChecker:
         return sum(self._free_at(address) <= since for address in self._open())
 
     def _leased_as(self, address: int) -> list[int]:
-        """Return what has been leased of an address: itself and, for a prefix, those of other lengths that overlap."""
+        """Return ``address`` if it has been leased. For a prefix, return all leased prefixes that overlap it."""
         if is_delegated(address):
             return [each for each in self._ends_at if overlap(each, address)]
         return [address] if address in self._ends_at else []

@@ -14,10 +14,12 @@ from ..setup import STARTUP_S
 class Availability:
     """The ground truth from which the checks derive what clients may expect.
 
-    ``working_since`` holds the servers that run and can commit, ``connected_since`` the pairs of those that can
-    exchange messages. ``sync_s`` is the time that they get to notice a change and synchronise. ``absent_since``
-    holds the servers that do not work or reach nobody, ``stopped`` those that stopped cleanly beside all others.
-    ``unsynchronised`` holds those that have stopped cleanly since all servers last had time to synchronise.
+    ``working_since``: the servers that run and can commit. ``connected_since``: the pairs of working servers that can
+    exchange messages. ``sync_s``: the time that servers get to notice a change and synchronise.
+
+    ``absent_since``: the servers that do not work or reach nobody. ``stopped``: the servers that stopped cleanly while
+    all servers were synchronised. ``unsynchronised``: the servers that have stopped cleanly since all servers last had
+    time to synchronise.
     """
 
     def __init__(self, engine: Engine, network: Network, hosts: list[DdhcpHost], sync_s: float) -> None:
@@ -44,11 +46,7 @@ class Availability:
         """Record which simulated servers currently work and can reach each other."""
         now = self._engine.now
         self._failed_until = self.failed_until
-        if self.is_settled and self.is_all_current:
-            self.stopped = {host.number for host in self.hosts if host.is_stopping}
-        if self.is_settled:
-            self.unsynchronised.clear()
-        self.unsynchronised.update(host.number for host in self.hosts if host.is_stopping)
+        self._note_clean_stops()
         working = [
             host for host in self.hosts if host.is_up and not (host.is_stopping or host.is_paused or host.disk_fails)
         ]
@@ -68,6 +66,13 @@ class Availability:
             self.upgraded_at = min(self.upgraded_at, now)
         for host in working:
             self.declared_down_at.pop(host.number, None)
+
+    def _note_clean_stops(self) -> None:
+        if self.is_settled and self.is_all_current:
+            self.stopped = {host.number for host in self.hosts if host.is_stopping}
+        if self.is_settled:
+            self.unsynchronised.clear()
+        self.unsynchronised.update(host.number for host in self.hosts if host.is_stopping)
 
     def _can_replicate(self, a: DdhcpHost, b: DdhcpHost) -> bool:
         is_cut = self._network.is_cut(a.number, b.number) or self._network.is_cut(b.number, a.number)

@@ -24,9 +24,8 @@ FULL_LENGTH = 0.95  # of the configured lease time
 class _Grant:
     """A client's latest ACK.
 
-    ``known_since`` holds the servers that sent it or have had time to replicate it, ``knew_before`` the same for the
-    earlier ACKs of that address. ``is_left``: the client has accepted an
-    offer of another address.
+    ``known_since``: the servers that sent the ACK or have had time to replicate the lease. ``knew_before``: the same
+    for earlier ACKs of that address. ``is_left``: the client has accepted an offer of another address.
     """
 
     address: int
@@ -71,7 +70,8 @@ class ContinuityChecker:
             return False
         lost_at = max([availability.upgraded_at, *availability.disk_lost_at.values()])
         working = list(availability.working_since)
-        # Promise 2 rules belief out after a clean stop: the granter may run beyond a partition, and reuse the address.
+        # After a clean stop, promise 2 forbids granting an address on the client's word alone: the server that granted
+        # it may run beyond a partition, and reuse the address.
         is_back = set(working) <= availability.unsynchronised
         return (
             bool(working)
@@ -84,7 +84,7 @@ class ContinuityChecker:
         )
 
     def selected(self, client: Client, address: int) -> None:
-        """Record that a client accepts an offer. If it is of another address, its lease ends before the ACK leaves."""
+        """Record that a client accepts an offer. With another address, its old lease ends before the ACK leaves."""
         if (grant := self._grants.get(client.number)) is not None and grant.address != address:
             grant.is_left = True
 
@@ -114,7 +114,7 @@ class ContinuityChecker:
             grant.knew_before = {*last.known_since, *last.knew_before}
 
     def _is_interim(self, client: Client, granter: int) -> bool:
-        """Return whether a client got the short lease that bridges the claim of its reserved address's block."""
+        """Return whether a client got a short lease while its server claims the block of its reserved address."""
         is_short = INTERIM_LEASE_S - 5 <= client.lease_ends_at - self._observer.engine.now <= INTERIM_LEASE_S
         return is_short and self._configurations.awaits_reservation(granter, client.number, client.address)
 
@@ -132,7 +132,11 @@ class ContinuityChecker:
         self.released(client)
 
     def _is_edited_away(self, client: Client, sender: int) -> bool:
-        """Return whether an edit justifies a NAK. It does not while the partner that alone granted it allows it."""
+        """Return whether an edit of the configuration justifies a NAK from ``sender``.
+
+        The NAK is not justified if only a partner granted the lease, that partner's configuration still allows the
+        lease, and the two servers have had time to synchronise.
+        """
         grant = self._grants[client.number]
         configurations = self._configurations
         availability = self._availability

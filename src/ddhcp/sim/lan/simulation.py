@@ -148,6 +148,11 @@ class LanSimulation(Site):
             self._carry6(client, message, [number for number in self._reachable(client) if number not in lost])
         else:
             self._carry(client, message, destination, servers)
+        self._tell_checkers(client, message, servers)
+
+    def _tell_checkers(self, client: Client, message: Message, servers: list[int]) -> None:
+        """Pass a client's message to the checkers. ``servers``: the servers that the message reaches."""
+        segment = self._segments[client.number]
         if message.message_type == c.DISCOVER:
             self.service_reports.discovered(client, [self._servers[number] for number in servers])
         if message.message_type == c.REQUEST and client.state is ClientState.REQUESTING:

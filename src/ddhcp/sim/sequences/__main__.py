@@ -42,7 +42,8 @@ def main() -> int:
         played = failed = excused = 0
         try:
             for outcome in _outcomes(options, layout):
-                played, excused = played + 1, excused + bool(outcome.excused)
+                played = played + 1
+                excused = excused + bool(outcome.excused)
                 if outcome.violations:
                     failed = failed + 1
                     status = 1

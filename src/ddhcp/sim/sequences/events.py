@@ -97,7 +97,10 @@ def _start_behind(stage: Stage, host: DdhcpHost) -> None:
 
 
 def _replace_disk(stage: Stage, host: DdhcpHost, disk: Disk) -> None:
-    """Give a server another disk. A damaged one is evidence of a loss, as is an empty one beside a named partner."""
+    """Give a server another disk.
+
+    The server can tell that it has lost data if the disk is damaged, or is empty although a partner is configured.
+    """
     host.disk = disk
     has_evidence = disk.is_damaged or (disk.node is None and bool(host.routed_address))
     stage.judge.disk_lost(host.number, has_evidence=has_evidence)
@@ -174,6 +177,15 @@ def _pass_time(stage: Stage) -> None:
             stage.run_for(seconds / parts)
             stage.look_at_status()
         is_served = any(each.lease_s == LEASE_S for each in stage.fill())
+    _check_waits(stage, is_served=is_served, were_all_down=were_all_down)
+
+
+def _check_waits(stage: Stage, *, is_served: bool, were_all_down: bool) -> None:
+    """Report the waits that should have ended after several short lease times.
+
+    ``is_served``: a new client got a lease in a network with short leases. ``were_all_down``: the running servers
+    regarded all their partners as down before that time passed.
+    """
     views = [stage.status(host) for host in stage.running()]
     left_s = 4 * (stage.setup.lease_s - LEASE_S)
     if any(view.recovering_s > left_s or view.unconfirmed_s > 0 for view in views):
@@ -214,7 +226,7 @@ def _give_verdict(
 
 
 def _reserve(stage: Stage, host: DdhcpHost) -> None:
-    """Reserve an address that no client has had. Its host gets it if every partner is normal or stopped."""
+    """Reserve an address that no client has had. The host must get it if every partner is normal or stopped."""
     segment = stage.versions[-1]
     device = stage.reserved_hosts.pop(0)
     unused = sorted(segment.open_addresses().difference(stage.had_lease))

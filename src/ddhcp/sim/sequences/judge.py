@@ -1,4 +1,4 @@
-"""Hold partners to their promises, knowing only the events, the replies to clients, and the status."""
+"""Check that failover partners keep their promises, from the events, the replies to clients and the status alone."""
 
 from __future__ import annotations
 
@@ -46,11 +46,11 @@ class Judge:
         self._unstarted: set[int] = set()  # those that will find the evidence at their next start
 
     def note_blind(self, server: int) -> None:
-        """Apply the one excuse: a misled server has answered a client without hearing a partner.
+        """Record that a misled server has answered a client without hearing a partner. Only this excuses a duplicate.
 
-        To such a server, the situation looks the same as one in which it is the only server left, and has to answer.
-        The leases that it grants then, and those that run then, may be duplicated. A server that knows of its loss
-        has this excuse only after it has waited, and has seen no partner serve for as long.
+        Such a server cannot tell its situation from being the last server left, which has to answer. The leases that it
+        grants then, and the leases that are running then, may be duplicated. A server that knows of its data loss is
+        excused only after a wait during which it has seen no partner serve.
         """
         if self._observer.engine.now >= self._warned_until.get(server, 0.0):
             self.is_blind = True

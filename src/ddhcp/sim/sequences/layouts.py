@@ -9,7 +9,7 @@ from ..client_behaviour import ORDERLY
 from ..setup import Setup
 from ..topology import DELEGATED, Lan, Segment, network6_of, usable_addresses6, usable_prefixes
 
-# Short timers in the proportions that matter, since heartbeats and renewals are most of the work.
+# The timers are short, since heartbeats and renewals take most of the run time. Their proportions are what matters.
 LEASE_S = 600
 LEAD_S = 60
 HEARTBEAT_S = 15.0

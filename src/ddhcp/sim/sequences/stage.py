@@ -1,4 +1,4 @@
-"""Partners, their links and their clients, as the events of a sequence find and change them."""
+"""The simulated failover partners, links and clients on which a sequence of events is played."""
 
 from __future__ import annotations
 
@@ -32,10 +32,10 @@ _CLIENT_IDS = (0, 1, 255)  # the types of option 61 that the devices of a lived-
 
 
 class Stage(Site):
-    """A LAN whose cuts part the last server from the others.
+    """A LAN in which a cut link separates the last server from the others.
 
     Each side has a client that stays awake. A sleeper wakes now and then, a roamer changes sides, and visitors take a
-    lease and vanish. Only the first three answer probes.
+    lease and vanish. Visitors do not answer probes; the other clients do.
     """
 
     def __init__(self, layout: Layout, trace: Sink | None = None) -> None:
@@ -248,7 +248,8 @@ class Stage(Site):
             client.address = 0  # the last device keeps its lease
             self._devices += 1
             self.rename(client, client_chaddr(client.number, self._devices))
-            client.host, client.old_address = side, self.address_in_use(client) if side is self._sides[1] else 0
+            client.host = side
+            client.old_address = self.address_in_use(client) if side is self._sides[1] else 0
             client.discover(self.now)
         self.run_for(ANSWERED_S)
         for client in visitors:
@@ -264,7 +265,7 @@ class Stage(Site):
         return next((address for address in reversed(self.judge.leases) if address in usable), 0)
 
     def fill(self) -> set[Segment]:
-        """Let visitors come until they get no more leases. Returns the networks in which any got one."""
+        """Let visitors come until they get no more leases. Returns the networks in which any visitor got a lease."""
         self.look_at_status()
         networks: set[Segment] = set()
         while self.running() and (served := self.wave()):
