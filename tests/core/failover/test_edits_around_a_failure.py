@@ -1,6 +1,8 @@
 """Random edits, restarts and replacements around the loss of a server that has leased unheard give no duplicate.
 
-Nor does a wait outlast every lease that a lost server did grant, or could have granted after its last contact.
+Nor does a wait outlast every lease that a lost server did grant, or could have granted after its last contact. The
+wait for an ended binding may also cover a lease that a later ACK has shortened, whoever granted it: that ACK may have
+been lost, and with the server the only record of the longer lease.
 
 A history leaves out one situation under "Limits" in failover.md: a server that starts alone with a stale or empty
 store. DDHCP_HISTORY_SEEDS=FIRST-LAST selects other seeds.
@@ -25,6 +27,7 @@ NEW = 2
 YEAR_S = 365 * 86400
 TRANSMISSION_S = 5  # by which an instant gets later when servers tell it to each other
 EARLY_CONSENT = 12168  # the seed in which a new disk consents to a claim before it is told of its loss
+LONG_WAITS = (50006, 50037, 50435)  # a loss dated too late; the terms of the new store; a term that was never agreed
 FIRST_SEED, LAST_SEED = map(int, os.environ.get("DDHCP_HISTORY_SEEDS", "0-39").split("-"))
 
 
@@ -37,6 +40,8 @@ class JudgedLan(VirtualLan):
 
     def __init__(self, **settings):
         self.last_end = {}  # by server: of the leases that it has granted
+        self.ends = {}  # by address: of its latest lease
+        self.shortened_end = 0.0
         self.lost = set()
         self.could_grant_s = {"dynamic": 0, "any": 0}
         self.judged_at = 0.0  # the latest verdict; until then a lost server may have been running
@@ -46,7 +51,11 @@ class JudgedLan(VirtualLan):
         super()._note_ack(message)
         if message.message_type == ACK:
             server = self.answers[-1].node
-            self.last_end[server] = max(self.last_end.get(server, 0), self.now + with_margin(message.lease_time_s))
+            ends_at = self.now + with_margin(message.lease_time_s)
+            self.last_end[server] = max(self.last_end.get(server, 0), ends_at)
+            if ends_at < self.ends.get(message.yiaddr, 0):
+                self.shortened_end = max(self.shortened_end, self.ends[message.yiaddr])
+            self.ends[message.yiaddr] = ends_at
 
     def note_lost(self, server):
         """Note the settings with which a server may serve unheard."""
@@ -70,8 +79,10 @@ class JudgedLan(VirtualLan):
             self.judged_at = self.now  # a subnet's timer gives its verdict without a log line
         found = []
         for wait in [wait for view in views for wait in view.waits if wait.reason != "partner-boot"]:
-            lease_s = self.could_grant_s["any" if wait.reason == "renewals" else "dynamic"]
-            excess_s = self.now + wait.ends_s - max(granted_until, self.judged_at + with_margin(lease_s))
+            limits = [granted_until, self.judged_at + with_margin(self.could_grant_s["dynamic"])]
+            if wait.reason == "renewals":
+                limits += [self.shortened_end, self.judged_at + with_margin(self.could_grant_s["any"])]
+            excess_s = self.now + wait.ends_s - max(limits)
             if excess_s > TRANSMISSION_S:
                 found.append((wait.reason, int(wait.ends_s), int(excess_s)))
         return found
@@ -194,7 +205,7 @@ class History:
         lan.run_for(30)
 
 
-@pytest.mark.parametrize("seed", sorted({*range(FIRST_SEED, LAST_SEED + 1), EARLY_CONSENT}))
+@pytest.mark.parametrize("seed", sorted({*range(FIRST_SEED, LAST_SEED + 1), EARLY_CONSENT, *LONG_WAITS}))
 def test_no_address_is_leased_twice_and_no_wait_is_too_long(seed):
     history = History(seed)
     lan, rng = history.lan, history.rng

@@ -148,6 +148,16 @@ def test_an_edit_does_not_move_the_takeover_of_a_dead_partner(edited_s, restarts
     assert len(lan.arrive(SIZE)) == SIZE
 
 
+def test_a_lease_time_that_was_raised_after_the_loss_of_a_store_prolongs_no_wait():
+    lan = pair()
+    lan.arrive(10)
+    lan.kill(1)
+    set_lease_time(lan, WEEK_S)
+    lan.restart_with_new_disk(1, lan.shared_config())
+    lan.run_for(1.2 * SHORT_S)
+    assert len(lan.arrive(SIZE)) == SIZE
+
+
 def test_the_status_names_the_timer_of_a_subnet_beside_that_of_the_longest_lease():
     phones = ClientClass("phones", mac_prefixes=(b"\4",), profile=Profile(lease_time_s=WEEK_S))
     lan = pair(policy=Policy(classes=(phones,)))

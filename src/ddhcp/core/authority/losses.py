@@ -206,6 +206,8 @@ class Losses(Component):
         ledger = self._ledger
         if is_rolled_back:
             row = self._ledger.begin_row(self._context.incarnation, now)
+        elif ledger.lost_stores(SELF):
+            return  # that row has arrived first
         else:
             row = Row(row_id(ledger.own.identifier), SELF)
             row.is_stand_in = True

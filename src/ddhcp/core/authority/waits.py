@@ -156,7 +156,7 @@ class Waits(Component):
                 is_back = replicas.has_live(member.node)
                 alone_until = LONG_AGO if is_back else self._losses.alone_until_timer(member.node, member.lost_at)
                 loss = Loss(member.lost_at, alone_until, lacks_copy=lacks_copy)
-                waits.append(self._hold(ledger.present(member.node), loss, index, lease))
+                waits.append(self._hold(self._lost_row(replicas, member.node), loss, index, lease))
                 for row in ledger.lost_stores(member.node):
                     waits.append(self._hold(row, Loss(row.lost_at(), lacks_copy=lacks_copy), index, lease))
         for row in ledger.rows.values():
@@ -164,6 +164,14 @@ class Waits(Component):
                 served_alone = Loss(LONG_AGO, row.loss.alone_until, heard_until=row.loss.heard_until)
                 waits.append(self._hold(row, served_alone, index, lease))
         return _longest(waits)
+
+    def _lost_row(self, replicas: ReplicaSet, node: NodeIdentity) -> Row | None:
+        """Return the store whose leases a member's loss stands for.
+
+        A member that is back tells the leases of its present store, so only those of its former store are unknown.
+        """
+        former = self._ledger.lost_stores(node) if replicas.has_live(node) else []
+        return max(former, key=Row.lost_at) if former else self._ledger.present(node)
 
     # --- all free addresses -------------------------------------------------------------------------
 
@@ -277,7 +285,7 @@ class Waits(Component):
         member = replicas.members[node]
         if member.lost_at is None or member.is_cleared:
             return NO_WAIT
-        wait = self._hold(self._ledger.present(node), Loss(member.lost_at), replicas.index)
+        wait = self._hold(self._lost_row(replicas, node), Loss(member.lost_at), replicas.index)
         return wait.or_longer(self.for_lost_stores(node, replicas.index))
 
     def for_lost_stores(self, node: NodeIdentity, index: BlockIndex) -> Wait:

@@ -185,7 +185,7 @@ class SyncReceiver(Component):
         lost_at = self._data_loss.lost_by()
         is_intact = self._data_loss.lost_leases_end_at(index) < now
         if is_relearning:
-            sets.join(replicas, SELF, now)
+            sets.join(replicas, SELF, lost_at)
         elif own.state != JOINING:  # this node had the block, and has lost it or dropped it while the sender was off
             sets.join(replicas, SELF, None if is_intact else lost_at)
             sets.note_intact(replicas, SELF, is_intact)

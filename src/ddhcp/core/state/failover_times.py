@@ -31,6 +31,7 @@ from .terms import (
     Seconds,
     Terms,
     key_of,
+    lowest,
     seconds_at,
     with_kind,
     with_margin_s,
@@ -163,12 +164,17 @@ class FailoverTimes:
         self._ledger.needs_review = True
         terms = self._ledger.own.terms
         before = terms.seconds
-        is_lowered = terms.is_lowered_by(self._configured.seconds)
-        if terms.change(self._configured.seconds, now, self.last_ends(now) if is_lowered else None):
-            self._ledger.note_changed()
-            self.assumes_former = self.assumes_former or is_lowered
-            if before:
-                self._edits.append((now, before))
+        seconds = self._configured.seconds
+        if seconds == before:
+            return
+        is_lowered = terms.is_lowered_by(seconds)
+        if is_lowered and self._ledger.agreed:
+            terms.seconds = lowest(before, self._ledger.agreed)  # a term that a partner has yet to store was never used
+        terms.change(seconds, now, self.last_ends(now) if is_lowered else None)
+        self._ledger.note_changed()
+        self.assumes_former = self.assumes_former or is_lowered
+        if before:
+            self._edits.append((now, before))
 
     def _assumable(self) -> Terms:
         """Return the configured terms without ``STORED``, which only a server itself can promise."""
