@@ -9,7 +9,11 @@ from dataclasses import replace
 import pytest
 
 from ddhcp.core import events as e
+from ddhcp.core.clients.classification.client_classes import Classifier
+from ddhcp.core.definitions.client_class import ClientClass, Pattern, Sent
+from ddhcp.core.inspection.class_samples import samples
 from ddhcp.daemon.api import affected_clients
+from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
 from ddhcp.settings.value_types import toml
 from support.lived_in.network import ANNEX, DEVICES, GUESTS, HOME, RELAY, newcomer, shared_configuration
@@ -186,3 +190,18 @@ def test_reservations_only_keeps_the_range_for_when_it_is_turned_off(lived_in):
         switch("true")
     switch("true", ranges="")
     assert "all its addresses will be leased" in switch("")["warnings"][0]
+
+
+@pytest.mark.parametrize(
+    "criteria",
+    [
+        {"user_classes": (b"lab",)},
+        {"sent": (Sent(93, parts=(b"\0\7",)),)},
+        {"sent": (Sent(43, beginnings=(b"ap",), path=(2, 1)),)},
+        {"sent": (Sent(125, patterns=(Pattern(4, ((1, b"ab"),), False, False),), path=(3561, 1)),)},
+    ],
+)
+def test_the_sampled_options_put_a_client_into_each_combination_of_classes(criteria):
+    classes = [ClientClass("kiosks", user_classes=(b"kiosk",)), ClientClass("tested", **criteria)]
+    found = {Classifier(classes).memberships(Message(options=each), None, {}) for each in samples(classes)}
+    assert found == {0b00, 0b01, 0b10, 0b11}

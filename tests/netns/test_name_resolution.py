@@ -191,6 +191,7 @@ def test_a_listen_address_that_appears_late_is_reported_and_then_served(
             netlink.add_address(netlink.links()[layout.CLIENT_INTERFACE].index, "10.0.0.53", layout.PREFIX_LEN)
         wait_until(lambda: site.dig(client, "10.0.0.53", "pc.lan") == [address], PATIENCE_S, "the answer", 0.3)
         assert address not in site.dig(client, pair.lan.addresses[0], "pc.lan")
+        assert Daemon(site.mesh.nodes[0].socket).ask("explain", subject=address)["dns_name"] == "pc.lan"
         wait_until(lambda: "dns-not-answered" not in str(pair.status(0)["problems"]), PATIENCE_S, "good health", 0.3)
 
 

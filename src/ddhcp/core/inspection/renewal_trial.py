@@ -114,8 +114,8 @@ class RenewalTrial:
         own = [] if subnet is None else [each.span for each in subnet.relays]
         for_all = AddressSet([each.span for each in self.policy.relays])
         network = self.plan.network_of(scope)
-        # A relay that no subnet lists selects the subnet of its own address.
-        return AddressSet([*own, *(for_all.within(network.prefix, network.last) or ([] if own else for_all.spans))])
+        inside = for_all.within(network.prefix, network.last)  # such a relay selects the subnet of its own address
+        return AddressSet([*own, *inside]) if own or inside else for_all
 
 
 def _other(reserved: Address | None, lease: StoredLease) -> Address | None:
