@@ -67,8 +67,7 @@ def _audit(event: str, arguments: tuple[Any, ...]) -> None:
     if event == "open" and not arguments[2] & _WRITING_FLAGS:
         return
     for path in _changed_paths(event, arguments):
-        changes_nothing = event == "os.mkdir" and os.path.isdir(path)
-        if not changes_nothing and not _is_allowed(path, follows_link=event in _FOLLOWING_LINKS):
+        if not _is_bound_to_fail(event, path) and not _is_allowed(path, follows_link=event in _FOLLOWING_LINKS):
             refused.append(f"{event} {path}")
             raise PermissionError(f"{path} is outside the checkout and the temporary folders")
 
@@ -81,6 +80,13 @@ def _changed_paths(event: str, arguments: tuple[Any, ...]) -> Iterator[Path]:
         if directory_position is not None and arguments[directory_position] >= 0:
             directory = f"/proc/self/fd/{arguments[directory_position]}"
         yield Path(directory, os.fsdecode(arguments[position]).removeprefix("file:"))
+
+
+def _is_bound_to_fail(event: str, path: Path) -> bool:
+    """Tests of error messages name such paths, and need the system's own error."""
+    if not os.path.isdir(path.parent):
+        return True
+    return event in ("open", "os.mkdir") and os.path.isdir(path)
 
 
 def _is_allowed(path: Path, *, follows_link: bool) -> bool:
