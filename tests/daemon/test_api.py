@@ -267,6 +267,7 @@ def test_a_withheld_address_stays_withheld_after_its_lease_ends(host: Host) -> N
     address = lease(host.swarm, 0, 1)
     host.ask("reserve", address=address)
     host.ask("release", address=address)
+    host.swarm.run_for(1)  # for the replicas to agree
     assert lease(host.swarm, 0, 1) != address
     free = host.ask("status")["leases"]["free"]  # type: ignore[index]
     host.ask("unreserve", address=address)

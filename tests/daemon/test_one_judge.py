@@ -51,14 +51,14 @@ class Started(Exception):
 
 @pytest.fixture(autouse=True, scope="module")
 def machine():
-    def make_loop(shared, config, store, hook, log, service, reloader, *others):
+    def make_parts(shared, config, store, hook, log, service, reloader, *others):
         raise Started(shared, config, reloader)
 
     with pytest.MonkeyPatch.context() as patch:
         for module in (interfaces, config_check, start):
             patch.setattr(module, "get_interface", {LAN.name: LAN}.get)
         patch.setattr("ddhcp.daemon.config_review.detect_network_defaults", lambda interface: None)
-        patch.setattr(start, "_make_loop", make_loop)
+        patch.setattr(start, "_make_parts", make_parts)
         yield
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from dataclasses import replace
 from ipaddress import IPv4Address
+from pathlib import Path
 
 from ddhcp.core import NodeConfig, Pool
 from ddhcp.core import events as e
@@ -28,7 +29,7 @@ CLASSIC = b"\xfe\x80" + bytes(13) + b"\x99"
 class Host:
     """A node of a virtual swarm, with links that are up and a store that works."""
 
-    def __init__(self, swarm: VirtualSwarm, number: int) -> None:
+    def __init__(self, swarm: VirtualSwarm, number: int, store: Path | None = None) -> None:
         self.swarm, self.number = swarm, number
         self.recent = RecentEvents()
         self.node = swarm.nodes[number]
@@ -36,7 +37,7 @@ class Host:
         self.uptime_s = 10.0
         self.store_error: str | None = None
         self.names_error: str | None = None
-        self.shared_config = config_manager(self.node, self.feed_event)
+        self.shared_config = config_manager(self.node, self.feed_event, store)
         self.api = build_api(swarm.nodes[number], self, self.recent, clock=lambda: swarm.now)
 
     def feed_event(self, event: e.Event) -> None:

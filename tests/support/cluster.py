@@ -18,7 +18,6 @@ from ddhcp.dhcp import constants as c
 from ddhcp.settings import parse
 from ddhcp.swarm import Key, KeyRing
 from support.api_host import CONFIG, SERVER_ID, Host, client
-from support.shared_config import config_manager
 from support.virtual_swarm import VirtualSwarm
 
 NAMES = ("roof-west", "cellar", "yard")
@@ -96,8 +95,7 @@ def reload(host: Host, text: str) -> None:
 
 def restart(cluster: VirtualCluster, number: int, store: Path) -> Host:
     """Replace a node's daemon by one that reads and writes ``store``."""
-    host = cluster.hosts[number] = Host(cluster.swarm, number)
-    host.shared_config = config_manager(host.node, host.feed_event, store)
+    host = cluster.hosts[number] = Host(cluster.swarm, number, store)
     host.shared_config.refresh()
     return host
 

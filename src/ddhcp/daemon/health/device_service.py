@@ -53,10 +53,13 @@ def device_service(
     waits = _shortest_waits(node, subnets, now)
     cut_off = [peer for peer in running if peer.state != "up"]
     is_everywhere = all(each.subnet.network in waits for each in subnets)
+    where = "" if is_everywhere else f" in {listed(list(waits))}"
     if waits and cut_off:
         new = UNKNOWN
-        where = "" if is_everywhere else f" in {listed(list(waits))}"
         sentences.append(f"New ones{where} depend on {labels(cut_off)}, which is cut off.")
+    elif waits and running and all(x.pools_open_at is None for each in subnets for x in each.servers[1:]):
+        new = UNKNOWN  # the partners have just started, or are too old to tell
+        sentences.append(f"New ones{where} depend on {labels(running)}.")
     elif waits:
         new = NONE if is_everywhere else SOME
         sentences.append(_about_waits(waits, is_everywhere=is_everywhere))
