@@ -224,6 +224,8 @@ def dashboard(url: str) -> None:
 
 def main() -> None:
     """Take all screenshots."""
+    if shutil.which("chromium") is None:
+        sys.exit("chromium is not on the PATH; run tools/unpack, and add build/programs/bin")
     kernel.isolate()
     with Netlink() as netlink:
         netlink.set_up(netlink.links()["lo"].index)

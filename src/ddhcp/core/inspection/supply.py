@@ -17,6 +17,7 @@ from .room import Room, RoomInspection
 from .waits import WaitInspection
 
 SAMPLED_BLOCKS: Final = 32  # of a scope's stored blocks, and of its unclaimed ones
+ROOMS_PER_S: Final = 50  # a search is reused for a second per so many searched rooms, which bounds its share of the CPU
 
 
 class SupplyInspection(Component):
@@ -27,21 +28,42 @@ class SupplyInspection(Component):
         self._components = components
         self._room = room
         self._running = WaitInspection(components)
+        self._open_at: dict[tuple[str, str], float] = {}  # by subnet and pool
+        self._reused_until = -math.inf
 
     def waits(self, now: float) -> dict[str, dict[str, float]]:
         """Return the seconds until a new client is served, by subnet and pool. Pools that serve at once are left out.
 
         Infinity means that no running wait helps: the pool is full, or other servers have its free addresses.
         """
+        if now >= self._reused_until:
+            self._search(now)
+        found: dict[str, dict[str, float]] = {}
+        for (subnet, pool), at in self._open_at.items():
+            if at > now:
+                found.setdefault(subnet, {})[pool] = at - now
+        return found
+
+    def _search(self, now: float) -> None:
         rooms = [room for room in self._room.ipv4(now) + self._room.ipv6(now) if not self._has_free(room)]
+        if self._is_undisturbed(now):  # an unused subnet behind a relay agent gets its first block on demand
+            rooms = [room for room in rooms if room.free < room.size]
         rooms = [room for room in rooms if not (room.free and self._has_lender(room, now))]
         blocks = self._known_blocks() if rooms else {}
-        found: dict[str, dict[str, float]] = {}
+        self._reused_until = now + len(rooms) // ROOMS_PER_S
+        self._open_at = {}
         for room in rooms:
             wait_s = min([self._scope_wait_s(scope, blocks.get(scope, []), now) for scope in room.scopes])
-            for scope in room.scopes if wait_s > 0 else ():
-                found.setdefault(self._running.subnet_of(scope), {})[self._room.name_of(scope)] = wait_s
-        return found
+            for scope in room.scopes:
+                self._open_at[self._running.subnet_of(scope), self._room.name_of(scope)] = now + wait_s
+
+    def _is_undisturbed(self, now: float) -> bool:
+        """Return whether no start, absence or loss restricts the claims of this node and its partners."""
+        components = self._components
+        has_started = self._context.link_up and not components.learning.is_running
+        has_loss = now < self._ledger.leases_end_at or components.partners.was_replaced
+        lacks_partner = any(peer.is_unreachable for peer in self._peers.partners.values())
+        return has_started and components.standing.state.is_confirmed and not has_loss and not lacks_partner
 
     def _has_free(self, room: Room) -> bool:
         return any(self._leases.free_in_scope(scope) for scope in room.scopes)
