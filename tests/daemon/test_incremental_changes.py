@@ -224,6 +224,7 @@ def test_the_work_of_a_change_on_all_nodes_does_not_grow_with_the_list(tmp_path:
     for size in (20, 3000):
         hosts = [{"mac": mac(x), "address": dotted(0x0A000100 + x), "name": f"h{x}"} for x in range(1, size)]
         cluster.run(0, "import-hosts", hosts=hosts)
+        pass_time(cluster, 20)  # the nodes claim blocks in place of the reserved addresses
         before = (tmp_path / "store1.config").read_bytes()
         lines.append(min(lines_run(add_change_and_remove) for _ in range(3)))  # periodic work only adds
         after = (tmp_path / "store1.config").read_bytes()
