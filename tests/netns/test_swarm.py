@@ -12,6 +12,7 @@ import pytest
 
 from ddhcp.ctl.daemon_client import Daemon
 from ddhcp.swarm import MULTICAST_PORT, UNICAST_PORT, is_sealed
+from ddhcp.swarm.identity import is_enveloped, open_envelope
 from ddhcp.testbed.mesh import GRANTED, Mesh
 from ddhcp.testbed.programs import UDHCPC
 from ddhcp.testbed.waiting import wait_until
@@ -127,7 +128,7 @@ def test_with_a_key_all_peer_traffic_is_authenticated_and_keyless_nodes_are_igno
     ]
     capture.close()
     assert len(sent) >= 8
-    assert all(map(is_sealed, sent))
+    assert all(is_sealed(open_envelope(data)[0] if is_enveloped(data) else data) for data in sent)
     mesh.start(2, *NODE)
     mesh.wait_for_blocks(PATIENCE_S)
     assert counter(mesh, 0, "swarm.drop.unsealed") > 0

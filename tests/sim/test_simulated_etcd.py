@@ -35,7 +35,7 @@ def test_a_stopping_node_hands_its_registered_block_to_a_peer() -> None:
 @pytest.mark.slow
 def test_partitions_that_outlast_claims_cause_duplicates_only_without_etcd() -> None:
     seconds = {True: 0.0, False: 0.0}
-    for seed in (3, 6):
+    for seed in (3, 6, 29, 31):
         setup = draw("sites", seed, LONG_PARTITIONS)
         for has_registry in seconds:
             report = run(Simulation(setup.replaced(has_registry=has_registry), seed))
