@@ -73,7 +73,7 @@ groups:
           summary: "No server serves {{ $labels.subnet }}, as far as {{ $labels.instance }} knows"
           description: "Its clients get no address. ddhcpctl subnets gives the cause: no server has an interface or a relay there, or a firewall drops UDP port 67 or 547."
       - alert: DdhcpSubnetNotRedundant
-        expr: ddhcp_subnet_possible_servers <= 1 and on (job, instance) ddhcp_problem{name="subnet-not-redundant"} == 1
+        expr: ddhcp_subnet_possible_servers <= 1 and on (job, instance) ddhcp_problem{name="subnet-not-redundant"} == 1 unless (ddhcp_subnet_possible_servers == 0 and on (job, instance) ddhcp_problem{name="subnet-unserved"} == 1)
         for: 5m
         labels: {severity: warning}
         annotations:
