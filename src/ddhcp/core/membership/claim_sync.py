@@ -38,6 +38,7 @@ class ClaimSync(Component):
         super().__init__(state)
         self._request_at = math.inf
         self._requests = 0  # in this round
+        self._incomplete_after = 0  # the last request of this round after which a reply was missing
         self._began_at = LONG_AGO
         self._requesters: OrderedDict[NodeIdentity, float] = OrderedDict()  # with their latest request, oldest first
         self._is_first = False
@@ -56,6 +57,7 @@ class ClaimSync(Component):
     def _begin_round(self, now: float) -> None:
         if self._context.has(Safeguard.SYNC):
             self._requests = 0
+            self._incomplete_after = 0
             self._began_at = now
             self._request_at = now + self._context.rng.random() * (FIRST_REQUEST_JITTER_S + spread_s(self._peers))
 
@@ -98,7 +100,10 @@ class ClaimSync(Component):
         heard = [peer for peer in self._peers if economises(peer) and peer.heard_at >= self._began_at]
         replies = sum(peer.claims_at >= self._began_at or peer.has_left for peer in heard)
         if 0 < replies < len(heard):  # without any, all have just started
+            self._incomplete_after = self._requests
             return MAX_REQUESTS
+        if self._incomplete_after > 1:  # with such loss, further peers may not have been heard at all
+            return min(MAX_REQUESTS, self._incomplete_after + REQUESTS_PER_ROUND)
         return 1 if replies >= MANY_REPLIES else REQUESTS_PER_ROUND
 
     def _count_request(self, now: float) -> None:
