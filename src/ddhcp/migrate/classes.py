@@ -31,9 +31,10 @@ _MAX_NAME = 48  # characters of a generated name
 
 
 class Classes:
-    """The generated [[class]] tables in order.
+    """Generates the [[class]] tables, and keeps them in order in ``tables``.
 
-    ``tags`` maps host tags to the classes that their reservations must list.
+    A host's *tag* marks membership by reservation. ``tags`` maps each tag to the class that such reservations must
+    list. ``tests_known``: some table refers to the built-in class "known".
     """
 
     def __init__(
@@ -88,7 +89,11 @@ class Classes:
         return self.tables[-1]
 
     def assign_ranges(self, ranges: dict[Condition, list[str]]) -> Table:
-        """Give restricted ranges to classes, and return the keys that the subnet needs for the rest."""
+        """Distribute a subnet's ranges, which are given by the condition that their clients must meet.
+
+        A range for all clients stays in the subnet, and any other range moves to a class. If all ranges have the same
+        condition, they stay in the subnet, which gets ``only``. Returns the keys for the [[subnet]] table.
+        """
         table: Table = {"ranges": ranges.pop(ALWAYS, [])}
         if len(ranges) == 1 and not table["ranges"]:
             condition, table["ranges"] = ranges.popitem()
@@ -102,6 +107,7 @@ class Classes:
         return table if table["ranges"] else {"reservations-only": True}
 
     def _require(self, part: Condition, criteria: Table) -> None:
+        """Add one operand of an "and" to a class's ``criteria``, directly or by naming a helper class."""
         if is_negation(part):
             criteria.setdefault("none-of", []).append(self.name_of(negate(part)))
             return

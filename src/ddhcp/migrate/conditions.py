@@ -165,14 +165,13 @@ def excludes(one: Condition, other: Condition) -> bool:
 
 
 def _comparable(one: Atom, other: Atom) -> bool:
+    """Return whether two tests are both "equals" or "starts with", at the same offset of the same field."""
     is_same_place = (one.field, one.offset) == (other.field, other.offset)
-    return is_same_place and {one.test, other.test} <= {
-        Test.EQUALS,
-        Test.STARTS,
-    }
+    return is_same_place and {one.test, other.test} <= {Test.EQUALS, Test.STARTS}
 
 
 def _extends(one: Atom, other: Atom) -> bool:
+    """Return whether ``other`` tests for a prefix of the value of ``one``."""
     return other.test is Test.STARTS and one.value.startswith(other.value)
 
 

@@ -43,8 +43,9 @@ _UNSUPPORTED = "ddhcp cannot evaluate this expression"
 class Field:
     """The option or header field that an ISC dhcpd or Kea expression reads from the request.
 
-    A negative ``start`` counts from the end. With a ``separator``, the bytes are formatted as text: as numbers of
-    ``width`` bytes each, by the format specification ``digits``.
+    ``start`` and ``length`` select a part of the value; a negative ``start`` counts from the end. If ``separator`` is
+    set, the expression formats the bytes as text: each ``width`` bytes become a number in the format ``digits``.
+    Example: Kea's ``hexstring(pkt4.mac, ':')`` is ``Field(MAC, separator=b":")``.
     """
 
     name: int | str
@@ -57,7 +58,7 @@ class Field:
 
 @dataclass(frozen=True)
 class Template:
-    """A concatenation of literal bytes and references to dhcpd's settings, under dhcpd's names."""
+    """A text that dhcpd concatenates. A ``bytes`` part is literal; a ``str`` part names a setting or variable."""
 
     parts: tuple[bytes | str, ...]
 
@@ -329,7 +330,7 @@ def _as_numbers(field: Field, base: str, bits: str, separator: bytes) -> Field:
 
 
 def _unformatted(field: Field, text: str, separator: str) -> bytes | None:
-    """Return the bytes that a field formats as this text, or None if there are none."""
+    """Convert ``text`` back to the bytes that ``field`` would format so. Return None if no bytes give that text."""
     if separator:
         words = text.split(separator)
     elif field.digits == "02x":
@@ -356,9 +357,12 @@ def _field_equals(field: Field, given: bytes, *, is_kea: bool) -> Condition:
     if name == _HARDWARE:
         if not start and data[:1] != _ETHERNET:
             return NEVER
-        name, start, data = MAC, max(0, start - 1), data if start else data[1:]
+        name = MAC
+        data = data if start else data[1:]  # without the hardware type
+        start = max(0, start - 1)
     if name == VENDOR_CLASS and 0 < start <= len(_PXE) and re.match(_PXE + rb"000\d\d", _PXE[:start] + data):
-        start, data = 0, _PXE[:start] + data
+        data = _PXE[:start] + data
+        start = 0
     return _bytes_test(name, start, data, is_prefix=is_prefix, is_kea=is_kea)
 
 

@@ -37,8 +37,6 @@ def decode(data: bytes, name: str) -> str:
         elif not any(data[:40:2]):
             encoding = "utf-16-be"
         else:
-            encoding = ""
-        if not encoding:
             raise ImportFailed(f"{name} is not a text file; pass a configuration or lease file")
     try:
         text = data.decode(encoding or "utf-8")
@@ -86,7 +84,8 @@ def is_copy(file: str | Path) -> bool:
 def locate(name: str, referrer: str) -> Path:
     """Find a file that the configuration file ``referrer`` names or implies: at its path, or else near ``referrer``.
 
-    For a copied configuration, the copy of a file in /etc comes first, since this machine may have its own.
+    Example: copy/dnsmasq.conf, from another machine, needs /etc/ethers. Then copy/ethers is preferred to this machine's
+    /etc/ethers.
     """
     path = Path(name)
     directory = Path(referrer).parent

@@ -75,9 +75,10 @@ class HostNetwork:
         return next((each.ip for _, each in self._all if each.ip in network), None)
 
     def missing_roles(self, address: IPv4Address) -> Set[int]:
-        """Return the codes of the options (routers, DNS servers) that must not point to this local address.
+        """Return the codes of the options that must not name this local address.
 
-        The host does not forward packets, or runs no DNS server there.
+        The routers option is among them if this machine does not forward packets, and the DNS option if no DNS server
+        answers at the address.
         """
         return self._missing_roles.get(address, frozenset())
 

@@ -69,7 +69,7 @@ def import_leases(
 
 
 def start_with(leases: Iterable[Lease], config: NodeConfig, ends_at: float) -> Start:
-    """Return the event that starts a node as after an import of these leases, if all ran until ``ends_at``."""
+    """Return the ``Start`` event of a node whose store holds these leases, each valid until ``ends_at``."""
     rows = [row for lease in leases if (row := _row(lease, config, "leased", ends_at)) is not None]
     return Start(tuple(StoredBlock(*each) for each in _claim_expiries(rows, config).items()), tuple(rows))
 

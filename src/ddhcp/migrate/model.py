@@ -59,7 +59,7 @@ class Subnet:
 
 
 def is_within(address: IPv4Address | IPv6Address, within: IPv4Network | IPv6Network | None) -> bool:
-    """Return whether an address is in the part that the operator imports; None stands for everything."""
+    """Return whether an address is in the network given with ``--network``. If ``within`` is None, any address is."""
     return within is None or address in within
 
 

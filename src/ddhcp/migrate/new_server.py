@@ -1,6 +1,6 @@
-"""Determine the interfaces and networks on which this machine will serve DHCPv4 after the import.
+"""Predict on which interfaces and networks this machine will serve DHCPv4 once the import is in use.
 
-The import report, the comparison with a capture and ``ddhcp init --from`` all use this result.
+The import report, the comparison with a capture and ``ddhcp init --from`` all use this prediction.
 """
 
 from __future__ import annotations
@@ -14,10 +14,10 @@ from .host_network import HostNetwork
 
 
 class NewServer:
-    """The interfaces on which this machine would serve DHCPv4 with the imported ``settings``.
+    """This machine as the DHCPv4 server that replaces the old server, with the imported ``settings``.
 
-    ``wanted``: the interfaces given with ``-c``, which replace ``client-interfaces``. ``interfaces``: all served
-    interfaces. ``further``: the served interfaces that only ``auto-interfaces`` adds.
+    ``interfaces`` lists every interface that will be served: first those given with ``-c`` (``wanted``) or else in
+    ``client-interfaces``, then ``further``. ``further`` lists the interfaces that ``auto-interfaces`` adds.
     """
 
     def __init__(self, settings: Settings, policy: Policy, host_network: HostNetwork, wanted: Sequence[str]) -> None:
@@ -35,16 +35,21 @@ class NewServer:
         return [name for name, address in self._host_network.local if int(address.ip) in network]
 
     def ignores(self, network: Network) -> bool:
-        """Return whether this machine is attached to a network, but would serve only its other interfaces."""
+        """Return whether this machine has an interface in ``network``, but will serve no interface there.
+
+        If the configuration names no interface of this machine, it is meant for another machine, and the result is
+        False.
+        """
         attached = self.interfaces_in(network)
         is_meant_for_here = not set(self.interfaces).isdisjoint(self._host_network.interfaces)
         return is_meant_for_here and bool(attached) and set(attached).isdisjoint(self.interfaces)
 
     def surroundings(self, network: Network) -> Surroundings | None:
-        """Return the router and DNS servers that this machine would give to a network by default.
+        """Return the default router and DNS servers that clients in ``network`` would get from this machine.
 
-        A capture is replayed on a node with the old server's address. So where this machine is the router or DNS
-        server, the result names its address. Returns None if this machine is not in the network.
+        If this machine itself is the router or DNS server, the result has this machine's address. The replay of a
+        capture needs that address, because its node runs with the old server's address. Returns None if this machine
+        has no address in the network.
         """
         for name, address in self._host_network.local:
             own = int(address.ip)

@@ -1,4 +1,9 @@
-"""Assign imported options and lease times to ddhcp's inheritance levels: global, subnet, class and reservation."""
+"""Assign imported options and lease times to ddhcp's inheritance levels: global, subnet, class and reservation.
+
+The parameters of each subnet are evaluated first. Values that depend on the request move to classes, a reservation
+keeps the values in which it differs, and values that most subnets share become global. A *profile* is the set of values
+at one level.
+"""
 
 from __future__ import annotations
 
@@ -88,7 +93,7 @@ class Levels(ABC, Generic[S]):
 
     @abstractmethod
     def _place(self, host: Host, subnets: list[S]) -> Hashable:
-        """Return a key for grouping hosts: the same pools' rules apply to all hosts with an equal key."""
+        """Return a key that is equal for hosts to which the rules of the same pools apply."""
 
     @abstractmethod
     def _local_keys(self) -> set[Key]:
@@ -118,6 +123,7 @@ class Levels(ABC, Generic[S]):
         self.classes += layers
 
     def _deny(self, denials: dict[S, Condition]) -> None:
+        """Deny service to the clients that meet each subnet's condition, with ``only = ["known"]`` or with a class."""
         for subnet, condition in list(denials.items()):
             if condition == negate(KNOWN):  # written as: only = ["known"]
                 for pool in subnet.pools:
@@ -270,5 +276,6 @@ def _extract_hostname(host: Host) -> None:
 
 
 def _for_mac(atom: Atom, host: Host) -> Condition:
+    """If a test of the MAC address has the same outcome for all of a host's addresses, return that outcome."""
     outcomes = {mac.startswith(atom.value) for mac in host.macs}
     return constant(outcomes.pop()) if atom.field == MAC and len(outcomes) == 1 else atom

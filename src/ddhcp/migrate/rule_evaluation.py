@@ -1,4 +1,10 @@
-"""Compute the options and lease times that the imported DHCP server gives the clients of a subnet."""
+"""Compute the options and lease times that the old server gives the clients of a subnet.
+
+Each rule of the old configuration has a condition. Some of its tests can be decided during the import: which pool the
+address is from, and which reservation applies. The rules are therefore evaluated for each pool, with or without a
+reservation (``host``), and the results are merged. Tests of the request, such as of the vendor class, stay in the
+result and later become classes. ``rules`` defines ``Parameters`` and ``Decisions``.
+"""
 
 from __future__ import annotations
 
@@ -32,7 +38,8 @@ from .rules import (
 def resolve(condition: Condition, host: Host | None, pool: int | None = None) -> Condition:
     """Simplify a condition by deciding the tests that depend only on the client's reservation and pool.
 
-    Example: "known and vendor class X" becomes "vendor class X" if ``host`` is a reservation. ``pool`` is an index.
+    Example: "known and vendor class X" becomes "vendor class X" if ``host`` is a reservation. ``pool`` is the index of
+    the pool that the client's address is from.
     """
 
     def replace(atom: Atom) -> Condition:
@@ -98,9 +105,10 @@ def across_pools(
 
 
 def applying(inherited: list[list[Rule]], host: Host | None, pool: int | None) -> Parameters:
-    """Return the parameters of a client in a pool, from the subnet's scopes and then from its reservation's.
+    """Return the parameters that the rules set for a client with the reservation ``host`` and an address in ``pool``.
 
-    A scope is a block of the old configuration, such as a group. A scope that both inherit is applied only once.
+    The subnet's scopes (``inherited``) are applied first, then the reservation's scopes. A scope that encloses both,
+    such as dhcpd's global scope, is applied only the first time.
     """
     applied = set(map(id, inherited))
     scopes = [*inherited, *(scope for scope in (host.scopes if host else ()) if id(scope) not in applied)]
@@ -108,6 +116,7 @@ def applying(inherited: list[list[Rule]], host: Host | None, pool: int | None) -
 
 
 def _in_pool(model: ImportModel, subnet: Subnet, host: Host | None, pool: int | None) -> Parameters:
+    """Return the parameters of a client in one pool, including the old server's derived and default values."""
     parameters = applying(subnet.scopes, host, pool)
     model.derive(parameters)
     defaults: dict[Key, object] = {**derived_options(subnet)}
@@ -123,7 +132,11 @@ def _in_pool(model: ImportModel, subnet: Subnet, host: Host | None, pool: int | 
 
 
 def sent(parameters: Parameters, host: Host | None, own: Collection[int]) -> Parameters:
-    """Return the parameters that reach a client, without sub-options and the options that ddhcp sets itself."""
+    """Return the parameters that belong in ddhcp's configuration.
+
+    Left out are unset parameters, sub-options (which are packed into their options by now), and the options in ``own``,
+    which ddhcp sets itself.
+    """
 
     def is_sent(key: Key) -> bool:
         if isinstance(key, AlwaysSend):

@@ -1,6 +1,8 @@
 """Represent imported DHCP parameters whose value depends on the client.
 
-Each parameter has a decision list of (match condition, value) pairs. As with ddhcp's classes, the last match wins.
+Each parameter has a list of *decisions*: pairs of a match condition and a value. As with ddhcp's classes, the last
+match wins. Example: the boot file ``((ALWAYS, b"bios.0"), (is_uefi, b"boot.efi"))`` is boot.efi for UEFI clients, and
+bios.0 for all others.
 """
 
 from __future__ import annotations
@@ -106,6 +108,7 @@ def _widen(condition: Condition, later: list[Condition]) -> Condition:
 
 
 def _is_redundant(condition: Condition, value: object, earlier: list[tuple[Condition, Any]]) -> bool:
+    """Return whether the ``earlier`` entries already give ``value`` to every client that meets ``condition``."""
     for other, its_value in reversed(earlier):
         if its_value == value and implies(condition, other):
             return True

@@ -17,7 +17,7 @@ def variables(text: str, name: str) -> dict[str, tuple[Location, str]]:
     line = 1
     counted = 0
     for each in _ASSIGNMENT.finditer(text):
-        line = line + text.count("\n", counted, each.start())
+        line += text.count("\n", counted, each.start())
         counted = each.start()
         earlier = found[each[1]][1] if each[1] in found else ""
         value = (each[2] or each[3] or each[4] or "").replace("\\\n", "")

@@ -17,10 +17,10 @@ FOR_BOTH_FAMILIES = frozenset(("lease-time", "renewal-time", "rebinding-time", "
 
 @dataclass
 class Tables:
-    """One family's part of the generated configuration.
+    """One address family's part of the generated configuration.
 
-    ``places``: the networks in which each reservation applies. ``tests_known``: having a reservation matters.
-    ``global_times``: the lease times in ``global_settings``.
+    ``places``: the networks in which each reservation applies. ``tests_known``: some table refers to the class "known",
+    which holds the clients that have a reservation. ``global_times``: the lease times in ``global_settings``.
     """
 
     global_settings: Table = field(default_factory=dict)

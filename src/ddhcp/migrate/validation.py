@@ -154,7 +154,10 @@ def _is_part_of_a_link(subnets: list[Subnet], links: Counter[str]) -> bool:
 
 
 def validate_identifiers(host: Host, link: str, claimed: set[tuple[str, object, str]], model: ImportModel) -> None:
-    """Remove and report a reservation's invalid or duplicate client identifiers. A ``link`` of "" means all links."""
+    """Remove and report the identifiers of a host that are invalid, or that another reservation on ``link`` has.
+
+    ``claimed`` collects the identifiers in use, as (kind, value, link). A ``link`` of "" means all links.
+    """
     if host.identity == NEVER:
         model.note(
             host.location, host.address or "", "the host has no identifier that ddhcp can match", Severity.SERVICE

@@ -192,7 +192,11 @@ class _Builder:
         )
 
     def _join_parts(self, reservations: dict[Host, Table], places: dict[Host, list[str]]) -> None:
-        """Write a host that has its address in one subnet, and the same settings in others, as one reservation."""
+        """Merge two reservations that stem from one statement, and differ only in their address and subnets.
+
+        Example: a global Kea reservation is read as one host for the subnet of its address, and one for all other
+        links.
+        """
         anywhere = {"address": None, "subnets": None}
         at_home = {host.location: host for host in reservations if host.address}
         for host in [each for each in reservations if not each.address and each.location in at_home]:

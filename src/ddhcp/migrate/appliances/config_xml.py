@@ -68,9 +68,9 @@ def _read_other_backends(context: Context, firewall: Firewall) -> list[str]:
 
 
 def _merge(dnsmasq: ImportModel, model: ImportModel) -> None:
-    """Add dnsmasq's subnets to those of the firewall's other DHCP servers.
+    """Add dnsmasq's subnets and hosts to the model of the firewall's other DHCP servers.
 
-    They are still evaluated by dnsmasq's rules, so dhcpd's default-lease-time does not apply to them.
+    The added subnets are still evaluated by dnsmasq's rules, so dhcpd's default-lease-time does not apply to them.
     """
     model.subnets += dnsmasq.subnets
     model.hosts += dnsmasq.hosts

@@ -53,9 +53,9 @@ class Context:
             self.note(record, what, f"left out: {error}", severity)
 
     def note_unread(self, record: Record, no_effect: str) -> None:
-        """Name the settings that were not read, except those that match the pattern ``no_effect``.
+        """Report each setting in ``record`` that no reader has fetched, unless its name matches ``no_effect``.
 
-        Their values are never quoted, as they may be keys.
+        The report never quotes the values, as they may be secret keys.
         """
         for each in record.unread():
             if not re.fullmatch(no_effect, each.name):
@@ -77,7 +77,7 @@ class Context:
         return found
 
     def advise(self, within: IPv4Network | IPv6Network | None) -> None:
-        """List the subnets whose clients cannot reach this machine by broadcast."""
+        """If this machine has no address on the link of some imported subnets, add a next step that lists them."""
         subnets = [each for each in self.model.subnets if is_within(each.network[0], within)]
         attached = {each.link for each in subnets if self.host_network.interface_in(each.network)}
         if remote := [str(each.network) for each in subnets if each.link not in attached]:

@@ -126,12 +126,14 @@ class DhcpdOptions:
         return rules + self._boot(record) + self._numbered(record)
 
     def _note_unused(self, record: Record, *keys: str) -> None:
+        """If any of these fields is set, report that the firewall never passed the field to its DHCP server."""
         for each in map(record.one, keys):
             if each.value or each.entries("item"):
                 cause = "left out, as the firewall does not pass this setting to its DHCP server"
                 self._context.note(each, each.name, cause, Severity.OPERATION)
 
     def _plain(self, record: Record) -> list[Rule]:
+        """Return the rules for the options that have a field of their own, such as the gateway and DNS servers."""
         context = self._context
         rules = self._texts(record, _TEXTS)
         if record.text("tftp"):
@@ -187,6 +189,7 @@ class DhcpdOptions:
         return rules + self._texts(record, {"rootpath": _ROOT_PATH})
 
     def _numbered(self, record: Record) -> list[Rule]:
+        """Return the rules for the custom options, which the administrator has entered by their code."""
         if self._is_kea:
             self._note_unused(record, "numberoptions")
             return []

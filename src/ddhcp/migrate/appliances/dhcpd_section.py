@@ -42,7 +42,7 @@ class DhcpdSection:
         self._is_kea = firewall.backend is Backend.PFSENSE_KEA
         self._options = DhcpdOptions(context, firewall)
         self._interfaces = [x for x in firewall.root.one("dhcpd").children if x.children and x.name != "dhcpddata"]
-        self._homes: dict[Host, Subnet] = {}
+        self._homes: dict[Host, Subnet] = {}  # the subnet under which each static mapping is declared
 
     def read(self) -> None:
         """Read the section."""
@@ -104,6 +104,7 @@ class DhcpdSection:
         return own.network, rules
 
     def _guess_link(self, record: Record) -> tuple[IPv4Network, list[Rule]]:
+        """If the file lacks an interface's address, guess its network from the range, and report the guess."""
         first, last = _range(record)
         network = self._context.host_network.network_of(first, last)
         if network is None:
@@ -124,6 +125,7 @@ class DhcpdSection:
             subnet.pools.append(pool)
 
     def _admission(self, record: Record, subnet: Subnet) -> Condition:
+        """Return which clients may use a range, by its MAC address lists and its setting "deny unknown clients"."""
         allowed = [mac_prefix(each) for each in record.items("mac_allow")]
         not_denied = negate(any_of(map(mac_prefix, record.items("mac_deny"))))
         for key in filter(record.items, ("mac_allow", "mac_deny")):

@@ -59,6 +59,7 @@ class Appliance:
         routeros_leases.read(text, name, self._context)
 
     def _claim(self, server: str, name: str) -> None:
+        """Record which server the import is for. Raises :class:`ImportFailed` if another file has named one."""
         if self._server:
             raise ImportFailed(f"{self._file} and {name} each configure a server; import one server at a time")
         self._server = server

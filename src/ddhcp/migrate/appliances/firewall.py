@@ -23,7 +23,10 @@ class Backend(enum.Enum):
 
 
 class Firewall:
-    """A config.xml. ``addresses``: those of the enabled interfaces, by names such as "lan" and "opt1"."""
+    """The network settings in a firewall's config.xml.
+
+    ``addresses``: the IPv4 address of each enabled interface, by the firewall's names, such as "lan" and "opt1".
+    """
 
     def __init__(self, root: Record) -> None:
         self.root = root
@@ -66,7 +69,10 @@ class Firewall:
         return any(each.text("ipprotocol") != "inet6" and not each.has("disabled") for each in gateways)
 
     def resolvers(self, own: IPv4Address) -> list[IPv4Address]:
-        """Return the DNS servers of a subnet that names none. ``own``: the firewall's address there."""
+        """Return the DNS servers that clients get if their subnet has no such setting.
+
+        ``own`` is the firewall's address in that subnet.
+        """
         if self._answers_dns():
             return [own]
         return [IPv4Address(each) for each in self.root.items("system/dnsserver") if is_address(each)]
@@ -88,5 +94,5 @@ class Firewall:
 
 
 def is_set(record: Record, path: str) -> bool:
-    """Return whether a switch is on. The older sections write an empty element for that, the newer ones 1 or 0."""
+    """Return whether a switch is on. Older sections write an empty element for "on"; newer sections write 1 or 0."""
     return record.has(path) and record.text(path) != "0"

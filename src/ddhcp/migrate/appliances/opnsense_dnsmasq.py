@@ -24,7 +24,7 @@ _NO_EFFECT = (
 
 
 class OpnsenseDnsmasq:
-    """Reads dnsmasq's DHCPv4 service into a model of its own, as other interfaces may have another server."""
+    """Reads dnsmasq's DHCPv4 service into a separate model, as Kea or dhcpd may serve other interfaces."""
 
     def __init__(self, context: Context, firewall: Firewall) -> None:
         self._context = context

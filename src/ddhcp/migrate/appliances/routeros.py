@@ -1,7 +1,8 @@
 """Build subnets and reservations from a RouterOS export.
 
-RouterOS has no subnets. A server picks an address, and the most specific network entry that contains the address
-supplies the options. Options take precedence in the order static lease, matcher, server, network.
+RouterOS has no subnets. A *server* (/ip dhcp-server) picks an address, and the most specific *network entry* (/ip
+dhcp-server network) that contains the address supplies the options. A *matcher* is RouterOS's client class, and a
+*static lease* is its reservation. Options take precedence in the order static lease, matcher, server, network entry.
 """
 
 from __future__ import annotations
@@ -60,7 +61,7 @@ class _Server:
 
 @dataclass(frozen=True)
 class _Origin:
-    """The server of a subnet, and the address whose network gives the subnet its options."""
+    """The RouterOS server that a subnet was created for, and the address that chose the subnet's network entry."""
 
     server: _Server
     address: IPv4Address
@@ -122,7 +123,10 @@ class RouterOs:
                 self._add_subnet(server, own.ip)
 
     def _ranges(self, server: _Server) -> Iterator[tuple[Range, Condition]]:
-        """Yield a server's ranges with their clients. Static leases and matchers may name another pool."""
+        """Yield each range of a server, with the condition that a client must meet to use the range.
+
+        Most clients use the server's own pool. A static lease or a matcher may send its clients to another pool.
+        """
         ranges = self._export.ranges
         usual = self._export.ranges(server.record, "address-pool")
         leases = {_pool_of(each): each for each in self._pooled_leases if server.is_named_by(each)}
@@ -138,7 +142,7 @@ class RouterOs:
         return ((span, any_of(conditions)) for span, conditions in clients.items())
 
     def _split(self, span: Range) -> list[Range]:
-        """Cut a range wherever another network begins to apply."""
+        """Cut an address range at the borders of the network entries, so that one entry applies to each part."""
         first, last = sorted(map(int, span))
         edges = {edge for x in self._options.networks for edge in (int(x.addresses[0]), int(x.addresses[-1]) + 1)}
         cuts = [first, *sorted(edge for edge in edges if first < edge <= last), last + 1]
@@ -252,7 +256,7 @@ class RouterOs:
         return host
 
     def _home(self, address: IPv4Address, servers: list[_Server]) -> Subnet:
-        """Return the subnet of a static lease, which may be one without a pool."""
+        """Return the subnet of a static lease's address. If no pool has led to such a subnet, add the subnet."""
         if subnet := self._subnet_at(address, servers):
             return subnet
         if self._subnet_at(address, self._servers):

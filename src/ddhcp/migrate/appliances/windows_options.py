@@ -118,7 +118,10 @@ class WindowsOptions:
         return rules
 
     def _value(self, record: Record, code: int) -> bytes:
-        """Encode an option's value. ``code`` gives the type if the export has no definition; 0 is a vendor's option."""
+        """Encode an option's value by the type that the export defines, or else by the standard type of ``code``.
+
+        ``code`` is 0 for a vendor's option, which has no standard type.
+        """
         values = [each.value for each in record.all("Value") if each.value]
         kind = self._types.get(_key(record), "dword" if code == LEASE_TIME else "")
         if kind == "string" and kind_of(code) is not Kind.DOMAINS:

@@ -143,7 +143,8 @@ def _served_networks(policy: Policy) -> list[Network]:
 def _located(traffic: Traffic, links: Links) -> Iterator[Exchange]:
     """Yield the unanswered requests whose link is known.
 
-    A broadcast does not name its link, so the link is taken from answered requests that were captured beside it.
+    A broadcast does not name its link. The link is therefore taken from the answered broadcasts that were captured on
+    the same interface and VLAN.
     """
     by_segment = traffic.servers_by_segment()
     for request in traffic.unanswered():

@@ -49,7 +49,10 @@ class Difference:
 
 @dataclass(frozen=True, slots=True)
 class Background:
-    """From the rest of the capture: all lease times that the old server gave, and the names that the device sent."""
+    """Facts from the whole capture that show a difference in one reply to be harmless.
+
+    ``lease_times_s``: all lease times that the old server gave. ``names``: the host names that the device sent.
+    """
 
     lease_times_s: Set[int | None]
     names: Set[str | None]
@@ -104,14 +107,20 @@ def _times(old: Message, new: Message, background: Background) -> Iterator[Diffe
 
 
 def _timer_s(reply: Message, code: int, lease_s: int) -> int:
-    """Return T1 or T2, without the random spread around its default."""
+    """Return a reply's T1 or T2.
+
+    Servers spread these times at random, so a value near the default counts as the default.
+    """
     default = int(lease_s * _TIMER_SHARES[code])
     sent = int.from_bytes(reply.options.get(code, b"")) or default
     return default if abs(sent - default) <= _TIMER_SPREAD * lease_s + 1 else sent
 
 
 def _options(reply: Message, request: Message, background: Background) -> dict[int, bytes]:
-    """Return the options that tell the device something, with the boot fields as options 66 and 67."""
+    """Return the options of a reply that are worth comparing, with the boot fields as options 66 and 67.
+
+    Left out are lease times, protocol options, and values that the device knows anyway, such as its own host name.
+    """
     fields = {c.OPT_TFTP_SERVER: reply.sname, c.OPT_BOOT_FILE: reply.file}
     options = {code: value for code, value in reply.options.items() if code not in _PROTOCOL}
     for code, value in fields.items():

@@ -1,4 +1,4 @@
-"""Infer the old server's interfaces from its traffic, so that a node can take its place."""
+"""Infer the old server's interfaces from its traffic, so that the replay can give ddhcp the same interfaces."""
 
 from __future__ import annotations
 
@@ -17,7 +17,10 @@ _HOST_PREFIX_LEN = 32
 
 
 class Links:
-    """One link for each network in which the old server has an address. Both servers of an old pair share it."""
+    """The client links of the replay: one for each network in which the old server has an address.
+
+    If the capture shows two old servers in one network, as with failover, both are mapped to the same link.
+    """
 
     def __init__(self, policy: Policy, new_server: NewServer, exchanges: Sequence[Exchange]) -> None:
         self._new_server = new_server

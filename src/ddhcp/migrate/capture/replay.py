@@ -32,9 +32,9 @@ _PACE_S = 0.001  # between two requests
 
 @dataclass(frozen=True, slots=True)
 class Outcome:
-    """What a device gets from ddhcp in the end.
+    """ddhcp's final answer to one captured request. ``reply`` is None if the device gets no answer or a DHCPNAK.
 
-    ``starts_over``: its DHCPREQUEST has failed, and ``reply`` is for its next DHCPDISCOVER.
+    ``starts_over``: the device's DHCPREQUEST has failed, and ``reply`` answers the DHCPDISCOVER that follows.
     ``reason``: the core's name for why a message was refused or ignored.
     """
 
@@ -80,7 +80,11 @@ def _without_delays(config: NodeConfig, links: Links) -> NodeConfig:
 
 
 def _rounds(exchanges: Sequence[Exchange]) -> list[_Round]:
-    """Split the exchanges, since in a long capture addresses pass from one device to another."""
+    """Split the exchanges into rounds, each of which is replayed on a fresh node.
+
+    In a long capture, an address may pass from device A to device B. Both cannot start with its lease, so B's exchanges
+    go into a later round.
+    """
     rounds = [_Round()]
     placed: dict[tuple[bytes, int], int] = {}  # the round of each pair of device and address
     first_free: dict[bytes | int, int] = {}  # by device and by address
@@ -88,7 +92,9 @@ def _rounds(exchanges: Sequence[Exchange]) -> list[_Round]:
         if each.reply is None or not each.reply.yiaddr or each.request.message.message_type == c.INFORM:
             rounds[0].exchanges.append(each)
             continue
-        device, address = pair = device_of(each.request.message), each.address
+        device = device_of(each.request.message)
+        address = each.address
+        pair = (device, address)
         if pair not in placed:
             placed[pair] = max(first_free.get(device, 0), first_free.get(address, 0))
             first_free[device] = first_free[address] = placed[pair] + 1

@@ -30,7 +30,10 @@ class Packet:
 
 @dataclass(frozen=True, slots=True)
 class Exchange:
-    """A request, and the old server's reply if it gave one. ``server``: its address, on the link of the request."""
+    """A request and the old server's reply, if there was one.
+
+    ``server``: the old server's address on the link of the request.
+    """
 
     request: Packet
     reply: Message | None
@@ -109,7 +112,7 @@ class Traffic:
         return list(self._unanswered.values())
 
     def servers_by_segment(self) -> dict[Segment, set[int]]:
-        """Return the addresses from which the old server has answered broadcasts, by where those were captured."""
+        """Return, for each captured interface and VLAN, the server addresses that answered broadcasts there."""
         found: dict[Segment, set[int]] = {}
         for each in self._answered.values():
             if each.is_on_link:

@@ -39,5 +39,7 @@ def _lines(text: str, name: str) -> Iterator[tuple[Location, str]]:
     for option in f" {value}".split(" -")[1:]:
         flag, *arguments = f"-{option}".split()
         if flag[:2] in _SHORT_OPTIONS:
-            flag, arguments = _SHORT_OPTIONS[flag[:2]], [*filter(None, [flag[2:]]), *arguments]
+            if attached := flag[2:]:  # as in -ieth0
+                arguments.insert(0, attached)
+            flag = _SHORT_OPTIONS[flag[:2]]
         yield location, "=".join((flag.removeprefix("--"), *arguments))

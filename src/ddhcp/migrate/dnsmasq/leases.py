@@ -66,9 +66,8 @@ def _lease6(words: list[str], location: Location, now: float) -> Lease6 | None:
 def _end(seconds: int, now: float) -> float | None:
     if seconds in (0, INFINITE_S):
         return None
-    return (
-        now + seconds if seconds < _EARLIEST_S else seconds
-    )  # builds for machines without a clock store the lease time
+    is_duration = seconds < _EARLIEST_S  # builds for machines without a clock store the lease time
+    return now + seconds if is_duration else seconds
 
 
 def _lease(words: list[str], now: float) -> Lease | None:

@@ -98,7 +98,11 @@ class Odhcpd:
     # --- prefixes ---
 
     def _subnets(self, section: Section) -> list[Subnet6]:
-        """Return a subnet for each fixed prefix of a section's interface, or one for all. Raises ValueError."""
+        """Return the IPv6 subnets of a ``config dhcp`` section. Raises ValueError.
+
+        Each fixed prefix of the interface becomes a subnet. If the prefixes come from a provider, a single subnet
+        ``::/64`` stands for all of them.
+        """
         name = section.get("interface", section.name)
         interface = self.interfaces.get(name) or Section(section.location, "interface", name)
         device = self.device(name)
@@ -124,7 +128,7 @@ class Odhcpd:
         return sorted(found, key=lambda each: is_unique_local(int(each)))
 
     def _sources(self, section: Section) -> list[Section]:
-        """Return the interfaces from whose prefixes the interface ``section`` may be assigned a part."""
+        """Return the upstream interfaces whose prefixes the router may subdivide for the interface ``section``."""
         classes = section.words("ip6class")
         usable = [
             each for each in self.interfaces.values() if each.is_on("delegate", "1") and not each.is_on("disabled")

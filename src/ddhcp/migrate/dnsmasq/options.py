@@ -25,18 +25,28 @@ def value_of(code: int, values: list[str]) -> tuple[bytes, Kind]:
     is_text = code in _TEXTS or any(isinstance(value, Quoted) for value in values)
     if code in (RENEWAL_TIME, REBINDING_TIME) and (seconds := duration_s(text)) is not None:
         return seconds.to_bytes(4, "big"), Kind.U32
-    if not is_text and _HEX.fullmatch(text):
-        return b"".join(parse_hex(part) or b"" for part in text.split(":")), Kind.BYTES
-    if not is_text and (found := _NUMBER.fullmatch(text)):
-        return _number(int(found[1]), _SUFFIXES.get(found[2]) or _SIZES.get(code)), Kind.U32
-    if not is_text and all(is_address(value.partition("/")[0]) for value in values):
-        data = (b"\1" if code == SIP_SERVERS else b"") + b"".join(map(_address, values))  # RFC 3361 3
-        return data, Kind.BYTES if code == SIP_SERVERS or "/" in text else Kind.ADDRESSES
+    if not is_text and (inferred := _by_syntax(code, values)) is not None:
+        return inferred
     if code in (DOMAIN_SEARCH, SIP_SERVERS):
         return (b"\0" if code == SIP_SERVERS else b"") + encode(DOMAIN_SEARCH, values), Kind.BYTES
     if kind_of(code) in (Kind.ADDRESS, Kind.ADDRESSES):
         raise ValueError("the option takes IPv4 addresses")
     return text.encode(), Kind.STRING
+
+
+def _by_syntax(code: int, values: list[str]) -> tuple[bytes, Kind] | None:
+    """Encode values that look like hexadecimal bytes, a number or addresses. Return None for any other text."""
+    text = ",".join(values)
+    if _HEX.fullmatch(text):
+        return b"".join(parse_hex(part) or b"" for part in text.split(":")), Kind.BYTES
+    if found := _NUMBER.fullmatch(text):
+        return _number(int(found[1]), _SUFFIXES.get(found[2]) or _SIZES.get(code)), Kind.U32
+    if not all(is_address(value.partition("/")[0]) for value in values):
+        return None
+    data = b"".join(map(_address, values))
+    if code == SIP_SERVERS:
+        return b"\1" + data, Kind.BYTES  # RFC 3361 3
+    return data, Kind.BYTES if "/" in text else Kind.ADDRESSES
 
 
 def _number(number: int, size: int | None) -> bytes:

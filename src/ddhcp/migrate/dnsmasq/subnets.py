@@ -119,7 +119,8 @@ class SubnetBuilder:
     def _locate_domains(self, interfaces: dict[IPv4Network, str]) -> None:
         """Find the networks of each ``domain=NAME,INTERFACE``.
 
-        The ranges count before this machine's interfaces, since the old server may be another machine.
+        The imported ranges on that interface are preferred to this machine's addresses on an interface of that name,
+        since the old server may be another machine.
         """
         for location, name, where in self._service.stated_domains:
             if isinstance(where, str):
@@ -154,6 +155,7 @@ class SubnetBuilder:
         subnet = Subnet(ranges[0].location, network, switches=service.switches)
         ranges = ranges[::-1]  # dnsmasq tries the last one first
         pools = [(each, Atom(Test.POOL, at)) for at, each in enumerate(ranges)]
+        # A client's tags before dnsmasq has chosen its range (early), and with the tags that the range sets (late).
         early = service.tags.evaluate([(interface, ALWAYS)])
         late = service.tags.evaluate([(interface, ALWAYS), *((tag, pool) for each, pool in pools for tag in each.sets)])
         for each in ranges:
@@ -190,6 +192,8 @@ class SubnetBuilder:
         return own if own and role not in self._host_network.missing_roles(own) else None
 
     def _with_own_address(self, setting: Tagged, network: IPv4Network) -> Tagged:
+        """Replace 0.0.0.0 in a setting's address list with dnsmasq's own address in ``network``."""
+
         def fill(rule: Rule) -> Rule:
             if not isinstance(rule.value, bytes):
                 return rule

@@ -76,7 +76,7 @@ class SubnetBuilder6:
         return [(each, address) for each, address in self._placed if each.serves_dhcp or has_radvd]
 
     def _place(self, given: Range6) -> None:
-        """Add a range to its network, or to that of each address which its constructor matches."""
+        """Record a range under its network. A range with ``constructor:`` is recorded once for each prefix it gets."""
         note = self._model.note
         found = self._constructed(given) if given.constructor else [(given, "")]
         for each, interface in found:
@@ -173,6 +173,7 @@ class SubnetBuilder6:
         else:
             subnet.shared_network = self._host_network.interface_in(network)
         local = [(interface, ALWAYS), (PROTOCOL_TAG, ALWAYS)]
+        # A client's tags before dnsmasq has chosen its range (early), and with the tags that the range sets (late).
         early = service.tags.evaluate(local)
         dynamic = [each for each in reversed(ranges) if each.is_dynamic]
         for each in dynamic:

@@ -61,7 +61,8 @@ def _has(tag: str, assigned: Assigned) -> Condition:
 def select(settings: list[Tagged], *assignments: Assigned) -> list[Rule]:
     """Convert tagged dnsmasq settings to conditional rules, lowest precedence first.
 
-    A setting must match under all ``assignments``. Tagged settings override untagged ones, and later ones earlier ones.
+    Each of the ``assignments`` says which clients have which tags. A setting applies to a client that has the setting's
+    tags in all of them. Tagged settings override untagged settings, and a later setting overrides an earlier one.
     """
     return [
         rule

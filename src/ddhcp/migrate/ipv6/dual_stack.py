@@ -1,7 +1,7 @@
 """Merge a host's DHCPv4 and DHCPv6 reservations into one table.
 
-A ddhcp reservation can apply to both address families. A reservation that is not merged is therefore limited to its own
-subnets wherever it would affect the other family.
+The old servers keep the reservations of the two address families apart, but a ddhcp reservation applies to both. If an
+unmerged reservation would change what the other family's clients get, it is therefore limited to its own subnets.
 """
 
 from __future__ import annotations
@@ -85,6 +85,7 @@ def join_reservations(model: ImportModel, tables4: Tables, tables6: Tables) -> l
 
 
 def _kinds(host: Host) -> tuple[bool, ...]:
+    """Return which kinds of identifier a host has, as one flag for each of ``IDENTIFIERS``."""
     return tuple(bool(getattr(host, kind)) for kind in IDENTIFIERS)
 
 

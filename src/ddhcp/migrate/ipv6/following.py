@@ -33,9 +33,9 @@ def suffix_of(address: IPv6Address) -> int:
 
 
 def reserved_addresses(given: Iterable[IPv6Address], subnets: Sequence[Subnet6]) -> list[IPv6Address]:
-    """Expand a host's reserved suffixes, such as ::5, to an address in every /64.
+    """Expand a host's reserved suffixes, such as ::5, to an address in every /64 subnet.
 
-    The prefixes that subnets take from their interfaces get only one address, which represents them all.
+    All subnets that follow an interface share one such address, since the address is written as a suffix again.
     """
     followed = [prefix for each in subnets for prefix in each.follows]
     fixed = [each.network for each in subnets if not each.follows and each.network.prefixlen == FOLLOWED.prefixlen]
@@ -104,7 +104,11 @@ class Following:
 
 
 def with_leased_prefixes(config: NodeConfig, leases: Iterable[Lease6]) -> NodeConfig:
-    """Return a configuration as the node will apply it once its interfaces have the prefixes of these leases."""
+    """Add a subnet for each /64 of the imported leases that no configured subnet covers.
+
+    A subnet ``::/64`` learns its prefixes only when the daemon runs. Without this step, the import would skip the
+    leases of such a subnet.
+    """
     policy = config.policy
     by_prefix = dict[Prefix, list[int]]()
     for lease in leases if policy.followed6 else ():

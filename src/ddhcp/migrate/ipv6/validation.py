@@ -131,9 +131,9 @@ def _delegated_inside(
 
 
 def _divide(subnets: list[Subnet6], model: ImportModel) -> None:
-    """If a subnet contains delegated prefixes, reduce it to the parts that have its addresses.
+    """If a subnet contains delegated prefixes, reduce the subnet to the networks around its ranges and reservations.
 
-    ddhcp does not allow delegated prefixes inside a subnet.
+    ddhcp does not allow delegated prefixes inside a subnet. The networks are stored in ``Subnet6.parts``.
     """
     index = Networks(each.network for each in subnets)
     hosts = model.dhcp6.hosts

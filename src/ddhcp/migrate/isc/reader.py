@@ -73,7 +73,9 @@ class Reader:
         if self._depth >= MAX_DEPTH:
             raise ValueError("nested too deeply; check for an include loop")
         outer = self._scope, self._condition, self._depth
-        self._scope, self._condition, self._depth = scope, all_of(self._condition, condition), self._depth + 1
+        self._condition = all_of(self._condition, condition)  # first, since it may raise ValueError
+        self._scope = scope
+        self._depth += 1
         remaining = NEVER  # the clients that no branch of the current "if" has matched
         start = 0  # index of the first rule of the current "if"
         for statement in statements or ():

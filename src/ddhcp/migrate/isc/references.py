@@ -1,6 +1,7 @@
-"""Values that dhcpd builds from other parts of its configuration: ``config-option``, ``host-decl-name`` and variables.
+"""Compute the values that dhcpd builds from other settings: ``config-option``, ``host-decl-name`` and variables.
 
-dhcpd evaluates them when it builds a reply, so each stands for what the client's innermost scope has set.
+dhcpd evaluates such a reference when it builds a reply. So a global value that uses ``config-option domain-name`` gets
+the domain of the client's subnet or host, if one of these overrides the global domain.
 """
 
 from __future__ import annotations

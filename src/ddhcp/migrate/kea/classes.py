@@ -13,7 +13,8 @@ from ..report import Severity
 from ..rules import Rule
 from .syntax import Node
 
-LATE = "late "  # in a shared network, a reservation's classes are assigned only after the lease
+# Prefixes the tags of a reservation in a shared network. Kea assigns its classes only after choosing the lease.
+LATE = "late "
 _VENDOR_PREFIX = "VENDOR_CLASS_"
 _HA_PREFIX = "HA_"
 
@@ -36,7 +37,7 @@ class ClientClass:
 
 
 class ClientClasses:
-    """The classes of one Kea server. ``names`` receives the name of each condition."""
+    """The client classes of one Kea server. Each class's name is also entered in ``names``, by its condition."""
 
     def __init__(self, model: ImportModel, names: dict[Condition, str]) -> None:
         self._model = model
@@ -44,7 +45,11 @@ class ClientClasses:
         self._classes: dict[str, ClientClass] = {}
 
     def add(self, node: Node, dialect: Callable[[Callable[[str], Condition]], Dialect], *rules: list[Rule]) -> None:
-        """Read a class. ``dialect`` gets the lookup of class names. ``rules``: options, parameters and lifetimes."""
+        """Read an element of client-classes.
+
+        ``dialect`` builds the evaluator of the class's test, given a function that looks up other classes by name.
+        ``rules``: three lists, with the class's options, parameters and lifetimes.
+        """
         name = node.text("name")
         text = node.text("test")
         test = UNSUPPORTED if text or node.values.get("template-test") else NEVER
@@ -89,7 +94,11 @@ class ClientClasses:
         return any_of(map(self.member, names)) if names else ALWAYS
 
     def memberships(self, listings: list[tuple[Node, Condition]]) -> list[tuple[ClientClass, Condition]]:
-        """Return the classes in the order in which Kea assigns them. ``listings`` may name additional classes."""
+        """Return each class with the condition for membership, in the order in which Kea assigns classes.
+
+        A class appears once for each way in which a client can join. ``listings``: the shared network, subnet and
+        pools, which may name additional classes, each with the condition under which it applies.
+        """
         classes = list(self._classes.values())
         found = [(each, _implicit_member(each.name)) for each in classes if each.name.startswith(_VENDOR_PREFIX)]
         found += ((each, Atom(Test.TAG, each.name)) for each in classes)
