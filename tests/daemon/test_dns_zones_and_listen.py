@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from ipaddress import IPv4Network
+from ipaddress import IPv4Network, ip_interface
 
 import pytest
 
+from ddhcp.daemon.names.answers import listen
 from ddhcp.daemon.names.answers.reverse_zones import reverse_zones
 from ddhcp.settings.names import parse_listen
 from ddhcp.settings.value_types import BadValue
@@ -18,6 +19,22 @@ def test_listen_addresses() -> None:
     for text in ("53", ":53", "eth0", "ns.example:53", "10.0.0.2:0", "10.0.0.2:65536", "224.0.0.251"):
         with pytest.raises(BadValue, match="write it as"):
             parse_listen(text)
+
+
+@pytest.mark.parametrize(
+    ("text", "hosts"),
+    [("10.0.0.12:1053", ["10.0.0.12"]), ("10.0.0.2:1053", ["10.0.0.12", "10.0.0.13"]), ("10.0.0.2:53", []),
+     ("10.0.9.2:1053", []), ("[fd00::2]:1053", []), ("127.0.0.53:1053", ["127.0.0.53"]), ("0.0.0.0%gone0:1053", [])],
+)  # fmt: skip
+def test_a_lost_address_is_followed_within_its_network_or_reported(
+    text: str, hosts: list[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    own = [ip_interface(each) for each in ("10.0.0.12/24", "10.0.0.13/24", "10.0.1.2/24", "fd00::12/64")]
+    monkeypatch.setattr(listen, "host_addresses", lambda: [("eth0", each) for each in own])
+    monkeypatch.setattr(listen, "interface_with_address", {each.packed: "eth0" for each in own}.get)
+    found = listen.resolve([parse_listen(text)])
+    assert [host for host, _ in found.present] == hosts
+    assert bool(found.faults) != bool(hosts)
 
 
 @pytest.mark.parametrize(

@@ -196,7 +196,8 @@ def test_a_listen_address_that_appears_late_is_reported_and_then_served(
 
 
 def test_answers_follow_the_address_of_an_interface(make_mesh: Callable[[int], Mesh], tmp_path: Path) -> None:
-    settings = f'names.domain = "lan"\nnames.listen = "0.0.0.0%{layout.CLIENT_INTERFACE}"'
+    """The second value is as the ``init`` of version 0.7 wrote it, for an address that the server has given up."""
+    settings = f'names.domain = "lan"\nnames.listen = ["0.0.0.0%{layout.CLIENT_INTERFACE}", "10.0.0.52:1053"]'
     with closing(DdhcpPair(make_mesh(2), tmp_path, settings)) as pair:
         pair.start(0)
         site = Site(pair)
@@ -206,6 +207,7 @@ def test_answers_follow_the_address_of_an_interface(make_mesh: Callable[[int], M
             netlink.remove_addresses(index)
             netlink.add_address(index, "10.0.0.53", layout.PREFIX_LEN)
         wait_until(lambda: site.dig(client, "10.0.0.53", "pc.lan") == [address], PATIENCE_S, "the answer", 0.3)
+        assert site.dig(client, "10.0.0.53", "-p1053", "pc.lan") == [address]
 
 
 def test_a_reload_turns_dynamic_dns_on(make_mesh: Callable[[int], Mesh], tmp_path: Path) -> None:

@@ -91,8 +91,8 @@ class NameService:
 
             self._answers = DnsAnswers(config.listen, node, exchange, self._on_loop, self._warn)
             steps["dns"] = self._answers.server.serve
-            for address in self._answers.missing_addresses:
-                self._warn(f"no interface has {address}; DNS is answered there once one has")
+            for fault in self._answers.absences:
+                self._warn(f"{fault}; DNS is answered there once one has")
         self._threads = {
             name: threading.Thread(target=self._repeat, args=(step,), name=f"ddhcp-{name}", daemon=True)
             for name, step in steps.items()

@@ -6,17 +6,16 @@ import contextlib
 import math
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
-from ipaddress import IPv4Address, IPv4Network, IPv6Network, ip_address
+from ipaddress import IPv4Network, IPv6Network, ip_address
 
 from ....core import Node
-from ....settings.names import followed_interface
-from ...links.interfaces import get_interface, interface_with_address
 from ..collector import LoopCall
 from ..domains import Domains
 from ..exchange import NameExchange
 from ..messages import ServerName, ServerRequest
 from ..table import Name
 from .authority import authority, served_networks
+from .listen import resolve
 from .responder import respond
 from .server import DnsServer
 from .zones import Zones
@@ -24,21 +23,6 @@ from .zones import Zones
 REFRESH_S = 3.0  # networks and peers change without notice
 SERVER_NAME_INTERVAL_S = 60.0  # between requests to one peer
 FIRST_REQUESTS = 3  # sent sooner, while the peer has not replied; older versions never do
-
-
-def _addresses_of(host: str) -> list[str]:
-    """Return the IP addresses for which a listen address stands at present. Raises OSError."""
-    name = followed_interface(host)
-    if name is None:
-        return [host]
-    interface = get_interface(name)
-    if interface is None:
-        return []
-    return [str(IPv4Address(address)) for address, _ in filter(None, (interface.ipv4, *interface.more_ipv4))]
-
-
-def _current_addresses(listen: Sequence[tuple[str, int]]) -> list[tuple[str, int]]:
-    return [(address, port) for host, port in listen for address in _addresses_of(host)]
 
 
 class DnsAnswers:
@@ -49,9 +33,9 @@ class DnsAnswers:
         warn: Callable[[str], None] = lambda text: None,
     ) -> None:  # fmt: skip
         self._configured = listen
-        self._listen = _current_addresses(listen)
+        self._listening = resolve(listen)
         self._zones = Zones()
-        self.server = DnsServer(self._listen, partial(respond, self._zones), warn)
+        self.server = DnsServer(self._listening.named, partial(respond, self._zones), warn)
         self._node = node
         self._exchange = exchange
         self._on_loop = on_loop
@@ -60,7 +44,6 @@ class DnsAnswers:
         self._requests: dict[bytes, tuple[int, float]] = {}  # by peer: how many were sent, and when the last
         self._sources: object = None  # of the current zones
         self.survey_at = math.inf
-        self.missing_addresses: list[str] = []  # configured, but on no interface; they are served once they appear
         self._follow_interfaces()
         self._own = exchange.server_name()
         self._domains: Domains | None = None  # at the latest survey that :meth:`publish` asked for
@@ -68,13 +51,10 @@ class DnsAnswers:
 
     def _follow_interfaces(self) -> None:
         """Adapt the sockets and this server's own DNS name to the machine's current addresses."""
-        self._listen = _current_addresses(self._configured)
-        hosts = [ip_address(host) for host, _ in self._listen]
-        specific = [each for each in hosts if not (each.is_unspecified or each.is_loopback)]
-        missing = [each for each in specific if interface_with_address(each.packed) is None]
-        self.missing_addresses = [*map(str, missing), *(x for x, _ in self._configured if not _addresses_of(x))]
-        self._exchange.dns_addresses = [each for each in hosts if each not in missing]
-        addresses = self._ipv6_addresses().union(self._listen)
+        self._listening = resolve(self._configured)
+        named, present, _ = self._listening
+        self._exchange.dns_addresses = [ip_address(host) for host, _ in present]
+        addresses = self._ipv6_addresses().union(named, present)
         if addresses != self.server.addresses:
             self.server.addresses = addresses
             self.server.wake()
@@ -85,19 +65,24 @@ class DnsAnswers:
         With DHCPv6, a client interface that answers DNS over IPv4 answers over IPv6 too. If ``names.listen`` has an
         IPv6 address, nothing is added.
         """
-        if not self._node.config.policy.subnets6 or any(":" in host for host, _ in self._listen):
+        if not self._node.config.policy.subnets6 or any(":" in host for host, _ in self._configured):
             return frozenset()
         return frozenset(
             (str(address), port)
             for own4, own6 in self._exchange.client_addresses()
-            for host, port in self._listen
+            for host, port in self._listening.present
             if ip_address(host).is_unspecified or ip_address(host) in own4
             for address in own6
         )
 
+    @property
+    def absences(self) -> list[str]:
+        """Which of the listen addresses this machine lacks, in words."""
+        return self._listening.faults
+
     def faults(self) -> list[str]:
         """Return why DNS is not answered at some of the listen addresses. Safe in any thread."""
-        return [f"no interface has {each}" for each in self.missing_addresses] + list(self.server.failures.values())
+        return [*self.absences, *self.server.failures.values()]
 
     def receive(self, peer: bytes, name: ServerName) -> None:
         """Accept a peer's own name. Runs on the event loop."""

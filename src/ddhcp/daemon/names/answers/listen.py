@@ -1,0 +1,62 @@
+"""Find the addresses for which ``names.listen`` stands at present, since the machine may be renumbered."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from ipaddress import IPv4Address, ip_address
+from typing import NamedTuple
+
+from ....settings.names import SUGGESTED_PORT, followed_interface
+from ...links.interfaces import get_interface, host_addresses, interface_with_address
+
+
+class Listening(NamedTuple):
+    """Hosts with their ports.
+
+    ``named``: those that the setting asks for, even if no interface has the address yet. ``present``: those at which
+    queries can arrive now. ``faults``: why nothing is answered for some values of the setting.
+    """
+
+    named: list[tuple[str, int]]
+    present: list[tuple[str, int]]
+    faults: list[str]
+
+
+def resolve(listen: Sequence[tuple[str, int]]) -> Listening:
+    """Compare the setting with the machine's addresses. Raises OSError."""
+    found = Listening([], [], [])
+    for host, port in listen:
+        if (name := followed_interface(host)) is not None:
+            named = present = _addresses_of(name)
+            fault = f"no interface {name} has an IPv4 address"
+        else:
+            named = [host]
+            present = _own_or_successors(host, port)
+            fault = f"no interface has {host}"
+        found.named.extend((each, port) for each in named)
+        found.present.extend((each, port) for each in present)
+        if not present:
+            found.faults.append(fault)
+    return found
+
+
+def _addresses_of(name: str) -> list[str]:
+    interface = get_interface(name)
+    if interface is None:
+        return []
+    return [str(IPv4Address(address)) for address, _ in filter(None, (interface.ipv4, *interface.more_ipv4))]
+
+
+def _own_or_successors(host: str, port: int) -> list[str]:
+    """Return ``host`` if this machine has that address, and otherwise the addresses that have taken its place.
+
+    Until version 0.7, ``ddhcp init`` wrote the address of the day, with ``SUGGESTED_PORT``. Its successors are the
+    machine's IPv4 addresses in the same network, which the same hosts can reach. Other ports have no successors,
+    because a resolver on this machine may need them there.
+    """
+    address = ip_address(host)
+    if address.is_unspecified or address.is_loopback or interface_with_address(address.packed):
+        return [host]
+    if port != SUGGESTED_PORT or address.version != 4:
+        return []
+    return [str(each.ip) for _, each in host_addresses() if address in each.network]
