@@ -15,6 +15,7 @@ from collections.abc import Iterable, Mapping
 from pathlib import Path
 
 import alert_rules
+import api_paths
 import authority_states
 import block_states
 
@@ -123,6 +124,7 @@ def daemon_help() -> str:
 
 def documents() -> dict[Path, str]:
     """Return the expected content of each generated file."""
+    api = ROOT / "docs/reference/api.md"
     configuration = ROOT / "docs/reference/configuration.md"
     metrics = ROOT / "docs/how-to/metrics.md"
     options = ROOT / "docs/reference/options.md"
@@ -139,6 +141,7 @@ def documents() -> dict[Path, str]:
         ROOT / "src/ddhcp/daemon/help.txt": daemon_help(),
         ROOT / "packaging" / "examples" / "ddhcp.toml": example(),
         ROOT / "docs/reference/events.md": events(),
+        api: replace_generated(api, api_paths.table()),
         configuration: replace_generated(configuration, reference()),
         metrics: replace_generated(metrics, finding_table(STATUS_FINDINGS), finding_table(CHECK_FINDINGS)),
         options: replace_generated(options, option_table(), option_table6()),
