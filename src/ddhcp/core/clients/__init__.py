@@ -12,4 +12,9 @@ The layers, from the highest to the lowest:
 * ``exchange.py``, ``replies.py``: a request of either family, and the answer to it
 * ``subnets/``: subnet selection, options and lease times
 * ``classification/``: client classes, reservations
+
+An *exchange* is one client request on its way through these layers. A *scope* is a set of addresses that serve the same
+clients: a subnet, or a class's ranges in a subnet. A *block* is a run of addresses that one node has claimed. A *peer*
+is any other node, and a *partner* is a peer that serves the same clients, for failover. A *slot* is the number under
+which the lease table keeps an IPv6 address or prefix.
 """

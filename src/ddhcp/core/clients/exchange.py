@@ -45,7 +45,7 @@ class Exchange(ClientRequest):
 
     @property
     def device(self) -> bytes:
-        """What tells the client's machine from others: its hardware address, or without one its identity."""
+        """The key of the client's machine: its hardware address, or its identity if it has no hardware address."""
         return self.key if self.chaddr == keys.NO_CHADDR else self.chaddr
 
     def reserved_address(self) -> Address | None:
@@ -62,7 +62,7 @@ class Exchange(ClientRequest):
         return False
 
     def finds_reservation(self) -> bool:
-        """Return whether the client is certain to get its reserved address once another one is refused."""
+        """Return whether the client's next DISCOVER is certain to match its reservation."""
         return True
 
     def fits_link(self, address: Address, now: float) -> bool:

@@ -1,4 +1,4 @@
-"""Record the answer to a client's request, and have the request's own family send it."""
+"""Record the answer to a client's request, and pass it to the DHCPv4 or DHCPv6 code that sends it."""
 
 from __future__ import annotations
 

@@ -297,7 +297,8 @@ def configured_timers(
 ) -> tuple[int, int]:
     """Replace the default T1 and T2 with the configured ones, keeping T1 < T2 < lease time (RFC 2131 4.4.5).
 
-    In a lease that ``is_shortened``, a later T1 or T2 would leave too little time for renewing.
+    ``set_t1_s`` and ``set_t2_s`` are the configured values, or 0. If the lease ``is_shortened``, a configured value
+    applies only if it is below the default, since a later time would leave too little room for renewing.
     """
     has_t2 = 0 < set_t2_s < (t2_s if is_shortened else lease_s)
     if has_t2:

@@ -132,10 +132,14 @@ class Server(Component):
         )
 
     def _normalise_renewal(self, request: Message, event: DhcpReceived, link: ClientLink) -> bool:
-        """Remove options 50 and 54 from a renewal or rebind, where some clients send them (RFC 2131 Table 4).
+        """If a REQUEST is a renewal or rebind, remove options 50 and 54, which it must not have (RFC 2131 Table 4).
 
-        Other clients fill in ciaddr before they have an address, so it takes a sign that the address is in use.
-        Returns whether the client may instead be accepting the offer of a partner with another configuration.
+        Some clients send these options when they renew. Other clients fill in ciaddr while they are still selecting a
+        server. So ciaddr alone does not identify a renewal: there must also be a sign that the client uses the address
+        (``is_bound``), such as a lease here or the datagram's source address.
+
+        Returns True if the options were removed although option 54 named a running partner with another configuration.
+        The client may then be accepting that partner's offer.
         """
         ciaddr = Address(read_u32(event.data, CIADDR_AT))
         if not ciaddr or request.requested_address not in (None, ciaddr):
@@ -147,7 +151,7 @@ class Server(Component):
         may_select = request.server_identifier is not None and not any(peer.is_unreachable for peer in named)
         if request.giaddr and is_held:
             is_bound = request.server_identifier is not None
-        elif request.giaddr:  # no source address is a sign, so only the Belief rule lets ciaddr be trusted
+        elif request.giaddr:  # the source address is the relay's, so ciaddr is trusted only while a partner is silent
             has_both = request.server_identifier is not None and request.requested_address is not None
             is_bound = not may_select and not has_both and any(x.is_unreachable for x in self._peers.partners.values())
         elif is_unicast_on(event.destination, link):
@@ -209,9 +213,9 @@ class Server(Component):
             self._renewals.remember(event.data, exchange.renewal)
 
     def _needs_write(self, address: Address, now: float) -> bool:
-        """Return whether a renewal needs a write, because the stored row no longer covers it.
+        """Return whether renewing ``address`` now would extend the lease beyond its stored expiry.
 
-        Such renewals are too far apart to be worth caching.
+        Such a renewal needs a write to the store. These renewals are too far apart to be worth caching.
         """
         lease = self._leases.at(address)
         return lease is not None and now + lease.granted_s > lease.held_until

@@ -1,6 +1,7 @@
 """What a peer can do, depending on its release. All tests of a peer's version are in this package.
 
-"Heard or stored" means that a test also works for a peer that is known only from the lease store.
+Most tests are false until the peer has sent a HELLO since this node's start. A test marked "heard or stored" also works
+before that, with the capabilities in the lease store.
 """
 
 from __future__ import annotations
@@ -125,7 +126,7 @@ def reads_relayed_claims(peer: Peer) -> bool:
 
 
 def uses_arbiters(peer: Peer) -> bool:
-    """Return whether a peer asks only a block's arbiters for consent, and relays claims as one."""
+    """Return whether a peer knows arbiters: the few nodes that consent to a block's claim, and pass the claim on."""
     return peer.can(CAN_KEEP)
 
 
@@ -204,6 +205,6 @@ def has_narrow_slots(peer: Peer) -> bool:
 
 
 def knows_nodes_by_address(peer: Peer) -> bool:
-    """Return whether a ddhcp peer, or one that the store lists, takes a datagram's source for its sender's identity."""
+    """Return whether a peer runs a ddhcp without envelopes, and so identifies nodes by their source address."""
     is_ddhcp = peer.is_ddhcp or peer.awaited_until > LONG_AGO or peer.is_pinned
     return is_ddhcp and not peer.capabilities & CAN_IDENTIFY

@@ -74,8 +74,9 @@ def classic_refresh_s(timeout_s: int) -> float:
 def encode_address(address: Address, peer: Peer | None, pool: Pool, attempt: int) -> bytes:
     """Encode the address of a forwarded renewal or release. ddhcpd expects its own host byte order.
 
-    While that is unknown, attempts alternate, unless the swapped address is in the pool too and the peer could act on
-    the wrong one. A slot has 8 bytes, or its low half for ddhcp 0.4.
+    While the peer's order is unknown, successive attempts alternate between both orders. If the swapped address is in
+    the pool too, the peer could act on the wrong lease, so only little-endian is sent. An IPv6 slot has 8 bytes, or 4
+    for ddhcp 0.4.
     """
     if address > LOW_HALF:
         return address.to_bytes(8, "little")[: 8 if peer is not None and peer.can(CAN_WIDEN) else 4]
@@ -113,5 +114,8 @@ def learn_byte_order(echoed: bytes, peer: Peer, pool: Pool) -> None:
 
 
 def approved_lease_s(peer: Peer, requested_s: int, default_s: int) -> int:
-    """Return the lease time that a peer's approval of a renewal covers. ddhcpd merely echoes the request."""
+    """Return the lease time that a client may be given after a peer has approved its renewal.
+
+    ddhcpd echoes the requested time without honouring it, so its approval counts only for a short lease.
+    """
     return requested_s if peer.is_ddhcp else min(requested_s, default_s, CLASSIC_LEASE_S)

@@ -1,6 +1,6 @@
-"""Translate the slots of ddhcp 0.4, which have 32 bits: the low halves of today's.
+"""Translate the *narrow* slots of ddhcp 0.4, which are the low 32 bits of today's slots.
 
-Pools whose low halves coincide shared their slots in that version, so not every narrow slot has one translation.
+Two of today's slots may have the same low half, so a narrow slot can have several translations.
 """
 
 from __future__ import annotations

@@ -99,8 +99,9 @@ def may_be_upgrading(peer: Peer, now: float) -> bool:
 def is_handover_probe(message: Hello, peer: Peer) -> bool:
     """Return whether a unicast HELLO may come from a stopping ddhcp 0.1 node that seeks a peer to take its leases.
 
-    It hands them to any peer that answers within 0.4 s, going by the capabilities that the peer had before its upgrade,
-    and then deletes them. This version takes no HANDOVER, so it answers later, in case its first HELLO was lost.
+    Such a node hands its leases to any peer that answers within 0.4 s, and then deletes them. It may not have noticed
+    that the peer was upgraded, and this version accepts no HANDOVER. The caller therefore answers late. It must still
+    answer, in case its first HELLO was lost.
     """
     return not message.blocks and peer.can(CAN_HANDOVER) and not peer.can(CAN_KEEP)
 

@@ -18,7 +18,10 @@ KNOWN = "known"  # the class of all hosts that have a reservation
 
 @dataclass(frozen=True, slots=True)
 class Pattern:
-    """A run of ``size`` bytes, of which ``pieces`` are fixed at their offsets. More bytes may precede or follow it."""
+    """A value with wildcards: ``size`` bytes, of which ``pieces`` gives the fixed parts as (offset, bytes).
+
+    ``has_any_start`` and ``has_any_end`` allow further bytes before and after it.
+    """
 
     size: int
     pieces: tuple[tuple[int, bytes], ...]

@@ -59,12 +59,24 @@ class Profile:
     preferred_lifetime_s: int | None = None
 
     def __post_init__(self) -> None:
+        self._check_codes()
+        self._check_times()
+        if self.boot_file is not None and len(self.boot_file) > _BOOT_FILE_MAX:
+            raise ConfigError(f"boot file name is longer than {_BOOT_FILE_MAX} bytes")
+        if self.server_name is not None and len(self.server_name) > _SERVER_NAME_MAX:
+            raise ConfigError(f"boot server name is longer than {_SERVER_NAME_MAX} bytes")
+        if self.v6only_wait_s is not None and not 0 <= self.v6only_wait_s <= 0xFFFFFFFF:
+            raise ConfigError(f"IPv6-only wait {self.v6only_wait_s} s does not fit option 108")
+
+    def _check_codes(self) -> None:
         for code in (*self.options6, *self.forced6):
             if code in OWN_OPTIONS6 or not 0 < code <= 0xFFFF:
                 raise ConfigError(f"DHCPv6 option {code} is set by the server itself; leave it out")
         for code in (*self.options, *self.forced):
             if code in OWN_OPTIONS or not 0 < code < 255:
                 raise ConfigError(f"option {code} is set by the server itself; leave it out")
+
+    def _check_times(self) -> None:
         for name in ("lease_time_s", "min_lease_s", "max_lease_s", "renewal_time_s", "rebinding_time_s"):
             seconds = getattr(self, name)
             if seconds is not None and not 1 <= seconds <= MAX_LEASE_S:
@@ -82,12 +94,6 @@ class Profile:
         t2_s = self.rebinding_time_s
         if t1_s is not None and t2_s is not None and t1_s >= t2_s:
             raise ConfigError(f"renewal time {t1_s} s is not shorter than rebinding time {t2_s} s")
-        if self.boot_file is not None and len(self.boot_file) > _BOOT_FILE_MAX:
-            raise ConfigError(f"boot file name is longer than {_BOOT_FILE_MAX} bytes")
-        if self.server_name is not None and len(self.server_name) > _SERVER_NAME_MAX:
-            raise ConfigError(f"boot server name is longer than {_SERVER_NAME_MAX} bytes")
-        if self.v6only_wait_s is not None and not 0 <= self.v6only_wait_s <= 0xFFFFFFFF:
-            raise ConfigError(f"IPv6-only wait {self.v6only_wait_s} s does not fit option 108")
 
 
 def literal_address(name: bytes) -> int:

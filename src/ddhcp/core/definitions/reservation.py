@@ -81,7 +81,7 @@ class Reservation:
 
     @property
     def has_suffix(self) -> bool:
-        """Whether ``address6`` is only the second half of an address, for each followed prefix."""
+        """Whether ``address6`` is only an interface identifier, such as ::5, which applies in each followed prefix."""
         return self.address6 is not None and self.address6 in ANY_LINK
 
     def addresses6(self, prefixes: Sequence[Prefix]) -> list[int]:
@@ -91,7 +91,7 @@ class Reservation:
         return [each.first | self.address6 for each in prefixes] if self.has_suffix else [self.address6]
 
     def in_prefix(self, network: Prefix) -> Reservation:
-        """Return the reservation of the address that this one's suffix has in a /64."""
+        """Return a copy in which the suffix is completed to an address in the /64 ``network``, without the prefix."""
         return replace(self, address6=network.first | (self.address6 or 0), prefix6=None)
 
     @property
@@ -115,9 +115,11 @@ class Reservation:
         return not (self.client_ids or self.duids or self.hostnames or self.ports)
 
     def recognises(self, identity: bytes, chaddr: bytes) -> bool:
-        """Return whether this reservation matches a client's identity (:func:`ddhcp.dhcp.identity`) and chaddr.
+        """Return whether this reservation may be that of a client with this identity and chaddr.
 
-        A host known by name or relay port cannot be identified here; the node that saw its request has done that.
+        ``identity`` is as from :func:`ddhcp.dhcp.identity`. A host name or relay port cannot be checked from these two
+        values. A reservation that relies on either matches any client here, since the node that saw the request has
+        checked it.
         """
         has_identifiers = bool(self.hardware_addresses or self.client_ids or self.duids)
         return self.lists(identity, chaddr) or not has_identifiers or bool(self.circuit_ids or self.remote_ids)

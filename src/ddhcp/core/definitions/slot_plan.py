@@ -1,4 +1,8 @@
-"""Lay out the IPv6 ranges, prefix pools and reservations of a policy in slots."""
+"""Lay out the IPv6 ranges, prefix pools and reservations of a policy in slots.
+
+A *slot* is the number under which the lease table keeps an IPv6 address or prefix (``core/ipv6/slots.py``). That
+mapping is a hash, so the way back from a slot to its address needs the tables here.
+"""
 
 from __future__ import annotations
 
@@ -46,10 +50,10 @@ class Pool6:
 
 @dataclass(slots=True, frozen=True)
 class Run:
-    """Neighbouring slots of one pool.
+    """Consecutive slots of one pool, from ``first`` to ``last``.
 
-    ``base``: the address of the first. If it ``is_scattered``, the /64 plus the number of the first.
-    ``is_dynamic``: false for a reservation outside the pools.
+    ``base``: the address that the first slot stands for. If the run ``is_scattered`` over its /64, ``base`` is that /64
+    plus the number of the first scattered address. ``is_dynamic``: false for a reservation outside the pools.
     """
 
     first: int
@@ -80,9 +84,9 @@ class Run:
 class SlotPlan:
     """Maps slots to the pools, addresses and reservations of a policy.
 
-    ``pools_of``: by subnet, its pools in the order of preference. ``dynamic``: by pool, its slots for any client.
-    ``reserved``: by slot. ``spans``: all slots. ``collisions``: runs of different addresses whose slots coincide,
-    for which a configuration is refused.
+    ``pools_of``: the pools of each subnet, in order of preference. ``dynamic``: the spans of slots that each pool
+    leases from its ranges. ``reserved``: the reservation of each reserved slot. ``spans``: all slots. ``collisions``:
+    pairs of runs that need the same slot for different addresses; such a configuration is refused.
     """
 
     def __init__(
@@ -207,7 +211,7 @@ class SlotPlan:
         return runs
 
     def _place(self, wanted: list[Run]) -> None:
-        """Add runs, each without the slots of earlier ones: a class's range takes its addresses from the subnet's."""
+        """Add runs, leaving out the slots that an earlier run has. A class's range is thus cut out of its subnet's."""
         runs = self._runs
         firsts = self._firsts
         for run in wanted:

@@ -46,7 +46,8 @@ class Subnet:
 class PrefixPool:
     """The prefixes of ``length`` bits that are delegated from ``prefix``, to the classes in ``only`` or to all.
 
-    ``within``: for a relative pool, how many leading bits of ``prefix`` come from the followed prefix; else 0.
+    A *relative* pool moves with the provider's prefix: the first ``within`` bits of ``prefix`` are taken from the
+    link's current prefix. For any other pool, ``within`` is 0.
     """
 
     prefix: Prefix
@@ -69,10 +70,11 @@ class Subnet6:
     """An IPv6 subnet. It is selected by an interface address, by a relay's link-address, or by ``relays``.
 
     The fields are those of :class:`Subnet`. ``is_dynamic`` and ``only`` concern addresses, not ``prefix_pools``.
-    ``interface_ids``: the Interface-Ids of relay agents that select it, before any address does.
-    ``is_followed``: it derives from a subnet ``::/64`` and a prefix of its interface. ``is_retired``: that prefix is
-    deprecated or gone, and its clients are told so. ``relative_pools``: what the relative pools stand for with
-    that prefix; they last as long as it does, and delegate only if they are among ``prefix_pools``.
+    ``interface_ids``: the relay Interface-Ids that select the subnet; they take precedence over addresses.
+
+    ``is_followed``: the subnet was derived from a subnet ``::/64`` and a prefix of its interface. ``is_retired``: that
+    prefix is deprecated or gone, and clients are told so. ``relative_pools``: the relative pools, completed with that
+    prefix. They last as long as the prefix, and delegate only if they are also in ``prefix_pools``.
     """
 
     network: Prefix

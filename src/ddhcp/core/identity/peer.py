@@ -29,15 +29,16 @@ def address_text(address: bytes) -> str:
 
 
 def _lists(addresses: AddressSet, address: Address) -> bool:
-    """Look an address up in a peer's subnet list. That of ddhcp 0.4 has the low halves of slots."""
+    """Return whether an address is in a peer's subnet list. ddhcp 0.4 lists only the low 32 bits of IPv6 slots."""
     return address in addresses or (address > LOW_HALF and address & LOW_HALF in addresses)
 
 
 @dataclass(slots=True)
 class Peer:
-    """Another node. The fields are grouped by their writer; ``persisted_peers.py`` restores some of them at a start.
+    """Another node. The fields are grouped by the module that writes them; "it" in their comments is the peer.
 
-    An instant that has not occurred is minus infinity. The beginning of a condition that does not hold is infinity.
+    ``persisted_peers.py`` restores some fields at a start. A time such as ``restarted_at`` is minus infinity if the
+    event has never happened. A time such as ``silent_since`` is infinity while the condition does not hold.
     """
 
     # The table, state/peers.py. Any message also resets ``has_left``, ``gone_at`` and ``silent_since``.
@@ -88,7 +89,7 @@ class Peer:
     failed_at: float = -math.inf  # when it last became unreachable
     silent_since: float = math.inf  # includes its silence before this node's start; infinity once it is heard
 
-    # The store's word, membership/persisted_peers.py.
+    # What the store says about it, membership/persisted_peers.py.
     awaited_until: float = -math.inf  # it counts as active without a message; a beacon prolongs that, a HELLO ends it
     awaited_since: float = -math.inf  # this node's start, at which a stored partner or routed peer counts as heard
 
@@ -107,7 +108,7 @@ class Peer:
     beacon_at: float = -math.inf
     beacon_rank: int | None = None  # how far it serves without this node; None if its beacons do not tell
     deaf_since: float = math.inf  # its beacons say that it does not hear this node
-    idle_since: float = math.inf  # nor any client
+    idle_since: float = math.inf  # its beacons say that it hears no client either
     takeover_told_at: float = -math.inf  # its last beacon that told of a takeover while it was deaf
     takeover_rank: int = 0  # the highest rank in those; stored, and 0 again once its leases are known
     alone_at: float = -math.inf  # its last beacon which said that it serves, and has declared this node down

@@ -1,7 +1,8 @@
-"""Where each peer is reached, apart from who it is.
+"""Track the address at which each peer is reached (its *locator*), which may differ from the peer's identity.
 
-A node's identity is the first server link address that it had. While it still has that address, its datagrams on the
-link look as they do in older versions. Otherwise, and on any route, an envelope names the identity.
+A node's *identity* is the first server link address that it had. While the node still has that address, its datagrams
+on the link look as they do in older versions. After its address has changed, and on routed paths, each datagram is
+wrapped in an *envelope* that names the identity.
 """
 
 from __future__ import annotations
@@ -35,7 +36,7 @@ class Route:
 
 
 class Transport:
-    """Maps identities to addresses (locators), and adds envelopes. ``is_direct``: every address is an identity."""
+    """Maps identities to locators, and adds envelopes. With ``is_direct``, no address counts as routed."""
 
     def __init__(self, is_direct: bool) -> None:
         self._is_direct = is_direct
@@ -89,10 +90,11 @@ class Transport:
         return route is not None and now < route.learned_at + MOVING_S and data.startswith(route.node_id)
 
     def may_be_clone(self, node: NodeIdentity, now: float) -> bool:
-        """Return whether to ignore a datagram from a peer's first address, because the peer is known at another.
+        """If a peer has moved and its first address sends again, return True for a short time, to have it ignored.
 
-        A copy of a stopped node takes over its identity; the original starts at its stored address, and so does not
-        check for a clone. Its replication messages would pass for those of a node that has lost records.
+        Example: a copy of a stopped node starts at another address, and takes over the identity. Then the original
+        starts at its stored address, and so does not check for a clone. Its replication messages would look like those
+        of a node that has lost records. The pause lets the two processes find each other first.
         """
         route = self.routes.get(node)
         if route is None or route.locator == node or self.is_routed(route.locator):

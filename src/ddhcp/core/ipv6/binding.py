@@ -1,7 +1,8 @@
-"""A DHCPv6 binding, and its form in the store, in SYNC and in the file of registrations.
+"""A DHCPv6 binding, and its encoding in the store, in SYNC messages and in the file of registrations.
 
-There the identity holds IA type, IAID and DUID, and ``chaddr`` a digest of it. Sub-options take the place of option 82:
-the relay's port under the codes of that option, and the rest under codes that no relay sends.
+These records have the fields of a DHCPv4 lease. The identity holds IA type, IAID and DUID, and ``chaddr`` holds a
+digest of the identity. The field for option 82 holds the rest as sub-options: the relay's port under the usual codes,
+and everything else under codes that no relay sends.
 """
 
 from __future__ import annotations
@@ -137,5 +138,8 @@ def read_binding(identity: bytes, encoded: bytes) -> Binding6:
 
 
 def read_relay_field(address: int, identity: bytes, field: bytes) -> tuple[bytes, Binding6 | None]:
-    """Return ``relay_info`` and ``ipv6`` from the one field that a stored or replicated record has for both."""
+    """Decode the field that a stored or replicated record shares between option 82 and a DHCPv6 binding.
+
+    Returns (option 82, None) for an IPv4 ``address``, and (b"", binding) for a slot. An empty field gives (b"", None).
+    """
     return (b"", read_binding(identity, field)) if field and address >= FIRST_SLOT else (field, None)

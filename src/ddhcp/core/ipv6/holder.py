@@ -1,6 +1,7 @@
-"""Name a DHCPv6 lease and its client in one byte string, for the lease history and for queries between nodes.
+"""Encode a DHCPv6 lease and its client as one key, for the lease history and for queries between nodes.
 
-It begins with the client's MAC address, zeros if that is unknown, and so sorts beside the client's IPv4 leases.
+The key begins with the client's MAC address, or with zeros if that is unknown. It thus sorts beside the keys of the
+same client's IPv4 leases.
 """
 
 from __future__ import annotations

@@ -1,8 +1,12 @@
 """Map IPv6 addresses and prefixes to slots: the numbers under which the lease table keeps them.
 
 Slots lie above all IPv4 host addresses, so claims, replication, roaming and the store treat both families alike. The
-mapping depends on nothing but the address and its length. Nodes thus agree on it whatever their configuration, and two
-clients cannot get one address under different slots. The slots of two pages coincide once in 2^41 pairs.
+mapping depends only on the address and its length. Nodes thus agree on it whatever their configuration, and two clients
+cannot get one address under different slots.
+
+A *page* is 65,536 consecutive addresses or prefixes. A hash of the page gives its first slot; the slots of two pages
+overlap once in 2^41 pairs. A /64 without ranges leases *scattered* addresses: they look random, but have consecutive
+slots.
 """
 
 from __future__ import annotations
@@ -56,7 +60,10 @@ def _key(network: int) -> int:
 
 
 def scattered_address(network: int, number: int) -> int:
-    """Return one of the ``SCATTERED`` addresses of a /64. Scanning its neighbours finds no other (RFC 7707)."""
+    """Return the scattered address with this ``number`` in a /64, which is given by its upper 64 bits.
+
+    The addresses lie far apart, so a scan around one of them finds no other (RFC 7707).
+    """
     value = (number ^ _key(network)) * _FACTOR & _MASK
     value = (value ^ value >> _HALF) * _FACTOR & _MASK
     return network << 64 | SCATTERED_FROM | value
@@ -75,7 +82,10 @@ def slot_of(address: int, length: int) -> Address:
 
 
 def slot_spans(first: int, last: int, length: int) -> list[tuple[int, int, int]]:
-    """Return first slot, last slot and first address of each page's part of the prefixes from ``first`` to ``last``."""
+    """Split the prefixes of one ``length`` from ``first`` to ``last`` at the borders of pages.
+
+    Returns the first slot, the last slot and the first address of each part.
+    """
     shift = BITS - length
     low = first >> shift
     high = last >> shift

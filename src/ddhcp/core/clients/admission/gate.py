@@ -84,7 +84,11 @@ class Admission(Component):
         return exchange
 
     def _refuse(self, exchange: Exchange4, reason: str, now: float) -> None:
-        """Drop the message of a client that its subnet does not serve. A foreign server wins such clients first."""
+        """Drop the message of a client that the configuration does not serve in its subnet.
+
+        If the client has selected another server, that is recorded first: such clients are the first to go to a foreign
+        server, and so reveal it.
+        """
         request = exchange.request
         if request.message_type == c.REQUEST and self._policies.names_other_server(request, exchange.policy):
             self._load_balancer.on_server_selected(exchange, request.server_identifier or 0, now)
@@ -95,7 +99,11 @@ class Admission(Component):
         exchange.on_ignored(reason, NO_ADDRESS, now)
 
     def is_left_to_accepted_server(self, exchange: Exchange, address: Address, now: float) -> bool:
-        """Return whether one of ``accepted-servers`` may have leased an address. Relays take it to any subnet."""
+        """Return whether a server in ``accepted-servers`` may have leased ``address`` to the client.
+
+        That is possible if the address fits the client's link, and this node has no range, reservation or binding for
+        it. The accepted server need not be on that link, since a relay agent may forward to it.
+        """
         accepted = self._context.config.policy.accepted_servers
         if not any(isinstance(server, bytes) == (address >= FIRST_SLOT) for server in accepted):
             return False
@@ -114,7 +122,7 @@ class Admission(Component):
                 arrivals.note_relayed(plan.network_of(scope).prefix, request.giaddr, now)
 
     def admit_discover(self, exchange: Exchange4, now: float) -> bool:
-        """Return whether a DISCOVER is answered now. One that is deferred comes back from :meth:`take_deferred`."""
+        """Return whether a DISCOVER is answered now. :meth:`take_deferred` returns a deferred DISCOVER later."""
         if self._load_balancer.defer(exchange, now) or self._context.stopping:
             return False
         return self.check_rate(exchange, "discover-rate", now)
@@ -146,7 +154,7 @@ class Admission(Component):
         return False
 
     def check_rate(self, exchange: Exchange, reason: str, now: float, address: Address = NO_ADDRESS) -> bool:
-        """Return whether a client is within the allocation rate limit. If not, log the drop under ``reason``."""
+        """Return whether a client is within the allocation rate limit. If not, log ``reason``, unless it is empty."""
         is_allowed = self._rate_limits.admits_request(exchange, now)
         if reason and not is_allowed:
             exchange.on_ignored(reason, address, now)

@@ -1,10 +1,11 @@
 """Balance new clients among the servers of a link or of a relayed subnet, in the manner of RFC 3074.
 
-All servers receive a DISCOVER. A hash of the client's hardware address selects the one that answers at once. The others
-answer after a delay, unless the client has selected a server by then.
+All servers receive a DISCOVER. A hash of the client's hardware address selects the *preferred* server, which answers at
+once. The others *defer* the DISCOVER: they answer after a delay, unless the client has selected a server by then. If
+the delay runs out, the preferred server has *missed* that client.
 
 A relay agent may forward to only some of the servers, and no message says to which. So a node stops waiting for a
-partner that leaves a relay's clients unanswered, and now and then tries it again.
+partner that keeps missing a relay's clients, and now and then gives that partner another try.
 """
 
 from __future__ import annotations
@@ -49,7 +50,7 @@ _crc32: Final = zlib.crc32  # compiled code would look it up at every call
 
 @dataclass(slots=True)
 class _Misses:
-    """How many of its clients in a row a server has not answered, counted from ``since``."""
+    """How many clients in a row a preferred server has left unanswered, counted from the time ``since``."""
 
     count: int = 0
     since: float = -math.inf
@@ -171,7 +172,10 @@ class LoadBalancer(Component):
         return exchange.link, networks, exchange.key
 
     def _first(self, exchange: Exchange4, now: float) -> _Misses | None:
-        """Return the misses of the preferred server for a client on a link; None if that is this node."""
+        """For a client on a link, return the miss counter of the peer that should answer first.
+
+        Peers that have missed too many clients are skipped. Returns None if this node should answer at once.
+        """
         servers = [server.peer for server in self._known.values() if exchange.link in server.links]
         for peer in self._preferred(servers, exchange.device, now):
             misses = self._known[peer.address].misses
@@ -181,7 +185,7 @@ class LoadBalancer(Component):
         return None
 
     def _first_behind_relay(self, exchange: Exchange4, now: float) -> _Misses | None:
-        """Return the misses of the preferred partner for a relayed client; None if that is this node."""
+        """Like :meth:`_first`, for a relayed client. Misses are counted for each pair of relay and partner."""
         subnet = self._leases.plan.network_of(exchange.policy.scope).prefix
         partners = [peer for peer in self._peers.partners.values() if peer.serves(subnet)]
         for peer in self._preferred(partners, exchange.device, now):
@@ -203,11 +207,14 @@ class LoadBalancer(Component):
         return misses
 
     def may_have_unknown_partner(self, now: float) -> bool:
-        """Return whether every new client is left to a partner first, because this node has forgotten its partners."""
+        """Return whether this node has had a sign of a partner that it does not know.
+
+        All new clients are then answered late, so that the partner can answer first.
+        """
         return self._standing.has_forgotten(now)
 
     def is_preferred(self, device: bytes, address: Address, now: float) -> bool:
-        """Return whether no running partner that serves the subnet of ``address`` outranks this node for a client."""
+        """Return whether this node is a client's preferred server among the partners in the subnet of ``address``."""
         return not self._preferred([x for x in self._peers.partners.values() if x.serves(address)], device, now)
 
     def _preferred(self, servers: list[Peer], device: bytes, now: float) -> list[Peer]:

@@ -22,9 +22,10 @@ NEW_NEIGHBOURS_BURST: Final = 100
 
 
 class RelayFilter(Component):
-    """Accepts a configured relay on the interface that leads to it, since any client can forge giaddr.
+    """Checks giaddr, which any client can forge. A configured relay is accepted on the interface that leads to it.
 
-    A relay in the link's own subnet needs no configuration, and gains nothing that a client there does not have.
+    A *neighbour* is a relay whose giaddr is in the subnet of the receiving link. It is accepted without configuration,
+    since it can obtain nothing that a client on that link could not.
     """
 
     def __init__(self, state: State, policies: PolicyResolver) -> None:
@@ -35,7 +36,10 @@ class RelayFilter(Component):
         self._neighbour_rate = RateLimiter(0, 1, NEW_NEIGHBOURS_PER_S, NEW_NEIGHBOURS_BURST)
 
     def check(self, giaddr: Address, link: ClientLink, is_astray: bool, now: float) -> str:
-        """Return why a relayed message is dropped, or "". ``is_astray``: it failed the reverse path check."""
+        """Return the reason for dropping a relayed message, or "" to accept the message.
+
+        ``is_astray``: the message has failed the reverse path check.
+        """
         links = self._policies.links
         if any(own.has(giaddr) for own in links.values()):
             reason = "own-giaddr"

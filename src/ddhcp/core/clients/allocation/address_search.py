@@ -35,7 +35,11 @@ class AddressSearch(Component):
         self._conflicts = conflicts
 
     def find(self, exchange: Exchange, now: float, then: Resumption) -> Address | None:
-        """Return an address for a new client, None, or ``PROBE_PENDING`` if ``then`` resumes it after a probe."""
+        """Return an address for a new client, or None if there is none.
+
+        If an address must be probed before it is reclaimed, the result is ``PROBE_PENDING``, and the callback made by
+        ``then`` resumes the client after the probe.
+        """
         scope = exchange.policy.scope
         if self._granting.has_max_identities(exchange.chaddr, scope) and exchange.live_leases_seen < MAX_LIVE_PROBED:
             address = self._reclaim_idle(exchange, exchange.chaddr, now, then)
@@ -71,9 +75,10 @@ class AddressSearch(Component):
         return lease.address if self._leases.is_free(lease.address) else None
 
     def _reclaim_idle(self, exchange: Exchange, chaddr: bytes, now: float, then: Resumption) -> Address | None:
-        """Reclaim the least recently used lease of a MAC with many client identifiers, unless it is in use.
+        """If a MAC address has leases under many client identifiers, reclaim its least recently used lease.
 
-        Some machines send a new identifier at each boot. An empty ``chaddr`` selects any such MAC.
+        Some machines send a new identifier at each boot. A lease that turns out to be in use is kept. An empty
+        ``chaddr`` selects any such MAC address.
         """
         for _ in range(MAX_TRIED):
             lease = self._leases.eviction_candidate(exchange.policy.scope, chaddr)

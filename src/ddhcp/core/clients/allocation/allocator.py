@@ -45,9 +45,10 @@ class Allocator(Component):
         self._search = search
 
     def choose(self, exchange: Exchange, now: float, then: Resumption) -> Address | None:
-        """Return the client's current, previous or requested address, else a new one; None if there is none.
+        """Return the client's current, previous or requested address, or else a new address; None if there is none.
 
-        ``PROBE_PENDING`` means that a probe is running and ``then`` resumes the client.
+        If an address must be probed first, the result is ``PROBE_PENDING``, and the callback made by ``then`` resumes
+        the client after the probe.
         """
         lease = self.lease_of(exchange, now)
         if lease is not None:
@@ -70,10 +71,10 @@ class Allocator(Component):
         return None
 
     def lease_of(self, exchange: Exchange, now: float) -> Lease | None:
-        """Return the client's current or previous binding, if it can be offered again.
+        """Return the client's current or previous binding, or None if that address cannot be offered again.
 
-        It cannot if the configuration no longer allows the address, if it belongs to another machine with the same
-        identity, or if its block is unavailable.
+        Examples: the configuration no longer allows the address, the binding belongs to another machine with the same
+        identity, or the address's block is unavailable.
         """
         lease = self._leases.in_scope(exchange.policy.scope, exchange.key, exchange.chaddr)
         if lease is None or not self._context.has(_ONE_ADDRESS):
@@ -118,9 +119,10 @@ class Allocator(Component):
         return self._eligibility.policy_mismatch(exchange, address) is None
 
     def ensure_owner(self, address: Address, now: float) -> None:
-        """When a peer confirms an address whose claim this node has missed, send an INQUIRE for the block.
+        """After a peer has confirmed an address, make sure that this node learns who owns the address's block.
 
-        The owner objects, and so makes its claim known.
+        If this node has missed the claim, it sends an INQUIRE for the block. The owner objects, and so makes its claim
+        known.
         """
         if self._leases.plan.reservation(address) is None:  # a reserved address needs no claim
             self._claimer.want(self._context.pool.index_of(address), now)

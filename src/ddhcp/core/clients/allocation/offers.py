@@ -67,7 +67,11 @@ class Offers(Component):
         return not is_declined and self._allocator.is_valid_for(address, exchange)
 
     def offer_remote(self, exchange: Exchange, address: Address, now: float, *, is_held: bool) -> None:
-        """Offer a peer's address. The client waits for the next loan if its REQUEST could not be forwarded."""
+        """Offer an address that a peer has confirmed or lent. ``is_held``: the client has a lease of it there.
+
+        If the address is new to the client and its owner is unknown here, the client's REQUEST could not be forwarded.
+        No offer is sent then.
+        """
         self._allocator.ensure_owner(address, now)
         if is_held or self._allocator.knows_owner(address, now):
             self._wait_queue.served_elsewhere(exchange, now)

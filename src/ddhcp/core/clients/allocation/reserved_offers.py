@@ -81,7 +81,10 @@ class ReservedOffers(Component):
         return False
 
     def _awaits_members(self, address: Address, now: float) -> bool:
-        """Return whether the replicas have yet to agree on who decides, or to count as unreachable."""
+        """Return whether a reserved host should wait, because the nodes that store its block are still settling.
+
+        These nodes (the block's replica set) are either comparing their leases, or the set is just being founded.
+        """
         index = self._context.pool.index_of(address)
         if not self._authority.state(index, now).is_serving or self._authority.node_for(address, now) == SELF:
             return False

@@ -33,7 +33,7 @@ class _Client:
     until: float
 
     def may_borrow(self, now: float) -> bool:
-        """Return whether any address will do for this client."""
+        """Return whether a peer's address may be borrowed for this client. A reserved host first waits for its own."""
         return self.exchange.policy.reserved is None or now >= self.since + RESERVED_WAIT_S
 
 

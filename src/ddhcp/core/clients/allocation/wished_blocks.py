@@ -1,4 +1,7 @@
-"""Claim the block of an address that a client asks for, so that the clients of a previous server keep theirs."""
+"""If a client requests an address in an unclaimed block, claim that block and let the client wait for the claim.
+
+In this way, the clients of a previous DHCP server keep their addresses. The requested address is the client's *wish*.
+"""
 
 from __future__ import annotations
 
@@ -32,7 +35,7 @@ class WishedBlocks(Component):
         self._waiting_since: OrderedDict[bytes, float] = OrderedDict()  # by client identity
 
     def await_claim(self, exchange: Exchange, address: Address, now: float) -> bool:
-        """Claim the block of a dynamic address if it is free. Returns whether the message waits for that."""
+        """If the block of a requested address is free, start to claim it. Returns whether the message was suspended."""
         leases = self._leases
         index = self._context.pool.index_of(address)
         # In a mesh, each client that comes back with an old address would tie up a block at some node.

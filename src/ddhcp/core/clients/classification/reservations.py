@@ -15,9 +15,9 @@ ELSEWHERE = ScopeNumber(-1)  # the scope of a host whose addresses are all of th
 
 
 class _Choice:
-    """Chooses among the reservations that have one identifier.
+    """Chooses among the reservations that share an identifier.
 
-    One with an address in the client's subnet wins, then one without an address, then the first.
+    A reservation for the client's subnet wins, then a reservation without an address, then the first in the list.
     """
 
     __slots__ = ("_anywhere", "_by_scope")
@@ -27,7 +27,7 @@ class _Choice:
         self._by_scope: dict[ScopeNumber, Reservation] = {}
 
     def add(self, host: Reservation, scope: ScopeNumber | None, only: list[ScopeNumber | None]) -> None:
-        """Add a reservation. ``scope``: that of its address, if any. ``only``: the subnets to which it is limited."""
+        """Add a reservation. ``scope``: the subnet of its address, if any. ``only``: the subnets it is limited to."""
         if only:
             for subnet in only:
                 if subnet is not None:
@@ -43,9 +43,10 @@ class _Choice:
 
 
 class ReservationIndex:
-    """Finds reservations by all client identifiers. It places a host in its subnets when that is first asked for.
+    """Finds a client's reservation by any of its identifiers. A host's subnets are worked out at first use.
 
-    ``scope_at`` maps an address to its subnet. ``located`` gives a host the addresses and subnets to look up.
+    ``scope_at`` maps an address to its subnet. ``located`` may substitute the address and subnets under which a host is
+    indexed; DHCPv6 uses it to put IPv6 subnets in place of IPv4 subnets.
     """
 
     def __init__(
@@ -59,7 +60,8 @@ class ReservationIndex:
         self._scope_at = scope_at
         self._located = located
         self._choices: dict[bytes, _Choice] = {}
-        self._of_other_family: dict[bytes, _Choice] = {}  # they still have a name and classes, but shadow no other
+        # Hosts with addresses only in the other family. They give a name and classes if no other reservation matches.
+        self._of_other_family: dict[bytes, _Choice] = {}
 
     def of(
         self, request: Message, scope: ScopeNumber = HOME_SCOPE, relay: Mapping[int, bytes] | None = None
@@ -99,7 +101,7 @@ class ReservationIndex:
 
 
 def _other_keys(request: Message, relay: Mapping[int, bytes] | None) -> list[bytes]:
-    """Return the keys of a client's identifiers but its MAC address, by precedence."""
+    """Return the lookup keys of a client's identifiers other than its MAC address, in order of precedence."""
     # The default client identifier is the hardware type and address (RFC 2132 9.14).
     client_id = request.client_id or bytes((request.htype,)) + request.hardware_address
     keys = [CLIENT_ID + client_id, DUID + (request.duid or b"")]

@@ -31,7 +31,7 @@ Callback = Callable[[float], None]  # called with the instant at which the probe
 
 
 class ProbeListener:
-    """Takes the results of the probes for which no client waits."""
+    """Receives the results of probes that were sent in advance, with no client waiting."""
 
     __slots__ = ()
 
@@ -59,7 +59,8 @@ class ArpProbes(Component):
         self._in_progress: dict[Address, _Probe] = {}
         self._timeouts: Timers[Address] = Timers()
         self._results: OrderedDict[Address, tuple[float, bytes]] = OrderedDict()  # by address: time and responder
-        self._last_clients: OrderedDict[Address, bytes] = OrderedDict()  # for whom a cache may answer the latest probe
+        # The last client of each probed address. An ARP cache may answer in that client's name.
+        self._last_clients: OrderedDict[Address, bytes] = OrderedDict()
         self.links: dict[ScopeNumber, tuple[str, ...]] = {}
         self.configure()
 
@@ -109,7 +110,7 @@ class ArpProbes(Component):
         return pending is not None and pending.then is not None
 
     def probe(self, address: Address, scope: ScopeNumber, now: float, then: Callback, client: bytes) -> None:
-        """Probe ``address`` for a conflict, then call ``then``. Of several calls for one ``client`` the last counts.
+        """Probe ``address`` for a conflict, then call ``then``. A later call for ``client`` replaces the callback.
 
         If the rate limit would delay the probe too long, nothing happens until the client retransmits.
         """
@@ -130,12 +131,15 @@ class ArpProbes(Component):
             pending.listener = listener
 
     def can_recheck(self, scope: ScopeNumber) -> bool:
-        """Return whether an address can be asked for while it is offered, without alarming its client."""
+        """Return whether all links of a scope allow ordinary ARP requests.
+
+        Only such a request can test an address that is being offered, without alarming the client.
+        """
         unnumbered = self.sender.unnumbered
         return not unnumbered or unnumbered.isdisjoint(self.links.get(scope, ()))
 
     def recheck(self, address: Address, scope: ScopeNumber, now: float) -> None:
-        """Ask for an address without waiting, so that any answer is a late one."""
+        """Probe an address that is offered without waiting for the result. An answer is handled as a late answer."""
         self._enqueue(address, scope, is_idle=False)
         self._send(now)
 
@@ -180,7 +184,7 @@ class ArpProbes(Component):
             del self._results[address]
 
     def probed(self, event: AddressProbed, now: float) -> bool:
-        """Handle the result of a conflict probe. Returns whether it is a late answer, for which nobody waits."""
+        """Handle the result of a conflict probe. Returns True if a device has answered after the probe had ended."""
         if event.in_use and event.link != ROUTED:
             is_void = self._proxy_arp.is_answer_void(event, now, self.sender)
             self._send(now)
@@ -195,9 +199,10 @@ class ArpProbes(Component):
         return event.in_use
 
     def _asks_again(self, answer: AddressProbed, now: float) -> bool:
-        """Ask the last client of an address itself, if the answer is in its name. Returns whether it is.
+        """If an answer bears the MAC of the address's last client, ask that client directly, and return True.
 
-        batman-adv's distributed ARP table answers ordinary requests for five minutes after a client has left.
+        The answer may not be the client's own: batman-adv's distributed ARP table answers ordinary requests for five
+        minutes after a client has left.
         """
         chaddr = self._last_clients.get(answer.address)
         if chaddr is None or not chaddr.startswith(answer.mac):

@@ -98,7 +98,10 @@ class ConflictDetector(Component):
         self._termination.quarantine_conflict(address, responder_mac, now)
 
     def check_reserved(self, exchange: Exchange, address: Address, now: float, then: Callback) -> bool | None:
-        """Return whether a client's reserved address is unused. None: it is being probed, and ``then`` follows."""
+        """Return whether no other device uses a client's reserved address.
+
+        If that takes a probe, return None, and call ``then`` when the result is known.
+        """
         responder_mac = self._probes.responder(address, now)
         if responder_mac is None and self.can_probe(exchange):
             self.probe(exchange, address, now, then)
@@ -155,9 +158,10 @@ class ConflictDetector(Component):
         return is_same_host and not exchange.may_be_clone_of(lease)
 
     def probe_holder(self, exchange: Exchange, lease: Lease, now: float, then: Callback) -> bool:
-        """Probe a lease that may be another machine's, then call ``then``. Returns whether to wait for that.
+        """If the lease found for a client may belong to a clone, probe its address, and return True.
 
-        A client that sends a DISCOVER is not using its address.
+        A client that sends a DISCOVER is not using its address, so an answer shows another machine. ``then`` is called
+        when the result is known.
         """
         if self._is_certain(exchange, lease) or self._probes.responder(lease.address, now) is not None:
             return False
@@ -174,7 +178,7 @@ class ConflictDetector(Component):
         return exchange.relation_to(lease).has_same_hardware or not exchange.answers_as(responder_mac, lease.address)
 
     def separate(self, exchange: Exchange, lease: Lease) -> None:
-        """Give a client a key of its own if it shares its identifier with the other machine that holds ``lease``."""
+        """If a client has the same identifier as the other machine that holds ``lease``, give it a key of its own."""
         if exchange.relation_to(lease) is OTHER_HARDWARE:
             exchange.key = keys.for_clone(exchange.key, exchange.chaddr)
             self._context.log(

@@ -1,6 +1,6 @@
-"""Probe addresses while their block is being claimed, so that a client waits for both at once.
+"""Probe addresses while their block is being claimed, so that a client waits for the claim and the probe at once.
 
-A result is only cached. The offer judges it like that of any probe, once the block is this node's.
+The results are only cached here. Once this node owns the block, the offer evaluates them like any other probe result.
 """
 
 from __future__ import annotations
@@ -32,7 +32,10 @@ class EarlyProbes(Component):
         self._checks = Timers()
 
     def _may_probe(self, scope: ScopeNumber) -> bool:
-        """Return whether a scope's new addresses are probed, and in a form that cannot alarm another node's client."""
+        """Return whether a scope's addresses may be probed before this node owns them.
+
+        The policy must probe new addresses, and the probe must have a form that cannot alarm another node's client.
+        """
         probes = self._probes
         is_harmless = probes.can_ping_scope(scope) or (probes.can_probe_scope(scope) and probes.can_recheck(scope))
         return is_harmless and self._context.config.policy.conflicts.probe is Probe.ALWAYS
@@ -73,6 +76,7 @@ class EarlyProbes(Component):
                         yield address
 
     def _check(self, scope: ScopeNumber, now: float) -> None:
+        """Send probes until a scope has one early-probed address for each waiting client."""
         waiting = self._demand.in_scope(scope)
         claiming = self._table.claiming
         pool = self._context.pool

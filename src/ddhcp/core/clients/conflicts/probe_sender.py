@@ -22,9 +22,9 @@ BATCH_GAP_S: Final = 0.008
 
 
 class ProbeSender(Component):
-    """Sends probes in order and within the configured rate, which holds for any second and all links together.
+    """Queues probes, and sends them in order. The configured rate limits all links together, in any second.
 
-    ``unnumbered``: the links without an address of their own from which to send an ordinary ARP request.
+    ``unnumbered``: the links on which this node has no address from which to send an ordinary ARP request.
     """
 
     def __init__(self, state: State) -> None:
@@ -54,7 +54,7 @@ class ProbeSender(Component):
         return self._batch if now >= self._batch_ends_at else self._left
 
     def room_at(self) -> float:
-        """Return when there is room again, if there is none now and no more probes are queued."""
+        """Return when the probes that are queued now will have left, so that a new probe need not wait."""
         return self._batch_ends_at + len(self._queue) // self._batch * self._gap_s
 
     def idle_at(self) -> float:
@@ -68,13 +68,14 @@ class ProbeSender(Component):
     def add(self, link: str, address: Address, *, is_idle: bool = False) -> None:
         """Queue a probe for :meth:`send`.
 
-        Given a choice, only an idle one has the form of RFC 5227. Any other is for an address that a client may have by
-        the time an access point passes the broadcast on. The client would take that form for a conflict (2.1.1).
+        The probe is an ordinary ARP request, unless it is idle or the link is unnumbered. The reason: an access point
+        may delay the broadcast until a client has been given the address, and that client would take a probe in the
+        form of RFC 5227 for a conflict (section 2.1.1).
         """
         self._queue.append(ProbeAddress(link, address, ANSWER_WINDOW_S, not is_idle and link not in self.unnumbered))
 
     def ask_device(self, link: str, address: Address, mac: bytes) -> None:
-        """Queue a probe that only the device ``mac`` can answer: a cache ignores the form of RFC 5227."""
+        """Queue a probe for the device ``mac``. It has the form of RFC 5227, which ARP caches do not answer."""
         self._queue.append(ProbeAddress(link, address, ANSWER_WINDOW_S, False, mac))
 
     def deadline(self) -> float:

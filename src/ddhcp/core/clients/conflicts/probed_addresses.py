@@ -51,9 +51,10 @@ class _Stock(ProbeListener):
 
 
 class ProbedAddresses(Component):
-    """Keeps a stock of probed addresses per scope, which grows during a burst.
+    """Keeps a stock of probed free addresses for each scope. The stock grows during a burst of new clients.
 
-    New clients pay for the probes. Beyond that, only the directly attached scopes are topped up, slowly and in turn.
+    Each new client earns its scope a *credit* of ``PROBES_PER_CLIENT`` probes, which refill the stock at once. Without
+    credit, only the directly attached scopes are refilled, slowly and in turn.
     """
 
     def __init__(self, state: State, arp_probes: ArpProbes, termination: Termination) -> None:
@@ -86,7 +87,8 @@ class ProbedAddresses(Component):
     def take(self, client: bytes, scope: ScopeNumber, now: float) -> Address | None:
         """Return a probed address for a new client, None if none is ready.
 
-        A hash of the client selects it from a small stock, so that a server without its store tends to repeat itself.
+        If the stock is small, a hash of the client selects the address. A server that has lost its store then tends to
+        give a client the same address again.
         """
         if not self._is_enabled or not self._leases.free_in_scope(scope):
             return None
@@ -119,7 +121,7 @@ class ProbedAddresses(Component):
         return None
 
     def charge(self, scope: ScopeNumber) -> None:
-        """Deduct a probe for which a client waits from those that it has earned."""
+        """When a client has to wait for a probe of its own, deduct that probe from the scope's credit."""
         stock = self._stocks.get(scope)
         if stock is not None and stock.credit:
             stock.credit -= 1

@@ -27,9 +27,11 @@ _STRIDE: Final = 0x9E3779B1  # odd, so that its multiples pass through every add
 
 @dataclass(slots=True)
 class _Device:
-    """A device that has ``answered`` ARP probes: by address, whether a client had a lease of it then.
+    """A device that has answered ARP probes, and may be an ARP proxy.
 
-    It is tested after ``suspicious_at`` addresses, and is a proxy if it answers for all ``samples`` before ``until``.
+    ``answered``: the addresses that it has answered for, each with whether a client held a lease of the address. At
+    ``suspicious_at`` such addresses, the device is tested with the addresses ``samples``. It is a proxy if it answers
+    for all of them before the time ``until``.
     """
 
     answered: dict[Address, bool] = field(default_factory=dict)

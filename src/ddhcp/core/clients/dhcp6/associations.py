@@ -52,7 +52,10 @@ _COPIES: Final = 2  # of one transmission, as through two relay agents
 
 
 class IaExchange(Exchange):
-    """One step of an IA, named as in the decision log. It passes the pipeline's answers to ``Associations``."""
+    """One pass of an IA through the pipeline. It hands the pipeline's answer to ``Associations``.
+
+    ``step`` names the equivalent DHCPv4 message, such as "DISCOVER", as the decision log shows it.
+    """
 
     __slots__ = ("_association", "_owner", "_step", "_transaction")
 
@@ -119,7 +122,10 @@ class IaExchange(Exchange):
 
 
 class Associations(Component):
-    """Decides IAs. ``recent``: by chaddr, the identity and location of those in the decision log."""
+    """Decides what each IA of a message gets.
+
+    ``recent``: the identity and location of the IAs in the decision log, by the digest that serves as their chaddr.
+    """
 
     def __init__(
         self, state: State, authority: Authority, granting: Granting, termination: Termination, admission: Admission,
@@ -210,10 +216,10 @@ class Associations(Component):
                 self._termination.release(slot, now)
 
     def _name_retired(self, association: Association, now: float) -> None:
-        """Count an IA's lease in a retired prefix as named, so that it is withdrawn.
+        """If an IA has a lease in a retired prefix but omits it, add the lease to the request, so it is withdrawn.
 
-        dhcpcd goes on using an address that one Reply has left out, but no longer names it. A restart prolongs
-        stored leases, so only the last known grant shows that the client still has the address.
+        After one Reply has left an address out, dhcpcd goes on using the address, but no longer names it. The lease
+        counts only until the end of its last known grant, since a restart prolongs stored leases.
         """
         lease = self._leases.in_scope(HOME_SCOPE, association.identity, association.chaddr)  # it is in no pool
         if lease is not None and lease.state is LEASED and now < lease.renewed_at + lease.term_s:
@@ -226,7 +232,8 @@ class Associations(Component):
     def are_on_link(self, transaction: Transaction, leases: list[IaLease], now: float) -> bool:
         """Return whether all addresses are in the subnets of the client's link.
 
-        Those in a retired subnet count while its prefix is valid, and only beside their successor.
+        An address in a retired subnet counts only while its prefix is valid, and only if the client also names an
+        address in a subnet that is not retired.
         """
         retired = 0
         for each in leases:
@@ -251,7 +258,7 @@ class Associations(Component):
         return is_unknown and any(peer.serves(slot) for peer in running)
 
     def _choose(self, association: Association, named: list[IaLease]) -> IaLease | None:
-        """Return the one address or prefix that an IA may keep of those that it names."""
+        """An IA keeps only one address or prefix. If it names several, choose a valid one, preferably one it holds."""
         if len(named) < 2:
             return named[0] if named else None
         valid = [each for each in named if self._slots.slot_of(each.address, each.length) is not None]
@@ -350,7 +357,11 @@ class Associations(Component):
         self.transactions.finish(transaction, association, now)
 
     def _withdrawn(self, association: Association, named: IaLease, now: float) -> IaLease:
-        """Return an address or prefix with a lifetime of 0. In a deprecated prefix, it is left to run out."""
+        """Return the Reply's entry that takes an address or prefix away from the client.
+
+        Both lifetimes are 0, except for a running lease in a deprecated prefix, which keeps its remaining valid
+        lifetime.
+        """
         association.is_disputed |= self._peers.has_differing_partner or self.is_partners_alone(named)
         lifetimes_s = self._prefixes.lifetimes_s(named.address, now)
         lease = self._leases.at(slot_of(named.address, named.length))

@@ -39,7 +39,10 @@ _NOWHERE: Final = -2  # the position of that subnet, for finding reservations
 
 @dataclass(slots=True)
 class Terms:
-    """What a client gets in one subnet. ``preferred_s``: 0 for the valid lifetime. ``domain``: for its FQDN."""
+    """The options and times that a client gets in one subnet.
+
+    ``preferred_s``: 0 means the same as the valid lifetime. ``domain``: completes the client's FQDN.
+    """
 
     options: dict[int, bytes]
     suppressed: frozenset[int]  # by an empty value, also if the server would derive one
@@ -54,10 +57,9 @@ class Terms:
 class Client:
     """What the configuration says about the clients on a link that have the same reservation and classes.
 
-    ``pools``: by group, the dynamic pools that serve them. ``reserved``: likewise their reserved slots.
-    ``groups``: those that have addresses for them, with their subnets. ``relative``: those of relative pools, with the
-    pools' prefixes.
-    ``terms``: by subnet. ``denied``: why they are not served, "" if they are.
+    ``pools``: the dynamic pools that serve these clients, by group. ``reserved``: their reserved slot, by group.
+    ``groups``: the subnets of each group that has addresses for them. ``relative``: the prefixes of each group of
+    relative pools. ``terms``: their options and times, by subnet. ``denied``: why they are not served, or "".
     """
 
     __slots__ = ("denied", "groups", "host", "link", "policies", "pools", "relative", "reserved", "subnets", "terms")
@@ -122,7 +124,11 @@ class Policies6(Component):
     def resolve(
         self, request: Message, link: ClientLink6, subnets: tuple[int, ...], mac: bytes, port: dict[int, bytes]
     ) -> Client:
-        """Return what applies to the sender of a message. ``mac``: b"" if unknown. ``port``: if it is trusted."""
+        """Return what applies to the sender of a message.
+
+        ``mac`` is b"" if unknown. ``port``: the relay's trusted Interface-Id and Remote-Id, as sub-options of option
+        82.
+        """
         if self._hosts is None and not self._policy.classes:
             return self._client(link, subnets, (), 0)
         return self.resolve_as_dhcp4(_as_dhcp4(request, mac), link, subnets, port)
@@ -251,7 +257,10 @@ def reservation_index(policy: Policy) -> ReservationIndex:
 
 
 def _located(host: Reservation, slots: SlotPlan) -> Reservation:
-    """Describe a host to the index, with the positions of IPv6 subnets in place of IPv4 addresses."""
+    """Return a copy of a reservation that ``ReservationIndex``, which knows only IPv4, can index for DHCPv6.
+
+    In the copy, positions in ``Policy.subnets6`` stand in for the IPv4 address and subnets.
+    """
     subnet = slots.subnet_at(host.address6) if host.address6 is not None else None
     if subnet is None and host.prefix6 is None and host.address is not None and not host.has_suffix:
         subnet = ELSEWHERE
@@ -267,7 +276,11 @@ def _is_among(subnet: Subnet6, networks: tuple[Prefix, ...]) -> bool:
 
 
 def _reserved_slots(host: Reservation, subnets: tuple[int, ...], slots: SlotPlan) -> dict[int, Address]:
-    """Return a host's reserved slots that apply on a link. A prefix outside the pools goes with the host's address."""
+    """Return a host's reserved slots that apply on a link, by group.
+
+    If a reserved prefix is outside all pools, it applies on the link of the host's address, or without one on every
+    link.
+    """
     found: dict[int, Address] = {}
     is_at_home = host.address6 is None
     for number in subnets if host.address6 is not None else ():

@@ -16,7 +16,7 @@ REPORT_EVERY_S: Final = 3600.0  # for one DUID
 
 
 class Clones(Component):
-    """Tells clones from a replaced interface: the earlier MAC address comes back."""
+    """Detects an IA whose MAC address alternates. After an interface is replaced, the old MAC never comes back."""
 
     def __init__(self, state: State) -> None:
         super().__init__(state)

@@ -1,4 +1,4 @@
-"""Answer Solicits late, as DISCOVERs are, so that a partner which this node has forgotten can show itself first."""
+"""While this node suspects a partner that it does not know, answer Solicits late, so the partner can answer first."""
 
 from __future__ import annotations
 

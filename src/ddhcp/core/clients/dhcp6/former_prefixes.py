@@ -1,6 +1,7 @@
-"""Withhold the prefixes that overlap a delegation which the configuration no longer provides for.
+"""After a prefix pool is edited, withhold the prefixes that overlap a running delegation from the former pool.
 
-Prefixes of different lengths have different slots, so after an edit the lease table alone would not keep them apart.
+Example: a pool changes from /56 to /60. The old /56 and a new /60 inside it have different slots, so the lease table
+alone would grant both.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""Record where a client is whose lease a peer has granted. A forwarded request does not say, but routes need it."""
+"""When a peer grants a lease to this node's client, add the client's location to the lease record.
+
+Routes to delegated prefixes need the location (next hop and relay port), and a forwarded request does not carry it.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +21,7 @@ MAX_PENDING: Final = 4096
 
 
 class ForwardedGrants(Component):
-    """Completes this node's replica of such a lease once it has arrived."""
+    """Adds the location to this node's replica of the lease, and again after the peer's record can have arrived."""
 
     def __init__(self, state: State, granting: Granting) -> None:
         super().__init__(state)
@@ -27,7 +30,7 @@ class ForwardedGrants(Component):
         self._details: dict[Address, tuple[bytes, Binding6]] = {}  # by slot: identity and binding
 
     def note(self, slot: Address, identity: bytes, ipv6: Binding6 | None, now: float) -> None:
-        """Have ``ipv6`` stored with a lease that was just acknowledged, unless it is there already."""
+        """After a lease was acknowledged, store the location ``ipv6`` with it, unless the record has that already."""
         lease = self._leases.at(slot)
         if ipv6 is None or (lease is not None and lease.state is LEASED and ipv6 == lease.ipv6):
             return

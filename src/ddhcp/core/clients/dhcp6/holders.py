@@ -1,4 +1,4 @@
-"""Limit the addresses and prefixes of one DUID, and of one machine."""
+"""Limit how many addresses and prefixes a *holder* can have. Both a DUID and a machine count as holders."""
 
 from __future__ import annotations
 

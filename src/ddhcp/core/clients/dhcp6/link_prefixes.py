@@ -1,4 +1,4 @@
-"""Follow the prefixes of the client links, and derive a subnet from each where the policy has one of ``::/64``."""
+"""Track the prefixes of the client links. If a link has a subnet ``::/64``, derive a real subnet from each prefix."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ class _OfLink:
 
 
 class LinkPrefixes(Component):
-    """Knows the /64 prefixes of each client link. Those of a link that is down are kept, since it may only flap."""
+    """Knows the /64 prefixes of each client link. A link that is down keeps its prefixes, as it may only flap."""
 
     def __init__(self, state: State) -> None:
         super().__init__(state)

@@ -134,7 +134,7 @@ class Links6(Component):
         return is_new
 
     def note_allocated(self, slots_here: Iterable[Address]) -> None:
-        """Count subnets as served in which this node could allocate before it started."""
+        """At the start, count the subnets of these stored slots as served: this node has allocated there before."""
         slots = self.slots
         if slots is not None:
             runs = [slots.run_at(slot) for slot in slots_here]
@@ -142,9 +142,10 @@ class Links6(Component):
                 self.note_relayed(subnet)
 
     def stand_ins(self) -> dict[str, ClientLink]:
-        """Describe each link by a network of slots, for finding failover partners on a link without IPv4.
+        """Return a made-up IPv4 link for each IPv6 link, since failover partners find each other by IPv4 networks.
 
-        Servers in one /64 get the same network. Those with the same address, as in a mesh, get the same host too.
+        The network number is derived from the /64, so servers in one /64 get the same network. The host part is derived
+        from the IPv6 address, so servers that share an address, as in a mesh, share the made-up address too.
         """
         found: dict[str, ClientLink] = {}
         slots = self.slots
@@ -200,9 +201,10 @@ class Links6(Component):
         return any(relay >> bits << bits in prefixes for bits, prefixes in self._by_relay.items())
 
     def is_elsewhere(self, request: Message, event: Dhcp6Received) -> bool:
-        """Return whether a relayed message came by an interface that does not lead to its relay.
+        """Return whether a relayed message arrived on an interface that does not lead to its relay agent.
 
-        Any host can forge one. A listed relay whose source address passes is believed about the links behind it.
+        Any host can forge a relayed message. If the source address is that of a listed relay and passes the reverse
+        path check, the link-address is accepted unchecked.
         """
         address = request.link_address
         slots = self.slots
@@ -216,10 +218,10 @@ class Links6(Component):
         return (is_other_link or address in event.astray) and not is_vouched_for
 
     def trusted_port(self, request: Message, subnets: tuple[int, ...], source: int) -> dict[int, bytes]:
-        """Return the relay's port as sub-options of option 82.
+        """Return the relay's Interface-Id and Remote-Id as sub-options of option 82, or nothing if they are untrusted.
 
-        Unless switches are trusted, that of a bridge does not count. Nor, once any relay is listed, does that of an
-        unlisted one in a link's own subnet.
+        Unless ``trust-option-82`` is set, two kinds of relay are not trusted: a bridge, which has no link-address; and,
+        once any relay is listed, an unlisted relay in a subnet on a client link.
         """
         address = request.link_address
         if not request.relays:

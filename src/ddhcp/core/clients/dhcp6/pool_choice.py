@@ -17,7 +17,7 @@ from .transaction import Association, Transaction
 
 
 class PoolChoice(Component):
-    """Chooses among the pools of a client's link, by what it holds, what it names, and what is free."""
+    """Chooses among the pools of a client's link, by the client's lease, its hint, and which pools have room."""
 
     def __init__(self, state: State, subnet_exchange: SubnetExchange) -> None:
         super().__init__(state)
@@ -117,9 +117,10 @@ class PoolChoice(Component):
     def _for_prefix(
         self, association: Association, hint: Address, known: int | None, pools: list[int], ready: list[int]
     ) -> int:
-        """Choose by the prefix that a router names, else by its length hint, whatever it had before (RFC 8168 3.2).
+        """Choose a prefix pool by the prefix that a router names, or else by its length hint (RFC 8168 3.2).
 
-        ``known``: the pool of its binding or hint, if that can serve it. ``ready``: those of ``pools`` that have room.
+        The hint overrides the length of the router's earlier prefix. ``known``: the pool of its binding or hint, if
+        that pool can serve it. ``ready``: the ``pools`` that have room.
         """
         slots = self._slots
         hinted = slots.pool_at(hint)

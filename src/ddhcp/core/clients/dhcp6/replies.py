@@ -39,7 +39,7 @@ class Replies6(Component):
 
     @property
     def server_id(self) -> bytes:
-        """This node's DUID. It follows from the stored identity, so it outlasts a new MAC but not a cloning."""
+        """This node's DUID. It derives from the node's stored identity, so a new MAC address does not change it."""
         if self._duid_of != self._context.address:
             self._duid_of = self._context.address
             self._duid = duid_of(self._duid_of)
@@ -67,7 +67,7 @@ class Replies6(Component):
             self._report(transaction, each, lease)
 
     def _precedence(self, lease: IaLease) -> tuple[bool, int]:
-        """Put the newest usable prefix first, for a router that takes only one."""
+        """Return a sort key that puts the newest usable prefix first, since some routers take only the first."""
         return not lease.preferred_s, self._prefixes.age_rank(lease.address)
 
     def _ias(
@@ -104,7 +104,7 @@ class Replies6(Component):
     def _add_preference(
         self, options: dict[int, bytes], transaction: Transaction, terms: Terms, bound: list[Association]
     ) -> None:
-        """Give an Advertise the configured preference, else the highest if no other server would offer more."""
+        """Give an Advertise the configured preference. Without one, give it 255 if no other server would offer more."""
         is_whole = len(bound) == sum(bool(x.slot or x.attempts) for x in transaction.associations)
         is_best = bound and is_whole and transaction.is_preferred and self._context.config.policy.authoritative
         if c.OPT_PREFERENCE in terms.options:  # clients do not ask for it

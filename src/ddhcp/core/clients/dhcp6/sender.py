@@ -8,10 +8,11 @@ from ...ipv6.binding import MAX_PORT_ID
 
 
 class Sender:
-    """The source of a client's message.
+    """The machine that sent a client's message.
 
-    ``address``: the client's own. ``seen_mac``: the MAC address of its interface, from its frame, its relay or its
-    address; b"" if unknown. ``mac``: that, else the one in its DUID. ``device``: what its limits are counted under.
+    ``address``: the client's own IPv6 address. ``seen_mac``: its MAC address as the frame, the relay or that IPv6
+    address shows it; b"" if unknown. ``mac``: ``seen_mac``, or else the MAC address in the DUID. ``device``: the key
+    under which the machine's limits are counted.
     """
 
     __slots__ = ("address", "device", "mac", "seen_mac")

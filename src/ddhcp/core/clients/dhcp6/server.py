@@ -197,6 +197,7 @@ class Server6(Component):
         )  # fmt: skip
 
     def _admit(self, transaction: Transaction, now: float) -> None:
+        """Drop a message that is for another server or from a denied client, and dispatch any other by its type."""
         request = transaction.request
         client = transaction.client
         self._note_arrival(transaction, now)
@@ -214,6 +215,7 @@ class Server6(Component):
         if reason:
             self._ignore(transaction, reason, now)
             return
+        # The first relayed message from a subnet makes this node one of that subnet's servers.
         if request.link_address and [subnet for subnet in client.subnets if self.links.note_relayed(subnet)]:
             self._context.internal_events.append(LinksChanged())
             # The partners learn of the subnet from the same message, so each would take itself for its only server.
@@ -243,7 +245,11 @@ class Server6(Component):
             self._replies.bindings(transaction, now)
 
     def _is_for_all_partners(self, request: Message) -> bool:
-        """Return whether partners may answer a message too: it names no server, or the one that all of them replace."""
+        """Return whether this node's partners may answer a message too.
+
+        That is so if the message names no server, or names the DUID of a previous server (``server-duid``), which all
+        partners share.
+        """
         return bool(self._peers.partners) and request.server_id != self._replies.server_id
 
     def _admits_query(self, transaction: Transaction, now: float) -> bool:

@@ -18,11 +18,14 @@ from .sender import Sender
 class Association:
     """One IA of a message, and its outcome so far.
 
-    ``group``: what it asks for. An IA is divided into one for each group of its link, which ``part`` numbers.
-    ``slot``: what it is offered or granted, 0 if nothing; with its ``pool``, for ``lease_s`` from ``decided_at``.
-    ``withdrawn``: what the client must stop using. ``is_disputed``: a partner's configuration may have allowed that.
-    ``status``: why it gets nothing. ``former``: its other lease in that pool, which ends with the Reply.
-    ``is_waiting``: it is queued for an address of ``pool``. ``attempts``: how often one was allocated for it.
+    If the link has several groups of pools, the IA is divided into one association for each. ``group`` is the group
+    that this association asks for, and ``part`` is its number within the IA.
+
+    ``slot``: the offered or granted slot, or 0. It is from ``pool``, and lasts ``lease_s`` from ``decided_at``.
+    ``withdrawn``: the addresses or prefixes that the client must stop using. ``is_disputed``: a partner's configuration
+    may still allow them. ``status``: the status code if the IA gets nothing. ``former``: the IA's previous lease in
+    that pool, which ends with the Reply. ``is_waiting``: the IA is queued for a free address. ``attempts``: the number
+    of allocations tried for the IA.
     """
 
     __slots__ = (
@@ -49,8 +52,9 @@ class Transaction:
     """An admitted message with the datagram that brought it. One reply answers all its ``associations``.
 
     ``sender``: the client's machine. ``location``: where the client is, as a binding without IA and address.
-    ``version``: that of the policies when it was admitted. ``is_preferred``: no partner outranks this node for the
-    client. ``commits``: its addresses are bound, not only offered. ``size``: the bytes that it holds while it is open.
+    ``version``: the value of ``Policies6.version`` at admission. ``is_preferred``: no partner outranks this node for
+    the client. ``commits``: the addresses are bound, not only offered. ``size``: the message's bytes, while it counts
+    towards the memory limit of open transactions.
     """
 
     __slots__ = (

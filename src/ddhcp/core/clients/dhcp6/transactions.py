@@ -30,7 +30,11 @@ def unavailable(association: Association) -> int:
 
 
 class Transactions(Component):
-    """Holds the messages with undecided IAs. Where DHCPv4 is silent for lack of addresses, DHCPv6 says so."""
+    """Holds the messages that have undecided IAs.
+
+    If no address is free, DHCPv4 stays silent. DHCPv6 must answer with a status, so these messages get a reply after a
+    wait.
+    """
 
     def __init__(self, state: State, waits: Waits, policies: Policies6, replies: Replies6) -> None:
         super().__init__(state)
@@ -86,7 +90,7 @@ class Transactions(Component):
             self.watch(transaction, now)
 
     def defer(self, transaction: Transaction, association: Association, now: float) -> None:
-        """Note an IA's outcome, but leave a partner the time to give a better one first."""
+        """When an IA has its outcome, delay the reply, so that a partner with a better answer can reply first."""
         association.decided_at = min(now, association.decided_at)
         self.watch(transaction, now)
 

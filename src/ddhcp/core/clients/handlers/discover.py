@@ -64,6 +64,8 @@ class DiscoverHandler(Component):
             if not has_reserved and self._reserved.offer(exchange, policy.reserved, now):
                 return
         has_local_lease = lease is not None and lease.state in ASSIGNED
+        # Without a lease here, the client's earlier address may be in a block whose owner is gone, in a free block, or
+        # at a peer. Each case suspends the DISCOVER.
         if not has_local_lease and self._awaits_adoption(exchange, now):
             requested = exchange.requested or NO_ADDRESS
             self._decisions.note(exchange.chaddr, now, "DISCOVER", "asking", "owner-silent", requested)

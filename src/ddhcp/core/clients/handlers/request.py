@@ -51,7 +51,7 @@ MOVED_EVERY_S: Final = 3600.0
 
 
 class RequestHandler(Component):
-    """Answers a REQUEST, or has the node answer it that decides about the address."""
+    """Answers a REQUEST, or forwards it to the node that decides about the requested address."""
 
     def __init__(
         self,
@@ -98,9 +98,9 @@ class RequestHandler(Component):
             self._committer.withdraw_offer(exchange)
 
     def _is_lent(self, exchange: Exchange) -> bool:
-        """Return whether the client may be accepting a partner's offer of an address that this node holds for it.
+        """Return whether the other server may be a partner that has offered an address borrowed from this node.
 
-        The partner will then ask this node for the address.
+        That partner will ask this node for the address, so the address must stay set aside.
         """
         lease = self._leases.in_scope(exchange.policy.scope, exchange.key, exchange.chaddr)
         return lease is not None and lease.address == exchange.requested and self._context.has_partner
@@ -126,7 +126,7 @@ class RequestHandler(Component):
     # --- 2. a host is moved to its reserved address, since many devices never restart ---------------
 
     def _check(self, address: Address, request_type: RequestType, exchange: Exchange, now: float) -> None:
-        """Move the client if another address is reserved for it, else decide about ``address``."""
+        """If another address is reserved for the client, try to move it there. Otherwise decide about ``address``."""
         reserved = exchange.policy.reserved
         if (
             reserved is not None
@@ -141,7 +141,7 @@ class RequestHandler(Component):
         self._decide(address, request_type, exchange, now)
 
     def _may_be_from_partner(self, exchange: Exchange, address: Address, request_type: RequestType, now: float) -> bool:
-        """Return whether a partner that may lack the client's reservation can have granted it ``address``."""
+        """Return whether a partner may have granted ``address`` because it does not know the client's reservation."""
         if not self._eligibility.is_left_to_partner(exchange, address, request_type, now):
             return False
         # A host boots with an address that it remembers from elsewhere, and would get it as a new lease.
@@ -170,7 +170,10 @@ class RequestHandler(Component):
         return True
 
     def _seek(self, exchange: Exchange, address: Address, now: float) -> bool:
-        """Query the owner of a reserved address and return True, or else try to claim its block."""
+        """Ask the owner of a reserved address whether it is free, and return True.
+
+        Without an owner, claim its block.
+        """
         if self._lookup.confirm_address(exchange, address, now):
             return True
         self._claimer.want(self._context.pool.index_of(address), now)
@@ -250,7 +253,10 @@ class RequestHandler(Component):
         return is_beside_pool or self._admission.is_left_to_accepted_server(exchange, address, now)
 
     def _has_record(self, exchange: Exchange, address: Address) -> bool:
-        """Return whether the client had ``address``, or has another lease, and ``address`` is ours to lease."""
+        """Return whether this node knows enough about a client to refuse ``address`` without being authoritative.
+
+        It does if the client had that address here, or if the address is in a range and the client has another lease.
+        """
         if exchange.owns(self._leases.at(address)):
             return True
         lease = self._leases.in_scope(exchange.policy.scope, exchange.key, exchange.chaddr)

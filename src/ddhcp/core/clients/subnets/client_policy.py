@@ -286,7 +286,7 @@ class PolicyResolver(Component):
         return network_options(network, link, self._plan.subnet(scope), self.node_options, is_only_one=is_only_one)
 
     def _has_off_link_router(self) -> bool:
-        """Return whether the global routers are meant for every subnet although they are outside it."""
+        """Return whether the global routers lie outside the served networks on purpose, and so apply to all subnets."""
         if self.node_options.get(c.OPT_SUBNET_MASK) == HOST_MASK:
             return True
         plan = self._plan
@@ -399,7 +399,7 @@ def denial(reservation: Reservation | None, classes: tuple[ClientClass, ...]) ->
 
 
 def exclusion(*, has_ranges: bool) -> str:
-    """Return why no range of its subnets serves a client. ``has_ranges``: there are some, for other clients."""
+    """Return the reason why no range serves a client. ``has_ranges``: its subnets have ranges for other clients."""
     return "not-in-class" if has_ranges else "no-reservation"
 
 

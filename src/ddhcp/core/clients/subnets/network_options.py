@@ -27,8 +27,8 @@ def network_options(
 ) -> dict[int, GivenOption]:
     """Return the options of all clients in ``network``, by code.
 
-    ``configured``: the global options; an empty value omits one. ``is_only_one``: global routers and routes cannot be
-    meant for another network, so they are not filtered.
+    ``configured``: the global options; an empty value suppresses an option. Global routers and routes are normally sent
+    only in the network that contains their gateway. With ``is_only_one``, they are sent unfiltered.
     """
     found = {
         c.OPT_SUBNET_MASK: GivenOption(_mask(network), FROM_NETWORK),
@@ -61,7 +61,10 @@ def network_options(
 
 
 def replaced_options(network: Network, configured: Mapping[int, bytes]) -> list[int]:
-    """Return the codes of the global options that describe another network, so that a subnet's own replace them."""
+    """Return the codes of the global mask and broadcast address if they do not fit ``network``.
+
+    A subnet ignores such a value, and derives its own.
+    """
     mask = configured.get(c.OPT_SUBNET_MASK)
     broadcast = configured.get(c.OPT_BROADCAST)
     if mask == HOST_MASK:

@@ -1,4 +1,8 @@
-"""Select a client's subnet and scope from its interface or relay, its classes and its existing lease."""
+"""Select a client's subnet and scope from its interface or relay, its classes and its existing lease.
+
+Each subnet is a scope, and the ranges of a class in a subnet form a further scope. ``HOME_SCOPE`` (0) has the *rest*:
+the addresses of the pool's prefix that are in no subnet.
+"""
 
 from __future__ import annotations
 
@@ -128,9 +132,11 @@ class SubnetSelector(Component):
         return found
 
     def _link_of(self, network: ScopeNumber, uplink: ScopeNumber | None) -> tuple[ScopeNumber, ...]:
-        """Return a subnet, and then those that share a client interface or a relay agent's interface with it.
+        """Return a subnet, followed by the other subnets on its link: behind one client interface, or one relay
+        address.
 
-        ``uplink``: the subnet of giaddr. An agent that selects another subnet uses that giaddr for all of its links.
+        ``uplink`` is the subnet that contains giaddr. A relay agent that selects another subnet uses the same giaddr
+        for all of its links, so that address does not show which subnets share a link.
         """
         links = [subnets for home, subnets in self._beside.items() if home != uplink or home == network]
         links += [set(subnets) for subnets in self.on_links.values()]
@@ -205,7 +211,10 @@ class SubnetSelector(Component):
         return self._choose(request, scopes, reserved)
 
     def _choose(self, request: Message, scopes: list[ScopeNumber], reserved: Address | None) -> ScopeNumber:
-        """Choose among several scopes. That of a reserved address is the first."""
+        """Choose among several scopes.
+
+        If the client has a ``reserved`` address, its scope is the first of ``scopes``.
+        """
         requested = request.requested_address or request.ciaddr
         requested_scope = self._plan.scope_at(requested) if requested else None
         # A member with an ordinary address moves to its class's range when it starts, and so loses no connection.
@@ -249,7 +258,7 @@ class SubnetSelector(Component):
         return any(self._plan.scopes[scope].is_dynamic for network in networks for scope in self._scopes[network])
 
     def _is_worth_waiting(self, scope: ScopeNumber) -> bool:
-        """Return whether a class's address range has room, so that its clients wait rather than use another range."""
+        """Return whether a class's range may soon supply an address, so that its clients should wait for it."""
         if self._plan.scopes[scope].network == scope:
             return False
         if scope not in self._demand.full:
@@ -280,7 +289,8 @@ def networks_of(
 ) -> tuple[Network, ...]:
     """Return the networks of client links that the address plan needs beside the configured subnets.
 
-    Those of ``before`` stay until another network takes their place, because links come and go.
+    ``before`` is the previous result. Its networks are kept until an overlapping network replaces them, because a link
+    may be down only briefly.
     """
     prefix = Network(pool.prefix, pool.prefix_len)
     configured = AddressSet([subnet.network.span for subnet in policy.subnets])
