@@ -32,7 +32,7 @@ def is_ipv6(value: object) -> bool:
 
 
 def by_family(value: object) -> tuple[list[object], list[object]]:
-    """Split a TOML list, or text with commas or spaces, into its IPv6 items (second) and all others."""
+    """Split a TOML list, or text with commas or spaces, into two lists: the other items, and the IPv6 items."""
     items: Sequence[object] = value if isinstance(value, list) else [value]
     if isinstance(value, str) and is_ipv6(value):
         items = value.replace(",", " ").split()
@@ -80,7 +80,9 @@ class _Text6:
 
 
 class _Address6(_Text6):
-    what, sample, metavar = "an IPv6 address", "2001:db8:1::17", "ADDRESS"
+    what = "an IPv6 address"
+    sample = "2001:db8:1::17"
+    metavar = "ADDRESS"
 
     def read(self, value: object) -> IPv6Address:
         text = self._text(value)
@@ -97,7 +99,9 @@ class _Address6(_Text6):
 
 
 class _Network6(_Text6):
-    what, sample, metavar = "an IPv6 prefix", "2001:db8:1::/64", "PREFIX/LEN"
+    what = "an IPv6 prefix"
+    sample = "2001:db8:1::/64"
+    metavar = "PREFIX/LEN"
 
     def read(self, value: object) -> IPv6Network:
         network = self._network(self._text(value))
@@ -110,7 +114,8 @@ class _Network6(_Text6):
 
     def _network(self, text: str) -> IPv6Network:
         first, slash, rest = text.partition("/")
-        address, length = read_ipv6(first), whole_number(rest.strip())
+        address = read_ipv6(first)
+        length = whole_number(rest.strip())
         if address is None:
             raise self._bad(text)
         if length is None or length > BITS:
@@ -138,7 +143,7 @@ class _Subnet6(_Network6):
 
 
 class _PoolPrefix(_Network6):
-    """Setting type for the prefix of a pool, which may be relative to that of its interface."""
+    """Setting type for the prefix of a pool. A *relative* prefix, such as ::/56, moves with the provider's prefix."""
 
     def read(self, value: object) -> IPv6Network:
         network = self._network(self._text(value))
@@ -169,7 +174,9 @@ class _Source6(_Network6):
 
 
 class _Range6(_Text6):
-    what, sample, metavar = "an IPv6 range", "2001:db8:1::100-2001:db8:1::1ff", "FIRST-LAST"
+    what = "an IPv6 range"
+    sample = "2001:db8:1::100-2001:db8:1::1ff"
+    metavar = "FIRST-LAST"
 
     def read(self, value: object) -> Range6:
         text = self._text(value).strip()

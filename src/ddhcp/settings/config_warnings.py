@@ -70,8 +70,10 @@ def _empty_ranges(settings: Settings) -> Iterator[Problem]:
 
 
 def _overruled_ranges(settings: Settings) -> Iterator[Problem]:
+    """Warn of global ranges that lie in a subnet with its own ranges, or with ``reservations-only``."""
     for entry in settings.all_of(dhcp.SUBNET) if settings[dhcp.RANGES] else ():
-        network, own = entry.get(dhcp.SUBNET_NETWORK), entry.get(dhcp.SUBNET_RANGES)
+        network = entry.get(dhcp.SUBNET_NETWORK)
+        own = entry.get(dhcp.SUBNET_RANGES)
         is_static = entry.get(dhcp.SUBNET_RESERVATIONS_ONLY)
         if network is None or not (own or is_static):
             continue
@@ -101,7 +103,7 @@ def _unreachable_resolvers(settings: Settings) -> Iterator[Problem]:
 
 
 def _named_boot_servers(settings: Settings) -> Iterator[Problem]:
-    """Find boot servers that only a host name gives, which cannot go into siaddr."""
+    """Warn where a boot server is given only by its host name, since siaddr needs an address."""
     if settings[dhcp.NEXT_SERVER.within("dhcp")] is not None:
         return
     values: dict[str, object] = {x.name: settings[x.within("dhcp")] for x in (dhcp.BOOT_FILE, dhcp.SERVER_NAME)}
@@ -120,6 +122,7 @@ def _named_boot_servers(settings: Settings) -> Iterator[Problem]:
 
 
 def _late_timers(settings: Settings) -> Iterator[Problem]:
+    """Warn of a T1, T2 or preferred lifetime that does not fit within the lease time."""
     numbers = {place: value for _, place, value in _numeric_settings(settings)}
     longest_s = max((value for place, value in numbers.items() if place[-1] == dhcp.LEASE_TIME.name), default=0)
     for place, value in numbers.items():

@@ -32,7 +32,9 @@ ANY_NETWORK = EitherFamily(NETWORK, SUBNET6)
 _RANGES = ListOf(EitherFamily(RANGE, RANGE6), MAX_LIST)
 _SOURCES = ListOf(EitherFamily(SOURCE, SOURCE6), MAX_LIST)
 
-_conflicts, _limits, _policy = policy.Conflicts(), policy.Limits(), policy.Policy()
+_conflicts = policy.Conflicts()
+_limits = policy.Limits()
+_policy = policy.Policy()
 
 # --- profile settings -----------------------------------------------------------------------------------
 # These are global in [dhcp], and can be overridden in reservations, classes and subnets.
@@ -225,7 +227,8 @@ MAX_DECLINED_SHARE = Setting(
     "Maximum fraction of this server's addresses withheld after DECLINEs; further DECLINEs are ignored",
     reloadable=True,
 )  # fmt: skip
-_RATE, _COUNT = Number(0, 1e6), Integer(0, 1_000_000)
+_RATE = Number(0, 1e6)
+_COUNT = Integer(0, 1_000_000)
 LIMITS: dict[str, Setting[float]] = {
     name: Setting(f"limits.{name.replace('_per_s', '-per-second').replace('_', '-')}", kind, getattr(_limits, name),
                   text, reloadable=True)

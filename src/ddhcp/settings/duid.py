@@ -7,7 +7,9 @@ from ipaddress import IPv4Address
 from .addresses import ADDRESS, OCTETS
 from .value_types import BadValue, excerpt
 
-MIN_DUID, MAX_DUID = 3, 130  # bytes: a type code, and 1 to 128 more (RFC 8415 11.1)
+# A DUID has a type code of 2 bytes, and 1 to 128 more bytes (RFC 8415 11.1).
+MIN_DUID = 3
+MAX_DUID = 130
 
 
 class _Duid:

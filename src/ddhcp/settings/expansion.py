@@ -1,4 +1,7 @@
-"""Refuse short entries that would expand into large tables, before the policy is built."""
+"""Refuse a configuration whose short entries would expand into huge tables, before the policy is built.
+
+Example: a reservation with 64 circuit ids, 64 remote ids and 100 subnets needs 409,600 index entries.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +29,7 @@ _TOO_MANY_PAGES: Final = (
 
 
 def expansion_problems(settings: Settings) -> list[Problem]:
-    """Find the reservations, subnets and classes that are too much."""
+    """Return a problem for each reservation, subnet or class that takes the tables beyond their limits."""
     multiplying = (dhcp.HOST_REMOTE_ID, dhcp.IN_SUBNETS)
     hosts = {id(entry): entry for key in multiplying for entry in settings.having(dhcp.RESERVATION, key)}
     with_ranges = (*settings.all_of(dhcp.SUBNET), *settings.all_of(dhcp.CLASS))
@@ -37,13 +40,14 @@ def expansion_problems(settings: Settings) -> list[Problem]:
 
 
 def _beyond(most: int, entries: Iterable[Entry], size_of: Callable[[Entry], int], reason: str) -> list[Problem]:
-    """Blame the largest entries, until the others fit."""
+    """If the sizes of the entries add up to more than ``most``, report the largest entries, until the rest fits."""
     in_order = sorted(entries, key=size_of)
     totals = accumulate(map(size_of, in_order))
     return [Problem(reason, entry.place) for entry, total in zip(in_order, totals, strict=True) if total > most]
 
 
 def _pages(entry: Entry) -> int:
+    """Estimate how many pages of IPv6 slots the ranges and prefix pools of a subnet or class need."""
     sizes = [min(x.last - x.first + 1, MAX_RANGE) for x in entry.get(dhcp.SUBNET_RANGES) if isinstance(x, Range6)]
     if not sizes and isinstance(entry.get(dhcp.SUBNET_NETWORK), IPv6Network):
         sizes = [MAX_RANGE]
@@ -52,6 +56,7 @@ def _pages(entry: Entry) -> int:
 
 
 def _combinations(host: Entry) -> int:
-    circuits, remotes = len(host.get(dhcp.HOST_CIRCUIT_ID)), len(host.get(dhcp.HOST_REMOTE_ID))
+    circuits = len(host.get(dhcp.HOST_CIRCUIT_ID))
+    remotes = len(host.get(dhcp.HOST_REMOTE_ID))
     identifiers = sum(len(host.get(each)) for each in _IDENTIFIERS) + max(circuits * remotes, circuits, remotes)
     return identifiers * max(1, len(host.get(dhcp.IN_SUBNETS)))

@@ -15,6 +15,6 @@ EVENTS = {
     "finding": "finding",
     "new-device": "new-device",
 }
-# Calls with arguments, which a hook that expects IPv4 addresses must not get.
+# These calls pass IPv6 addresses. They are optional, since an existing hook may expect only IPv4 addresses.
 IPV6_CALLS = ("lease6", "release6")
 EVENT_NAMES = (*dict.fromkeys(EVENTS.values()), *IPV6_CALLS)

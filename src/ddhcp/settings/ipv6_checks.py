@@ -33,23 +33,10 @@ def ipv6_problems(settings: Settings, policy: Policy) -> list[Problem]:
     plan = policy.slots or SlotPlan(policy.subnets6, policy.classes, policy.hosts.special)
     in_ipv6 = [x for x in settings.all_of(dhcp.SUBNET) if isinstance(x.get(dhcp.SUBNET_NETWORK), IPv6Network)]
     in_ipv6.sort(key=lambda entry: entry.get(dhcp.SUBNET_NETWORK) == FOLLOWED)
-    subnets, pools = [], []
-    for entry, subnet in zip(in_ipv6, (*policy.subnets6, *policy.followed6), strict=True):
-        if subnet.network != ANY_LINK:
-            subnets.append(_span(subnet.network, (*entry.place, dhcp.SUBNET_NETWORK.name)))
-        pools += [
-            _span(pool.prefix, (*entry.place, dhcp.PREFIX_POOLS.name, position))
-            for position, pool in enumerate(subnet.prefix_pools)
-            if not pool.within
-        ]
+    subnets, pools = _subnets_and_pools(in_ipv6, policy)
     if problems := [*_overlapping(subnets), *_followers(in_ipv6[len(subnets) :]), *_relative_pools(in_ipv6)]:
         return problems  # an address then has no single subnet
-    addresses, prefixes = [], []
-    for entry, host in zip(settings.all_of(dhcp.RESERVATION), policy.reservations, strict=True):
-        if host.address6 is not None:
-            addresses.append(_span(Prefix(host.address6), (*entry.place, dhcp.HOST_ADDRESS.name)))
-        if host.prefix6 is not None:
-            prefixes.append(_span(host.prefix6, (*entry.place, dhcp.HOST_PREFIX.name)))
+    addresses, prefixes = _reserved(settings, policy)
     of_classes = [span for entry in settings.all_of(dhcp.CLASS) for span in _ranges_of(entry)]
     of_all = [_span(each, dhcp.RANGES.place) for each in settings[dhcp.RANGES] if isinstance(each, Range6)]
     placed = [*addresses, *of_classes, *of_all]
@@ -62,6 +49,33 @@ def ipv6_problems(settings: Settings, policy: Policy) -> list[Problem]:
     if not in_ipv6:
         problems += [Ipv6Problem(f"{x.text} needs an IPv6 [[subnet]] for its client", x.place) for x in prefixes]
     return problems or list(_colliding(plan, [*subnets, *pools, *placed, *prefixes]))
+
+
+def _subnets_and_pools(entries: list[Entry], policy: Policy) -> tuple[list[_Span], list[_Span]]:
+    """Return the spans of the subnets and of the prefix pools whose prefixes are written out."""
+    subnets = []
+    pools = []
+    for entry, subnet in zip(entries, (*policy.subnets6, *policy.followed6), strict=True):
+        if subnet.network != ANY_LINK:
+            subnets.append(_span(subnet.network, (*entry.place, dhcp.SUBNET_NETWORK.name)))
+        pools += [
+            _span(pool.prefix, (*entry.place, dhcp.PREFIX_POOLS.name, position))
+            for position, pool in enumerate(subnet.prefix_pools)
+            if not pool.within
+        ]
+    return subnets, pools
+
+
+def _reserved(settings: Settings, policy: Policy) -> tuple[list[_Span], list[_Span]]:
+    """Return the spans of the reserved addresses and of the reserved prefixes."""
+    addresses = []
+    prefixes = []
+    for entry, host in zip(settings.all_of(dhcp.RESERVATION), policy.reservations, strict=True):
+        if host.address6 is not None:
+            addresses.append(_span(Prefix(host.address6), (*entry.place, dhcp.HOST_ADDRESS.name)))
+        if host.prefix6 is not None:
+            prefixes.append(_span(host.prefix6, (*entry.place, dhcp.HOST_PREFIX.name)))
+    return addresses, prefixes
 
 
 def _followers(entries: list[Entry]) -> Iterator[Problem]:
@@ -98,6 +112,7 @@ def _relative_pools(entries: list[Entry]) -> Iterator[Problem]:
 
 
 def _suffixes(spans: list[_Span], followers: int) -> Iterator[Problem]:
+    """Check the addresses that are only suffixes, such as ::5. ``followers``: the number of subnets ``::/64``."""
     for span in spans if not followers else ():
         reason = f'{span.text} has no prefix; write it out, or add a [[subnet]] with network = "{FOLLOWED}"'
         yield Ipv6Problem(reason, span.place)
@@ -120,7 +135,7 @@ def _owner(span: _Span) -> str:
 
 
 def _overlaps(spans: Iterable[_Span]) -> Iterator[tuple[_Span, _Span]]:
-    """Yield each span that overlaps another, after that other one."""
+    """Yield the overlapping spans as pairs, each with the span that starts lower first."""
     outer: _Span | None = None
     for span in sorted(spans, key=lambda each: (each.first, -each.last)):
         if outer is not None and span.first <= outer.last and span.place != outer.place:
@@ -130,7 +145,7 @@ def _overlaps(spans: Iterable[_Span]) -> Iterator[tuple[_Span, _Span]]:
 
 
 def _overlapping(spans: Iterable[_Span]) -> Iterator[Problem]:
-    """Report the later in the file of two overlapping spans."""
+    """For each pair of overlapping spans, report the span that comes later in the file."""
     for pair in _overlaps(spans):
         earlier, later = sorted(pair, key=lambda each: each.place)
         clash = "is already used by" if earlier.text == later.text else f"overlaps {earlier.text} of"

@@ -31,7 +31,8 @@ class _Labels:
         found = {}
         for name, given in value.items():
             try:
-                mac, label = MAC.read(name), read_label(given)
+                mac = MAC.read(name)
+                label = read_label(given)
             except BadValue as error:
                 raise BadValue(str(error), (name,)) from None
             if mac in found:

@@ -46,11 +46,13 @@ class _Scanner:
             self._brackets += 1
         elif text == "=":
             self._note(self._place(self._table, self._keys), line)
-            self._keys, self._in_value = [], True
+            self._keys = []
+            self._in_value = True
         elif kind == "newline":
             if self._brackets:
                 self._begin_table(line)
-            self._keys, self._brackets = [], 0
+            self._keys = []
+            self._brackets = 0
 
     def _take_value(self, kind: str, text: str) -> None:
         if kind == "newline":

@@ -15,7 +15,7 @@ ANY = "0.0.0.0"
 class ListenAddress:
     """The HTTP server's listen address: an IP address and port, or the path of a UNIX socket.
 
-    ``interface``: the only one on which the address 0.0.0.0 is served.
+    ``interface``: set for the form ``0.0.0.0%INTERFACE``, which listens only on that interface.
     """
 
     host: str | None

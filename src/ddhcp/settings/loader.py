@@ -165,7 +165,10 @@ def combine(from_file: Settings, from_flags: Settings) -> Settings:
 
 
 def combine_own(from_file: Settings, from_flags: Settings) -> Settings:
-    """Like :func:`combine` for a server's own file, whose reservations are judged with the shared configuration."""
+    """Like :func:`combine`, but raise no error if all problems are in reservations.
+
+    The reservations in a server's own file may rely on the shared configuration, and are validated together with it.
+    """
     settings, problems = _combined(from_file, from_flags)
     if any(problem.place[:1] != (RESERVATION.name,) for problem in problems):
         raise_problems(settings, problems)
@@ -175,7 +178,8 @@ def combine_own(from_file: Settings, from_flags: Settings) -> Settings:
 def _combined(from_file: Settings, from_flags: Settings) -> tuple[Settings, list[Problem]]:
     settings = from_file.overridden_by(from_flags, [setting for setting in SETTINGS if setting.merges])
     problems = [problem for check in CHECKS for problem in check(settings)]
-    settings.file, settings.lines = from_file.file, from_file.lines
+    settings.file = from_file.file
+    settings.lines = from_file.lines
     return settings, problems
 
 
@@ -212,11 +216,14 @@ def locate_problems(settings: Settings, problems: Iterable[Problem]) -> list[str
 
 def _syntax_error(error: Exception, source: str, text: str) -> str:
     """Describe a TOML syntax error and suggest a fix."""
-    reason, number = str(error), 0
+    reason = str(error)
+    number = 0
     if found := _AT_LINE.fullmatch(reason):
-        reason, number = found[1], int(found[2])
+        reason = found[1]
+        number = int(found[2])
     elif reason.endswith(_AT_END):
-        reason, number = reason.removesuffix(_AT_END), text.rstrip().count("\n") + 1
+        reason = reason.removesuffix(_AT_END)
+        number = text.rstrip().count("\n") + 1
     line = text.split("\n")[number - 1][:MAX_LINE] if number else ""
     where = f"{source}:{number}" if number else source
     return f"{where}: this is not TOML: {_one_line(syntax_hint(reason, line, _ENTRIES_BY_NAME) or reason)}"

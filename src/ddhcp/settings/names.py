@@ -166,14 +166,16 @@ def fqdn_policy(settings: Settings) -> FqdnPolicy:
 
 def global_options(settings: Settings) -> Mapping[int, bytes]:
     """Return the DHCP options for all clients, with ``names.domain`` as the default of option 15."""
-    options, domain = ipv4_part(settings[dhcp.GLOBAL_OPTIONS]), settings[DOMAIN]
+    options = ipv4_part(settings[dhcp.GLOBAL_OPTIONS])
+    domain = settings[DOMAIN]
     return {OPT_DOMAIN_NAME: domain.removesuffix(".").encode(), **options} if domain else options
 
 
 def warnings(settings: Settings) -> list[Problem]:
     """Return warnings about DNS settings that conflict or have no effect."""
     found = []
-    domain, option = settings[DOMAIN], global_options(settings).get(OPT_DOMAIN_NAME)
+    domain = settings[DOMAIN]
+    option = global_options(settings).get(OPT_DOMAIN_NAME)
     if domain and option and option.lower().rstrip(b".") != domain.lower().rstrip(".").encode():
         found.append(Problem("differs from the domain-name option that clients get; remove one of them", DOMAIN.place))
     if _may_get_shared_policy(settings):

@@ -15,7 +15,8 @@ from .options import code_of
 from .value_types import BadValue, excerpt
 
 MAX_PATH = 3  # levels of sub-options: as many as an enterprise's nested options need
-ANY, ANY_BYTE = "*", "??"  # the first at either end of a value, the second within hexadecimal bytes
+ANY = "*"  # at either end of a value
+ANY_BYTE = "??"  # within hexadecimal bytes
 _PREFIXES = ("text:", "hex:")
 _PORT_NAMES = {"circuit-id": RELAY_CIRCUIT_ID, "remote-id": RELAY_REMOTE_ID}
 Port = bytes | str  # an exact identifier, or one with wildcards as it was written
@@ -77,7 +78,10 @@ def conditions(options: Mapping[str, list[object]]) -> tuple[Sent, ...]:
 
 
 def exact_ports(given: Sequence[Port]) -> tuple[bytes, ...]:
-    """Return a class's circuit or remote identifiers, unless :func:`port_conditions` has to match them."""
+    """Return a class's circuit or remote identifiers if none has a wildcard, or else ().
+
+    A list with a wildcard is matched by :func:`port_conditions` instead.
+    """
     exact = tuple(each for each in given if isinstance(each, bytes))
     return exact if len(exact) == len(given) else ()
 
@@ -104,7 +108,9 @@ def option_place(name: str) -> tuple[int, tuple[int, ...]]:
 
 
 def _criterion(code: int, path: tuple[int, ...], given: Sequence[object]) -> Sent:
-    values, prefixes, substrings = list[bytes](), list[bytes](), list[bytes]()
+    values = list[bytes]()
+    prefixes = list[bytes]()
+    substrings = list[bytes]()
     patterns: list[Pattern] = []
     for each in given:
         if not _has_wildcard(each):
@@ -128,7 +134,7 @@ def _has_wildcard(value: object) -> TypeGuard[str]:
 
 
 def _split(text: str) -> tuple[bool, str, bool]:
-    """Return whether a value begins with "*", before or after its prefix; the rest; and whether it ends with "*"."""
+    """Split off the wildcards at the ends of a value: "text:*abc" gives (True, "text:abc", False)."""
     rest = text.removesuffix(ANY)
     start = re.match(r"(text:|hex:|)\*", rest)
     middle = start[1] + rest[start.end() :] if start else rest
@@ -143,7 +149,9 @@ def _pieces(text: str) -> tuple[int, tuple[tuple[int, bytes], ...]]:
     """Return the size of a value, and its parts between the wildcard bytes with their offsets."""
     if not _has_any_byte(text):
         return len(_bytes(text)), ((0, _bytes(text)),)
-    size, pieces, at = len(_bytes(text.replace(ANY_BYTE, "00"))), [], 0
+    size = len(_bytes(text.replace(ANY_BYTE, "00")))
+    pieces = []
+    at = 0
     for part in text.removeprefix("hex:").split(ANY_BYTE):
         if digits := part.strip(":- "):
             pieces.append((at, OCTETS.parse(digits)))

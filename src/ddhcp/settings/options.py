@@ -19,13 +19,17 @@ MAX_OPTION_BYTES = 1024  # split as in RFC 3396; more would not fit into a reply
 MAX_OPTIONS = 1024  # in one table; each unknown name costs a search for a similar one
 OPT_NTP = 42
 DUAL_STACK = (OPT_DNS, OPT_NTP)  # these also take IPv6 addresses, for DHCPv6
-IPV6_PART = 0x100  # a table keeps those under the code plus this, so that each family is inherited on its own
+# A table keeps those IPv6 addresses under the option's code plus this, so that each family is inherited on its own.
+IPV6_PART = 0x100
 _NOT_CONFIGURABLE = OWN_OPTIONS - {LEASE_TIME_OPTION, OPT_SERVER_ID}
 _DERIVED = {51: "dhcp.lease-time", 58: "dhcp.renewal-time", 59: "dhcp.rebinding-time"}
 
 
 class Ambiguous(bytes):
-    """An option's value that was read as hexadecimal, but may be meant as a number. ``explicit`` says the same."""
+    """An option's value that was read as hexadecimal, but may be meant as a decimal number.
+
+    ``explicit``: a spelling of the same bytes that is not ambiguous.
+    """
 
     explicit: str
 

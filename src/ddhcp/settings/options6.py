@@ -123,7 +123,10 @@ def ipv6_servers(options6: Mapping[int, bytes]) -> dict[int, bytes]:
 
 
 def _ipv6_part(options: Mapping[int, bytes], code: int) -> bytes | None:
-    """Return the IPv6 servers in an option; b"" if it is empty, which suppresses both families; else None."""
+    """Return the IPv6 servers in a DHCPv4 option, or None if it has none.
+
+    If the option is set to the empty value, which suppresses it in both families, the result is b"".
+    """
     return options.get(IPV6_PART | code, b"" if options.get(code) == b"" else None)
 
 

@@ -38,17 +38,22 @@ _IN_IPV6: dict[Setting[object], str] = {
 
 
 class _BuiltReservations:
-    """Keeps the reservations of recent policies, so that a change beside thousands of them builds none again.
+    """Caches built reservations, so that a small edit does not rebuild thousands of them.
 
-    An unchanged entry has the same ``values`` object. Threads may overlap: a lost round only costs time.
+    An unchanged entry is recognised by the identity of its ``values`` object. If two threads use the cache at once,
+    entries may be lost, which only costs time.
     """
 
     def __init__(self) -> None:
         self._by_id: dict[int, tuple[object, core.Reservation]] = {}  # holding the values keeps their id in use
-        self._most = 0  # in one policy; others have only a few, to check a change
+        self._most = 0  # reservations in the policy that last replaced the cache
 
     def next_round(self, count: int) -> Callable[[Entry], core.Reservation]:
-        """Return the function that builds the ``count`` reservations of one policy."""
+        """Return the function that builds the ``count`` reservations of one policy.
+
+        A full policy replaces the cache, which drops the deleted entries. A much smaller policy, which only checks an
+        edit, adds to the cache instead.
+        """
         earlier = current = self._by_id
         if 2 * count >= self._most or len(earlier) > 2 * self._most:
             current = self._by_id = {}
@@ -69,7 +74,8 @@ class _LastPolicy:
 
     def read(self, settings: Settings) -> _Result:
         """Return the policy of ``settings``, or their problems."""
-        content, last = (dict(settings.given), dict(settings.entries)), self._last
+        content = (dict(settings.given), dict(settings.entries))
+        last = self._last
         if last is None or last[0] != content:
             last = self._last = content, _read(settings)
         return last[1]
@@ -132,48 +138,64 @@ def _read(settings: Settings) -> _Result:
     problems += [problem for entry in settings.all_of(dhcp.SUBNET) for problem in _of_other_family(entry)]
     if problems:
         return None, problems
-    in_ipv6 = [each for each in subnets if isinstance(each, core.Subnet6)]
     try:
-        policy = core.Policy(
-            everyone=_global_profile(settings),
-            reservations=reservations,
-            classes=classes,
-            subnets=tuple(each for each in subnets if isinstance(each, core.Subnet)),
-            subnets6=tuple(each for each in in_ipv6 if each.network != ANY_LINK),
-            followed6=tuple(each for each in in_ipv6 if each.network == ANY_LINK),
-            denied=frozenset(settings[dhcp.DENY]),
-            relays=_networks(settings[dhcp.RELAYS]),
-            relays6=_prefixes(settings[dhcp.RELAYS]),
-            serves_options6=has_options6(settings),
-            relay_interfaces=settings[dhcp.RELAY_INTERFACES],
-            ranges=_ranges(settings[dhcp.RANGES]),
-            ignore_client_id=settings[dhcp.IGNORE_CLIENT_ID],
-            echo_client_id=settings[dhcp.ECHO_CLIENT_ID],
-            authoritative=settings[dhcp.AUTHORITATIVE],
-            rapid_commit=settings[dhcp.RAPID_COMMIT],
-            trusts_option_82=settings[dhcp.TRUST_OPTION_82],
-            accepted_servers=tuple(x if isinstance(x, bytes) else int(x) for x in settings[dhcp.ACCEPTED_SERVERS]),
-            tftp_server=bytes(settings[dhcp.GLOBAL_OPTIONS].get(OPT_TFTP_SERVER, b"")),
-            subnet_selection=settings[dhcp.SUBNET_SELECTION],
-            leasequery_sources=_networks(settings[dhcp.LEASEQUERY_SOURCES]),
-            conflicts=core.Conflicts(
-                probe=core.Probe(settings[dhcp.PROBE]),
-                probe_timeout_s=settings[dhcp.PROBE_TIMEOUT],
-                probes_per_s=settings[dhcp.PROBES_PER_SECOND],
-                probation_s=settings[dhcp.PROBATION],
-                declines_per_client=settings[dhcp.DECLINES_PER_CLIENT],
-                max_declined_share=settings[dhcp.MAX_DECLINED_SHARE],
-            ),
-            limits=core.Limits(**{name: settings[setting] for name, setting in dhcp.LIMITS.items()}),  # type: ignore[arg-type]
-        )
+        policy = _assemble(settings, reservations, classes, subnets)
     except ConfigError as error:
         return None, [Problem(str(error), ("dhcp",))]
-    has_fixed6 = any(host.address6 or host.prefix6 for host in reservations)
-    if in_ipv6 or _ranges6(settings[dhcp.RANGES]) or has_fixed6 or any(each.ranges6 for each in classes):
+    if _has_ipv6_addresses(settings, policy):
         from .ipv6_checks import ipv6_problems  # a DHCPv4 server does not load it
 
         problems = ipv6_problems(settings, policy)
     return None if problems else policy, problems
+
+
+def _assemble(
+    settings: Settings,
+    reservations: tuple[core.Reservation, ...],
+    classes: tuple[core.ClientClass, ...],
+    subnets: tuple[core.Subnet | core.Subnet6, ...],
+) -> core.Policy:
+    """Join the built entries and the global settings into a policy. Raises ConfigError."""
+    in_ipv6 = [each for each in subnets if isinstance(each, core.Subnet6)]
+    return core.Policy(
+        everyone=_global_profile(settings),
+        reservations=reservations,
+        classes=classes,
+        subnets=tuple(each for each in subnets if isinstance(each, core.Subnet)),
+        subnets6=tuple(each for each in in_ipv6 if each.network != ANY_LINK),
+        followed6=tuple(each for each in in_ipv6 if each.network == ANY_LINK),
+        denied=frozenset(settings[dhcp.DENY]),
+        relays=_networks(settings[dhcp.RELAYS]),
+        relays6=_prefixes(settings[dhcp.RELAYS]),
+        serves_options6=has_options6(settings),
+        relay_interfaces=settings[dhcp.RELAY_INTERFACES],
+        ranges=_ranges(settings[dhcp.RANGES]),
+        ignore_client_id=settings[dhcp.IGNORE_CLIENT_ID],
+        echo_client_id=settings[dhcp.ECHO_CLIENT_ID],
+        authoritative=settings[dhcp.AUTHORITATIVE],
+        rapid_commit=settings[dhcp.RAPID_COMMIT],
+        trusts_option_82=settings[dhcp.TRUST_OPTION_82],
+        accepted_servers=tuple(x if isinstance(x, bytes) else int(x) for x in settings[dhcp.ACCEPTED_SERVERS]),
+        tftp_server=bytes(settings[dhcp.GLOBAL_OPTIONS].get(OPT_TFTP_SERVER, b"")),
+        subnet_selection=settings[dhcp.SUBNET_SELECTION],
+        leasequery_sources=_networks(settings[dhcp.LEASEQUERY_SOURCES]),
+        conflicts=core.Conflicts(
+            probe=core.Probe(settings[dhcp.PROBE]),
+            probe_timeout_s=settings[dhcp.PROBE_TIMEOUT],
+            probes_per_s=settings[dhcp.PROBES_PER_SECOND],
+            probation_s=settings[dhcp.PROBATION],
+            declines_per_client=settings[dhcp.DECLINES_PER_CLIENT],
+            max_declined_share=settings[dhcp.MAX_DECLINED_SHARE],
+        ),
+        limits=core.Limits(**{name: settings[setting] for name, setting in dhcp.LIMITS.items()}),  # type: ignore[arg-type]
+    )
+
+
+def _has_ipv6_addresses(settings: Settings, policy: core.Policy) -> bool:
+    """Return whether any subnet, range or reservation is IPv6."""
+    has_subnets = bool(policy.subnets6 or policy.followed6)
+    has_ranges = bool(_ranges6(settings[dhcp.RANGES])) or any(each.ranges6 for each in policy.classes)
+    return has_subnets or has_ranges or any(host.address6 or host.prefix6 for host in policy.reservations)
 
 
 def _is_ipv6(subnet: Entry) -> bool:
@@ -205,7 +227,8 @@ def _duplicates(settings: Settings) -> list[Problem]:
 
     def subnets_of(entry: Entry) -> list[object]:
         """Name the subnets in which a host's identifiers must be unique, as the core's policy does."""
-        address, address6 = entry.get(dhcp.HOST_ADDRESS), entry.get(dhcp.HOST_ADDRESS6)
+        address = entry.get(dhcp.HOST_ADDRESS)
+        address6 = entry.get(dhcp.HOST_ADDRESS6)
         number = subnet_at(int(address)) if address is not None else None
         found: list[object] = [number] if number is not None else list(entry.get(dhcp.IN_SUBNETS))
         return [*found, address6.packed[:8]] if address6 is not None else found or [None]
@@ -232,7 +255,7 @@ def _duplicates(settings: Settings) -> list[Problem]:
 
 
 def _may_repeat(given: list[object]) -> bool:
-    """Return whether any value occurs twice in any subnets and in any case, which is quick to rule out."""
+    """Return whether any value occurs twice, ignoring subnets and letter case. This quick test spares the full one."""
     values = [value for each in given for value in (each if isinstance(each, tuple) else (each,))]
     return len({value.lower() if isinstance(value, str) else value for value in values}) < len(values)
 
@@ -312,7 +335,10 @@ def _global_profile(settings: Settings) -> core.Profile:
 
 
 def _default_search_list(settings: Settings, options: Mapping[int, bytes]) -> dict[int, bytes]:
-    """Return the domain in ``options`` as DHCPv6's search list, as a DHCPv4 client uses it for want of a list."""
+    """If no search list is configured, return the domain name in ``options`` as DHCPv6's search list.
+
+    A DHCPv4 client without a search list uses its domain name in the same way.
+    """
     has_list = options6.OPT_DOMAIN_SEARCH in settings[dhcp.GLOBAL_OPTIONS]
     if has_list or options6.SEARCH_LIST in settings[dhcp.GLOBAL_OPTIONS6] or OPT_DOMAIN_NAME not in options:
         return {}
@@ -325,7 +351,8 @@ def _make_profile(
     def of(setting: Setting[T]) -> T:
         return get(setting)  # type: ignore[return-value]
 
-    next_server, broadcast = of(dhcp.NEXT_SERVER), of(dhcp.BROADCAST)
+    next_server = of(dhcp.NEXT_SERVER)
+    broadcast = of(dhcp.BROADCAST)
     boot_url = of(dhcp.BOOT_URL)
     if options or boot_url is not None:
         booting = {options6.BOOT_URL: boot_url.encode()} if boot_url is not None else {}
@@ -353,7 +380,9 @@ def _make_profile(
 
 
 def _reservation(entry: Entry) -> core.Reservation:
-    address, address6, prefix = entry.get(dhcp.HOST_ADDRESS), entry.get(dhcp.HOST_ADDRESS6), entry.get(dhcp.HOST_PREFIX)
+    address = entry.get(dhcp.HOST_ADDRESS)
+    address6 = entry.get(dhcp.HOST_ADDRESS6)
+    prefix = entry.get(dhcp.HOST_PREFIX)
     return core.Reservation(
         hardware_addresses=entry.get(dhcp.HOST_MAC),
         client_ids=entry.get(dhcp.HOST_CLIENT_ID),
@@ -376,7 +405,8 @@ def _reservation(entry: Entry) -> core.Reservation:
 
 
 def _class(entry: Entry, assigned: set[str]) -> core.ClientClass:
-    circuit_ids, remote_ids = entry.get(dhcp.CIRCUIT_ID), entry.get(dhcp.REMOTE_ID)
+    circuit_ids = entry.get(dhcp.CIRCUIT_ID)
+    remote_ids = entry.get(dhcp.REMOTE_ID)
     return core.ClientClass(
         name=entry.get(dhcp.CLASS_NAME),
         vendor_prefixes=_all_bytes(entry.get(dhcp.VENDOR_CLASS)),
@@ -418,7 +448,9 @@ def _subnet6(entry: Entry, settings: Settings) -> core.Subnet6:
     """Build an IPv6 subnet. Without ranges of its own, it gets the global ones that lie in it."""
     network = entry.get(dhcp.SUBNET_NETWORK)
     assert isinstance(network, IPv6Network)
-    prefix, for_all, profile = _prefix(network), _ranges6(settings[dhcp.RANGES]), _profile(entry)
+    prefix = _prefix(network)
+    for_all = _ranges6(settings[dhcp.RANGES])
+    profile = _profile(entry)
     inherited = tuple(each for each in for_all if each.first in prefix and each.last in prefix)
     subnet = core.Subnet6(
         network=prefix,
@@ -437,7 +469,7 @@ def _subnet6(entry: Entry, settings: Settings) -> core.Subnet6:
 
 
 def _as_switched(subnet: _Subnet, entry: Entry) -> _Subnet:
-    """Apply ``reservations-only``. The subnet's ranges have been validated, and are unused until it is turned off."""
+    """Apply ``reservations-only``, which leaves the subnet's ranges unused. They have been validated even so."""
     return replace(subnet, ranges=(), is_dynamic=False) if entry.get(dhcp.SUBNET_RESERVATIONS_ONLY) else subnet
 
 

@@ -1,4 +1,7 @@
-"""Warn about routers and gateways outside their clients' network (RFC 1122 3.3.1.1); only /32 set-ups want them."""
+"""Warn about routers and gateways outside their clients' network (RFC 1122 3.3.1.1).
+
+Such a router is intended only where clients get a /32 mask.
+"""
 
 from __future__ import annotations
 
@@ -30,7 +33,8 @@ def router_problems(settings: Settings, networks: Sequence[IPv4Network]) -> list
         for entry in settings.having(entries, dhcp.OWN_OPTIONS):
             options = entry.get(dhcp.OWN_OPTIONS)
             if not _GATEWAYS.keys().isdisjoint(options):
-                subnet, address = entry.get(dhcp.SUBNET_NETWORK), entry.get(dhcp.HOST_ADDRESS)
+                subnet = entry.get(dhcp.SUBNET_NETWORK)
+                address = entry.get(dhcp.HOST_ADDRESS)
                 client_networks = _networks_of(entries, subnet, address, networks)
                 problems += _routers_outside(settings, options, client_networks, (*entry.place, dhcp.OWN_OPTIONS.name))
     for entry in settings.all_of(dhcp.SUBNET):

@@ -487,7 +487,11 @@ def hooks_findings(settings: Settings) -> bool:
 
 
 def shares_alert_urls(settings: Settings) -> bool:
-    """Return whether peers may fetch the URLs for alerts. Servers that were set up by hand may have several owners."""
+    """Return whether peers may fetch the URLs for alerts.
+
+    By default, that is allowed only on servers from ``ddhcp init`` or ``ddhcp join``, which set ``wait-for-policy``.
+    Servers that were set up by hand may belong to different owners.
+    """
     chosen = settings[SHARE_ALERT_URLS]
     return settings[WAIT_FOR_POLICY] if chosen is None else chosen
 
@@ -518,7 +522,8 @@ def _check_ipv6_only(settings: Settings) -> list[Problem]:
 
 
 def _check_timeouts(settings: Settings) -> list[Problem]:
-    block_s, tentative_s = settings[BLOCK_TIMEOUT], settings[TENTATIVE_TIMEOUT]
+    block_s = settings[BLOCK_TIMEOUT]
+    tentative_s = settings[TENTATIVE_TIMEOUT]
     if tentative_s < block_s:
         return []
     culprit = BLOCK_TIMEOUT if settings.is_given(BLOCK_TIMEOUT) else TENTATIVE_TIMEOUT

@@ -1,4 +1,4 @@
-"""Whose each setting is: shared by all servers, expected on each partner, or the machine's own."""
+"""The scope of each setting: shared by all servers, expected on each partner, or specific to one machine."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ SHARED: Final[tuple[Setting[object], ...]] = (
     *failover.SETTINGS,
     LABELS,
 )
-# Each has its remedy on a server that lacks it.
+# Each value tells the operator what to do if a partner lacks the setting.
 EXPECTED: Final[dict[Setting[object], str]] = {
     schema.ALERT_URL_FILE: "A server without alerts cannot report a partner's failure; run `ddhcp init --notify URL` "
     "there",

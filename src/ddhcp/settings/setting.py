@@ -123,7 +123,7 @@ class Settings:
         return self.entries.get(entries.name, ())
 
     def having(self, entries: Entries, setting: Setting[object]) -> list[Entry]:
-        """Return those of :meth:`all_of` that set ``setting``. No Python code runs for the others."""
+        """Return the reservations, classes or subnets that set ``setting``. The filter runs in C, for large files."""
         found = self.all_of(entries)
         return list(compress(found, map(contains, map(attrgetter("values"), found), repeat(setting.name))))
 
@@ -160,7 +160,9 @@ class Settings:
 
     def with_values_from(self, other: Settings, keys: Iterable[str], tables: Iterable[str]) -> Settings:
         """Return a copy of the settings with ``keys`` and ``tables`` taken from ``other``, even if unset there."""
-        given, sources, entries = dict(self.given), dict(self.sources), dict(self.entries)
+        given = dict(self.given)
+        sources = dict(self.sources)
+        entries = dict(self.entries)
         for key in keys:
             given.pop(key, None)
             if key in other.given:

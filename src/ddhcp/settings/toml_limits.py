@@ -50,7 +50,8 @@ def check_limits(text: str, size: Size) -> None:
     text = text.replace("\\\\", "__").replace('\\"', "__")
     values = tables = depth = dots = 0
     for pieces, found in enumerate(re.finditer(_PIECE, text)):
-        piece, kind = found.group(), found.lastgroup
+        piece = found.group()
+        kind = found.lastgroup
         if kind == "unclosed":
             return  # the parser stops here too
         if kind == "text":

@@ -111,7 +111,9 @@ class Integer:
     metavar = "COUNT"
 
     def __init__(self, low: int, high: int, metavar: str = "COUNT") -> None:
-        self.low, self.high, self.metavar = low, high, metavar
+        self.low = low
+        self.high = high
+        self.metavar = metavar
 
     def read(self, value: object) -> int:
         """Validate a value from the configuration file and convert it to the setting's type."""
@@ -180,7 +182,10 @@ class Text:
     def __init__(
         self, what: str = "text", metavar: str = "TEXT", check: Callable[[str], None] | None = None, empty: bool = False
     ) -> None:
-        self._what, self.metavar, self._check, self._empty = what, metavar, check, empty
+        self._what = what
+        self.metavar = metavar
+        self._check = check
+        self._empty = empty
 
     def read(self, value: object) -> str:
         """Validate a value from the configuration file and convert it to the setting's type."""
@@ -234,7 +239,8 @@ class ListOf(Generic[T]):
     """Setting type for a list without duplicates; also accepts one value or a comma- or space-separated string."""
 
     def __init__(self, item: ValueType[T], most: int) -> None:
-        self.item, self.most = item, most
+        self.item = item
+        self.most = most
         self.metavar = item.metavar
 
     def read(self, value: object) -> tuple[T, ...]:
