@@ -32,7 +32,7 @@ class Call:
 
 
 class HookQueue:
-    """A FIFO of hook calls in which LOW_PRIORITY calls have the lowest priority.
+    """A queue of hook calls. Calls run in order of arrival, except that LOW_PRIORITY calls wait for all others.
 
     On overflow it drops the oldest LOW_PRIORITY call, else the oldest RECURRING call, else the oldest of the rest.
     """

@@ -137,6 +137,9 @@ class AutoInterfaces:
             candidate.judge_at = now + (PEER_REPLY_S if answers[name] else 0.0)
 
     def _judge(self, name: str, candidate: _Candidate, networks: Sequence[Network], now: float) -> None:
+        """Decide whether an interface is clear of foreign servers, once the peers have had time to name their
+        addresses.
+        """
         if candidate.ask_at == math.inf:
             candidate.judge_at = math.inf
             return
@@ -185,7 +188,8 @@ def _attached(
 ) -> Iterator[tuple[Interface, Subnets]]:
     """Yield each unlisted Ethernet interface with its subnets, except for subnets that an earlier interface has.
 
-    Only one interface serves a subnet, or clients would get two replies. The device of a virtual address comes last.
+    Only one interface serves a subnet, or clients would get two replies. Where several qualify, a macvlan or ipvlan
+    device, such as that of a VRRP address, ranks behind the others.
     """
     subnet_at = finder(networks)
     by_name: dict[str, Subnets] = {}

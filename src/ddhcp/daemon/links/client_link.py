@@ -85,11 +85,11 @@ class ClientSockets:
         return client_link(self.interface)
 
     def follow_addresses(self) -> None:
-        """Bind a socket to each of the interface's addresses. The old ``descriptors`` must no longer be watched.
+        """Bind a socket to each of the interface's addresses. The caller must first unwatch ``descriptors``.
 
-        If two sockets are bound to the wildcard address, the later socket gets the unicasts of relay agents and
-        renewing clients. That could be a dnsmasq that has restarted. A socket on the exact address takes precedence
-        over both.
+        The wildcard socket is not enough. If another program binds the wildcard address later, as a restarted dnsmasq
+        does, that program gets the unicasts of relay agents and renewing clients. A socket on the exact address takes
+        precedence over both.
         """
         own = [address for address, _ in filter(None, (self.interface.ipv4, *self.interface.more_ipv4))]
         wanted = [] if self.interface.is_borrowed else own[:MAX_UNICAST_SOCKETS]
@@ -165,9 +165,9 @@ class ClientSockets:
         self._frames.add(udp_frame(own, mac, source, address, constants.SERVER_PORT, port, payload, self._ip_id))
 
     def _send_to_hardware_address(self, payload: bytes, name: bytes) -> bool:
-        """Resend a DHCP reply as a raw frame after the UDP socket rejected it.
+        """Resend a DHCP reply as a raw frame after the UDP socket rejected it. Returns whether that was possible.
 
-        Replies awaiting ARP resolution occupy the send buffer, and any host can fill it that way.
+        Replies that await ARP resolution occupy the UDP socket's send buffer, and any host can fill it that way.
         """
         _, port, address = _NAME.unpack(name)
         is_to_client = port == constants.CLIENT_PORT and payload[1:3] == _ETHERNET and self._source is not None

@@ -37,10 +37,10 @@ def enable_timestamps(sock: socket.socket) -> None:
 
 
 class Slots:
-    """Preallocated recvmmsg and sendmmsg buffers for ``count`` messages.
+    """Preallocated recvmmsg and sendmmsg buffers for ``count`` messages. An instance either receives or sends.
 
-    Message i has ``name_size`` bytes of ``names`` for its address, and ``control_size`` of ``control``. If it was
-    received, it has up to ``size`` bytes of ``payload`` from i × ``size`` on. An instance either receives or sends.
+    Each message has ``name_size`` bytes in ``names`` for its socket address, and ``control_size`` bytes in ``control``
+    for its ancillary data. Received message i starts at offset i × ``size`` of ``payload``.
     """
 
     def __init__(self, count: int, size: int, name_size: int = 0, control_size: int = 0) -> None:
@@ -138,7 +138,7 @@ class Slots:
 class SendQueue:
     """Batches outgoing datagrams for one socket, all with the same ``control`` data.
 
-    ``fallback(payload, address)`` is the fallback for a failed send, and returns whether it succeeded.
+    If a send fails, ``fallback(payload, address)`` may deliver the datagram in another way, and returns whether it did.
     """
 
     def __init__(

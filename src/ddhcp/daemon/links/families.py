@@ -1,4 +1,4 @@
-"""Decide how a client interface is served: with DHCPv6 alone, or with DHCPv4 although it has no IPv4 address."""
+"""Decide two special cases of a client interface: DHCPv6 alone, and DHCPv4 without an IPv4 address of its own."""
 
 from __future__ import annotations
 

@@ -39,7 +39,10 @@ _verdicts: OrderedDict[int, tuple[float, bool]] = OrderedDict()  # by socket ino
 
 
 class _Survey:
-    """The tables of this host that grow with its interfaces. While :meth:`lasting` runs, each is read only once."""
+    """Caches kernel tables, such as the socket list, while :meth:`lasting` runs.
+
+    Without the cache, each of many client interfaces would read tables that grow with the number of interfaces.
+    """
 
     def __init__(self) -> None:
         self._known: dict[object, Any] | None = None

@@ -128,7 +128,10 @@ def eui64_address(mac: bytes) -> bytes:
 
 
 def _own_link_local(flags_of: dict[bytes, int], mac: bytes) -> bytes | None:
-    """Choose the address least likely to move to another host, such as VRRP's fe80::1. None while it is tentative."""
+    """Choose the link-local address that is least likely to move to another host, as VRRP's fe80::1 does.
+
+    Returns None while the chosen address is tentative.
+    """
 
     def doubts(address: bytes) -> tuple[bool, ...]:
         is_derived = len(mac) == 6 and address == eui64_address(mac)

@@ -96,7 +96,7 @@ class NamedPeers:
         return tuple(sorted(address for address in found if not _is_own(address)))
 
     def own_addresses(self) -> Addresses:
-        """The known addresses that an interface of this machine has, but for loopback ones. Raises OSError."""
+        """The configured peers' addresses that belong to this machine, except loopback ones. Raises OSError."""
         found = {address for host in self._hosts.values() for address in host.addresses}
         return tuple(address for address in found if _is_own(address) and not _plain(address).is_loopback)
 

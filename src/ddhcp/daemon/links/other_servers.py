@@ -37,9 +37,9 @@ Sender = tuple[str, str]  # of a reply: its source address, and its server ident
 class Probe(Flag):
     """What to send."""
 
-    DISCOVER = auto()  # every server sets an address aside
-    INFORM = auto()  # no server does, but ISC dhcpd ignores it unless it is authoritative
-    SEARCH = auto()  # messages that ddhcp ignores, so they take no address and tell it from other local programs
+    DISCOVER = auto()  # a DHCPDISCOVER, for which every server sets an address aside
+    INFORM = auto()  # a DHCPINFORM, which takes no address; ISC dhcpd ignores it unless it is authoritative
+    SEARCH = auto()  # messages with a vendor class that ddhcp ignores, so that only other DHCP servers answer
 
 
 def find_dhcp_servers(

@@ -17,7 +17,7 @@ def ignore() -> None:
 
 
 class Questions:
-    """The sockets of one round of questions."""
+    """A set of sockets, with the requests to send on them and the functions that read the replies."""
 
     def __init__(self) -> None:
         self._selector = selectors.DefaultSelector()

@@ -22,7 +22,8 @@ class RoutedLink(ServerLink):
 
     def _open(self, interface: Interface) -> None:
         assert interface.link_local is not None
-        self.multicast, self.unicast = open_socket(None), open_socket(None)
+        self.multicast = open_socket(None)
+        self.unicast = open_socket(None)
         try:
             for sock, port in ((self.multicast, MULTICAST_PORT), (self.unicast, UNICAST_PORT)):
                 sock.bind((str(IPv6Address(interface.link_local)), port))

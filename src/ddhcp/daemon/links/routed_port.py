@@ -54,7 +54,7 @@ class RoutedPort:
         self._called_at: OrderedDict[bytes, bytes] = OrderedDict()  # this machine's address, by the peer that used it
 
     def send_from(self, addresses: Iterable[bytes]) -> None:
-        """Set the source address for peers that have sent nothing yet: the first of ``addresses`` in each family."""
+        """Set the source address for peers that have sent nothing yet: the lowest of ``addresses`` in each family."""
         self._named = {address.startswith(IPV4_MAPPED): address for address in sorted(addresses, reverse=True)}
 
     def receive(self) -> list[SwarmReceived]:

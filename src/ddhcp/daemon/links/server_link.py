@@ -93,7 +93,8 @@ class ServerLink:
         assert interface.link_local is not None
         groups = {False: MULTICAST_GROUP, True: DDHCP_GROUP}  # keyed by "for ddhcp nodes only"
         self._groups = {each: socket.inet_ntop(socket.AF_INET6, group) for each, group in groups.items()}
-        self.multicast, self.ddhcp_multicast = open_socket(interface.name), open_socket(interface.name)
+        self.multicast = open_socket(interface.name)
+        self.ddhcp_multicast = open_socket(interface.name)
         self.unicast = open_socket(interface.name)
         index = struct.pack("@I", interface.index)
         try:

@@ -16,8 +16,8 @@ _NAME_BYTES = 16  # IFNAMSIZ
 def bind_server_port(sock: socket.socket, port: int) -> bool:
     """Bind a socket that has SO_BINDTODEVICE set. Return whether another program holds the port too.
 
-    Raises OSError if that program does not share the port, or if a server that is no PXE proxy holds it on this
-    very interface.
+    Raises OSError if that program does not allow sharing, or if it has bound the port on this same interface and is not
+    a PXE proxy.
     """
     is_shared = False
     try:

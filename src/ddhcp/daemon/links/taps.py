@@ -48,8 +48,9 @@ def open_tap(
 ) -> socket.socket:
     """Open a socket for the first ``size`` bytes of the IP packets on an interface that pass all ``tests``.
 
-    It is bound to all protocols, because only such sockets get a frame before the IPv6 stack does. Raises OSError.
-    ``unless_source_at``: leave out the packets that repeat their frame's source address at this offset.
+    The socket is bound to all protocols, because only such sockets get a frame before the IPv6 stack does. With
+    ``unless_source_at``, a packet is dropped if the six bytes at that offset equal the frame's source MAC address.
+    Raises OSError.
     """
     tap = socket.socket(socket.AF_PACKET, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK, 0)  # deaf until it is bound
     try:
@@ -71,7 +72,7 @@ def _load_both(load: int, one: int, other: int) -> list[tuple[int, int, int, int
 
 
 def _compile(tests: Sequence[Test], size: int, unless_source_at: int) -> bytearray:
-    """Return a filter that also drops the frames of an interface's VLANs, which are other links."""
+    """Return the BPF program for ``tests``. It also drops VLAN-tagged frames, which belong to other links."""
     program = [(WORD, 0, 0, _HAS_VLAN_TAG_AT), (_JUMP_IF_EQUAL, 2, 0, 0), (WORD, 0, 0, _VLAN_TAG_AT)]
     program += [(_JUMP_IF_SET, 1, 0, _VLAN_ID), (_RETURN, 0, 0, size), (_RETURN, 0, 0, 0)]
     if unless_source_at:

@@ -1,7 +1,8 @@
 """The packets of ``ddhcpctl check``: ask each link's DHCP servers as a client would, and try routers and DNS servers.
 
-DHCPINFORM and Information-request ask for options alone, and only foreign servers answer the DHCPDISCOVER. All leave
-by a packet socket, which needs no client port, and which sees replies that this machine's firewall drops.
+The check takes no address from ddhcp: DHCPINFORM and Information-request ask only for options, and ddhcp ignores the
+marked DHCPDISCOVER. These requests leave by a packet socket, which needs no client port, and which sees replies that
+this machine's firewall drops.
 """
 
 from __future__ import annotations

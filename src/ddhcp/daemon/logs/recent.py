@@ -98,7 +98,10 @@ class RecentEvents:
             return [event.fields for event in self._events if event.name == name and event.at >= at]
 
     def count_since(self, name: str, at: float) -> int:
-        """How many log events of this name are in the ring buffer since a Unix time, with those for IPv6 blocks."""
+        """Count the buffered ``name`` events since a Unix time.
+
+        A ``dhcp6-blocks-changed`` event counts as the event that its field ``change`` names.
+        """
         with self._lock:
             return sum(name in (x.name, x.fields.get("change")) and x.at >= at for x in self._events)
 

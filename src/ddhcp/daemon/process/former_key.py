@@ -1,8 +1,8 @@
-"""The swarm key that a rotation is replacing.
+"""Store the swarm key that a rotation is replacing.
 
-The service cannot write to /etc, yet one command ends a rotation on all servers. So the new key goes into the key file
-at once, and the former key waits beside the lease store, where the daemon can delete it. A server that loses this file
-accepts fewer keys, never more.
+One command must end a rotation on all servers, but the service cannot write to /etc. So the new key goes into the key
+file at the start of the rotation, and the former key is kept beside the lease store, where the daemon can delete it. If
+that file is lost, the server accepts fewer keys, never more.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Prepare the heap for serving, once the start is over, and return what management work leaves behind."""
+"""Tune the garbage collector for serving, and free the memory that management requests leave behind."""
 
 from __future__ import annotations
 
@@ -31,21 +31,22 @@ def settle_heap() -> None:
 
 
 class Garbage:
-    """Collects by the size of the process.
+    """Runs the garbage collector when the process has grown.
 
-    Python rarely collects old objects, so the few cycles that hold a refused request or a former
-    configuration could pile up without end.
+    Python rarely collects old objects. A reference cycle that holds a refused request or a former configuration is
+    large, and such cycles could otherwise pile up without end.
     """
 
     def __init__(self) -> None:
-        self._least_bytes: int | None = None  # since the last collection
-        self._objects = 0  # after it
-        self._least_objects = 0  # since the last collection of young objects
+        self._least_bytes: int | None = None  # the lowest resident size since the last full collection
+        self._objects = 0  # the number of objects after that collection
+        self._least_objects = 0  # the lowest number since the last collection of young objects
         self._lock = threading.Lock()  # or threads that start together would each collect
 
     def watch(self) -> None:
         """Measure growth from the present size."""
-        self._least_bytes, self._objects = _resident_bytes(), sys.getallocatedblocks()
+        self._least_bytes = _resident_bytes()
+        self._objects = sys.getallocatedblocks()
         self._least_objects = self._objects
 
     def reclaim(self) -> None:

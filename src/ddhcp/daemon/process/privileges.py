@@ -15,11 +15,18 @@ from ...console.errors import StartError
 from ...system import libc
 from ...system.durable_files import make_directory
 
-CAP_NET_BIND_SERVICE, CAP_NET_ADMIN, CAP_NET_RAW = 10, 12, 13  # linux/capability.h
+# From linux/capability.h.
+CAP_NET_BIND_SERVICE = 10
+CAP_NET_ADMIN = 12
+CAP_NET_RAW = 13
 # Needed to reopen ports 67 and 547 and the raw sockets whenever an interface returns.
 KEPT_CAPABILITIES = (CAP_NET_BIND_SERVICE, CAP_NET_RAW)
-_PR_SET_KEEPCAPS, _PR_CAPBSET_READ, _PR_CAPBSET_DROP, _PR_SET_NO_NEW_PRIVS = 8, 23, 24, 38
-_PR_CAP_AMBIENT, _PR_CAP_AMBIENT_CLEAR_ALL = 47, 4
+_PR_SET_KEEPCAPS = 8
+_PR_CAPBSET_READ = 23
+_PR_CAPBSET_DROP = 24
+_PR_SET_NO_NEW_PRIVS = 38
+_PR_CAP_AMBIENT = 47
+_PR_CAP_AMBIENT_CLEAR_ALL = 4
 _CAPABILITY_VERSION_3 = 0x20080522
 _MAX_CAPABILITY = 63
 _capget = libc.function("capget", ctypes.c_char_p, ctypes.c_char_p)

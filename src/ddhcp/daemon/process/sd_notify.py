@@ -52,7 +52,8 @@ class ServiceManager:
 
 
 def _watchdog_period_s(environment: Mapping[str, str]) -> float | None:
-    watched, text = environment.get("WATCHDOG_PID", ""), environment.get("WATCHDOG_USEC", "")
+    watched = environment.get("WATCHDOG_PID", "")
+    text = environment.get("WATCHDOG_USEC", "")
     if (watched and watched != str(os.getpid())) or not text.isdecimal() or int(text) == 0:
         return None
     return int(text) / _US_PER_S / _WATCHDOG_MARGIN

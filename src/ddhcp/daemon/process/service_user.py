@@ -40,7 +40,9 @@ def service_of(file: str) -> Service | None:
 @contextlib.contextmanager
 def acting_as(identity: Identity) -> Iterator[None]:
     """Give up root's access to files for a while."""
-    groups, gids, uids = os.getgroups(), os.getresgid(), os.getresuid()
+    groups = os.getgroups()
+    gids = os.getresgid()
+    uids = os.getresuid()
     try:
         os.initgroups(identity.user, identity.gid)
         os.setresgid(identity.gid, identity.gid, -1)

@@ -1,4 +1,4 @@
-"""What the operator is told at the start: where status and dashboard are, and about leases in another store."""
+"""Tell the operator at the start how to reach the status and the dashboard, and warn of a second lease store."""
 
 from __future__ import annotations
 

@@ -28,7 +28,10 @@ class Budget:
         self._lock = threading.Lock()
 
     def hold(self, holder: object, size: int) -> None:
-        """Set the bytes that ``holder`` has. Raises :class:`OverBudget`, after which it has none."""
+        """Set how many bytes ``holder`` uses.
+
+        If the budget cannot cover them, release the holder and raise OverBudget.
+        """
         with self._lock:
             self._held.pop(holder, None)
             if size <= FREE_BYTES:

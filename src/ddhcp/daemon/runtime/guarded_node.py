@@ -1,8 +1,10 @@
 """Keep a node from serving with half-changed tables after an exception.
 
-The invariants are checked before the next event. If they fail, the node is broken: it gets no events until the loop
-has rebuilt it from the store. Checks and rebuilds are rationed, or a flood of fatal packets would keep the server down.
-When the ration is used up, the node serves on and the check follows later.
+After an exception, the node's invariants are checked before the next event. If they fail, the node is *broken*: it gets
+no events until the loop has rebuilt it from the store.
+
+Checks and rebuilds are rate-limited, or a flood of fatal packets would keep the server down. At the limit, the node
+keeps serving, and the check is postponed.
 """
 
 from __future__ import annotations

@@ -44,9 +44,10 @@ _ADVERTISEMENTS: Final = (
 
 
 class AdvertisementWatch:
-    """Listens on one interface, and solicits at the start and after a long silence. Raises OSError.
+    """Listens for router advertisements on one interface. Raises OSError if its socket cannot be opened.
 
-    ``fault``: "" until the solicitations have gone unanswered. ``due_at``: when to call :meth:`run`.
+    It sends Router Solicitations at the start and after a long silence. ``fault``: what is wrong, once no solicitation
+    has brought an M or O flag; otherwise "". ``due_at``: when to call :meth:`run`.
     """
 
     def __init__(

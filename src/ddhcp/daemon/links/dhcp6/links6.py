@@ -101,6 +101,7 @@ class Links6:
                 yield from [(each.name, _NO_PREFIX) for each in ports]
 
     def _has_written_subnet(self, interface: Interface) -> bool:
+        """Return whether an interface is in a subnet whose prefix is configured, and not derived from ``::/64``."""
         policy = self._policy()
         return any(not policy.subnets6[number].is_followed for number in subnets_on(policy, interface))
 

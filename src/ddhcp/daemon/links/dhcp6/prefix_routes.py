@@ -85,7 +85,7 @@ class PrefixRoutes:
             self._note_slot(effect.address)
 
     def on_hook(self, arguments: tuple[str, ...]) -> None:
-        """Take note of a release, which changes no record until the replicas agree."""
+        """If a hook call reports a released prefix, examine it now. Its record changes only once the replicas agree."""
         if arguments[0] == "release6" and "/" in arguments[1]:
             prefix = IPv6Network(arguments[1])
             self._due[int(prefix.network_address), prefix.prefixlen] = None
@@ -162,7 +162,7 @@ class PrefixRoutes:
         return plan is not None and plan.slot_of(*destination) is not None
 
     def _running_binding(self, destination: Destination, now: float) -> Binding6 | None:
-        """Return the binding of a prefix while it is leased, and look again when it is due to expire."""
+        """Return the binding of a prefix if it is leased, and schedule another look at its expiry."""
         slot = slot_of(*destination)
         row = self._lease_at(slot)
         binding = row.binding6 if row is not None and row.state in _HELD else None

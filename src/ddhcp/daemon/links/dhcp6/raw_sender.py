@@ -13,7 +13,10 @@ _CHECKSUM_AT: Final[dict[int, int]] = {socket.IPPROTO_UDP: 6, socket.IPPROTO_ICM
 
 
 def checksum(source: bytes, destination: bytes, protocol: int, body: bytes) -> int:
-    """Return the checksum of a UDP or ICMPv6 ``body`` (RFC 8200 8.1); 0xFFFF if it holds the right one already."""
+    """Return the checksum of a UDP or ICMPv6 ``body`` (RFC 8200 8.1).
+
+    If ``body`` already contains its correct checksum, the result is 0xFFFF.
+    """
     words = int.from_bytes(source + destination + body + bytes(len(body) % 2), "big") + len(body) + protocol
     return 0xFFFF - words % 0xFFFF  # the one's complement sum is the remainder, and UDP must not send 0
 
