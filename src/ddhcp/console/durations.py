@@ -33,7 +33,8 @@ def read_seconds(text: str) -> int | None:
     seconds = whole_number(text)
     if seconds is not None or len(text) > _MAX_TEXT:
         return seconds
-    total, position = 0.0, 0
+    total = 0.0
+    position = 0
     while position < len(text.rstrip()):
         found = _PART.match(text, position)
         # "M" is ambiguous: months or minutes.
@@ -57,7 +58,7 @@ def duration(seconds: float | None) -> str:
 
 
 def at_most(seconds: float) -> str:
-    """Format the length of a wait, never too short: :func:`duration` drops what is below its second unit."""
+    """Format a duration like :func:`duration`, but rounded up: 1 h and 10 s is ``1h 01m``."""
     step_s = 3600 if seconds > 86400 else 60 if seconds > 3600 else 1
     return duration(math.ceil(seconds / step_s) * step_s)
 
@@ -68,7 +69,7 @@ def date_and_time(at: float) -> str:
 
 
 def is_endless(left_s: float) -> bool:
-    """Return whether the time left is that of an infinite lease, which a peer reports as one of 2**31 s."""
+    """Return whether the time left means an infinite lease. A peer reports such a lease as lasting 2**31 s."""
     return left_s > 1 << 30
 
 

@@ -59,7 +59,8 @@ class Progress:
     @contextmanager
     def waiting(self, text: str) -> Iterator[None]:
         """Show ``text`` and the elapsed time, while the caller waits for work whose end is unknown."""
-        began, is_over = time.monotonic(), threading.Event()
+        began = time.monotonic()
+        is_over = threading.Event()
 
         def tick() -> None:
             is_waiting = True

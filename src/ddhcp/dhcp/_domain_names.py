@@ -169,9 +169,8 @@ def encode_fqdn_reply(fqdn: Fqdn, *, updates_a: bool = False, updates_ptr: bool 
     is_complete = fqdn.is_complete
     if labels and not is_complete and domain:
         suffix = decode_names(encode_name(domain))[0]
-        if (
-            _join(labels[-len(suffix) :]).lower() != _join(list(suffix)).lower()
-        ):  # Windows sends the full name without a trailing dot
+        # The name may end in the domain already: Windows sends the full name without a trailing dot.
+        if _join(labels[-len(suffix) :]).lower() != _join(list(suffix)).lower():
             labels += suffix
         is_complete = True
         if len(_join(labels)) + 1 > _MAX_NAME:

@@ -51,7 +51,10 @@ def option_text(code: int, value: bytes) -> str:
 
 
 def unambiguous(text: str, value: bytes) -> str:
-    """Put ``hex:`` before the parts of an option's text that look like a decimal number, but are hexadecimal."""
+    """Put ``hex:`` before the parts of an option's text that look like a decimal number, but are hexadecimal.
+
+    Example: the text ``20`` becomes ``hex:20`` if the option's ``value`` is the byte 0x20, and not twenty.
+    """
     if text.removeprefix("text:").encode(errors="replace") == value:
         return text
     return ",".join([_unambiguous_item(item, value) for item in text.split(",")])

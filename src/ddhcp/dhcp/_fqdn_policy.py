@@ -32,7 +32,7 @@ class FqdnPolicy:
         return self.forward and (bool(flags & FQDN_SERVER_UPDATES) or self.override_client_update), self.reverse
 
     def label(self, client_name: bytes, reserved_name: bytes = b"") -> bytes:
-        """Return the host name under which a client is published, unless another holds it; b"" if there is none."""
+        """Return the host name to publish in DNS for a client, or b"". Whether the name is taken is not checked."""
         label = host_label(reserved_name or client_name) if self.publishes or self.forward or self.reverse else None
         return label.encode() if label is not None and (reserved_name or label not in FORBIDDEN_NAMES) else b""
 

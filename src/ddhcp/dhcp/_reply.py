@@ -77,8 +77,11 @@ _NO_OPTIONS: Final[Mapping[int, bytes]] = MappingProxyType({})
 class OptionSet(Mapping[int, bytes]):
     """An immutable map of configured options that caches their encoding per parameter request list.
 
-    ``forced``: codes that are sent even if not requested. :func:`build_reply` accepts any mapping, but is faster with
-    this one.
+    ``forced``: codes that are sent even if not requested. ``has_reactions``: the map has an option that is sent only if
+    the client sent the same option, such as Rapid Commit. The encoding then depends on more than the parameter request
+    list, and is not cached.
+
+    :func:`build_reply` accepts any mapping, but is faster with an ``OptionSet``.
     """
 
     __slots__ = ("_cache", "_values", "forced", "has_reactions")

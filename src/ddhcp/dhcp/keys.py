@@ -7,7 +7,7 @@ Keys are stored and replicated, so the layout never changes. The first byte tell
 1     no identifier                                                     hardware type and address
 2     a clone: another running machine sends the same identifier        MAC address, then the shared key
 3     a device that uses an address without a lease                     MAC address
-4     the usual identifier, which repeats hardware type and address     the identifier
+4     the usual identifier: it only repeats hardware type and address   the identifier
 5     a DHCPv6 IA                                                       IA type, IAID and DUID
 ====  ================================================================  ================================
 """
@@ -100,7 +100,10 @@ def for_conflict(mac: bytes) -> bytes:
 
 
 def for_former_host(address: int, kind: int = 0) -> bytes:
-    """Return the key that stands for the host of a removed reservation. ``kind``: the option code of its IA, if any."""
+    """Return a key for the host of a removed reservation, made from the reserved address.
+
+    ``kind``: for DHCPv6, the option code of the IA.
+    """
     name = _FORMER_HOST + b"%x" % address
     return ia_identity(kind, 0, name) if kind else for_client_id(name)
 
@@ -118,7 +121,7 @@ def ia_chaddr(key: bytes) -> bytes:
 
 
 def canonical(key: bytes) -> bytes:
-    """Return the key that a client has whether or not it sends the usual identifier."""
+    """Convert a key of kind 4 to kind 1, so that a client has one key with and without the usual identifier."""
     return _HARDWARE + key[1:] if key and key[0] == 4 else key
 
 
@@ -179,9 +182,9 @@ def client_id(key: bytes) -> bytes:
 
 
 def distinct_client_id(key: bytes) -> bytes:
-    """Return option 61 if it says more than the hardware address and belongs to one machine, else b"".
+    """Return the client identifier from a key of kind 0, and b"" for other kinds.
 
-    DHCIDs are made of this value.
+    This leaves out identifiers that repeat the hardware address, and those of clones. DHCIDs are made of this value.
     """
     return key[1:] if key[:1] == _CLIENT_ID else b""
 

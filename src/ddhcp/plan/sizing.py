@@ -22,10 +22,9 @@ WASTE_SHARE = 0.25  # acceptable unused addresses in partly filled blocks, relat
 MIN_BLOCK_BITS = 2
 MAX_BLOCK_BITS = 7
 BUSIEST_FACTOR = 4  # default load of the busiest node, relative to the average
-# a claim; our header; Ethernet, IPv6 and UDP
-CLAIM_BYTES = 7
-HEADER_BYTES = 16
-OVERHEAD_BYTES = 62
+CLAIM_BYTES = 7  # one block in an announcement
+HEADER_BYTES = 16  # the header of a message between nodes
+OVERHEAD_BYTES = 62  # the Ethernet, IPv6 and UDP headers
 DEFAULT_PRIVATE = ipaddress.IPv4Network("10.0.0.0/8")
 
 
@@ -62,7 +61,11 @@ class Demand:
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """Recommended settings and traffic estimates. ``notes``: one-line remarks for the user."""
+    """Recommended settings and traffic estimates.
+
+    ``held_addresses``: the leases at the peak, including unexpired leases of clients that have left. ``promise_s``: the
+    lifetime of a block claim. ``notes``: one-line remarks for the user.
+    """
 
     demand: Demand
     held_addresses: int

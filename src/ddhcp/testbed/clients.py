@@ -172,7 +172,8 @@ class Clients:
         return self._spawn(client, program.command_line(path, directory, previous_address), tied=tied)
 
     def _spawn(self, client: int, command: Sequence[str], *, tied: bool) -> subprocess.Popen[bytes]:
-        namespace, directory = self.namespace(client), self.directory(client)
+        namespace = self.namespace(client)
+        directory = self.directory(client)
         with (directory / hook.LOG_FILE).open("ab") as log:
             return subprocess.Popen(
                 command,
@@ -248,7 +249,8 @@ class Clients:
         self._network.require_realm(realm)
         with self._network.locked(), Netlink() as main, Netlink(namespace) as inside:
             links = main.links()
-            port, bridge = links.get(layout.client_namespace(client)), links.get(layout.realm_bridge(realm))
+            port = links.get(layout.client_namespace(client))
+            bridge = links.get(layout.realm_bridge(realm))
             if port is None or bridge is None:
                 raise TestbedError(f"the veth of client {client} or the bridge of realm {realm} is missing")
 

@@ -147,8 +147,10 @@ def _clt_stop(arguments: argparse.Namespace) -> int:
 
 
 def _roam(arguments: argparse.Namespace) -> int:
-    number, clients = arguments.client, Clients(Network())
-    before, address = len(clients.events(number)), clients.address(number)
+    number = arguments.client
+    clients = Clients(Network())
+    before = len(clients.events(number))
+    address = clients.address(number)
     clients.roam(number, arguments.realm)
     print(f"client {number} is on realm {arguments.realm}")
     if address is None:
@@ -177,7 +179,8 @@ def _as_typed(command: Sequence[str]) -> str:
 
 
 def _status(arguments: argparse.Namespace) -> int:
-    network, console = Network(), Console(highlight=False)
+    network = Network()
+    console = Console(highlight=False)
     clients = Clients(network)
     if not network.realm_numbers():
         console.print("There is no test network; `./network-test net-init 3` makes one.")

@@ -180,7 +180,8 @@ class Demo:
         self._client = client = self._clients.add(0)
         self._clients.start(client, self._program, tied=True)
         took_s = self._wait("lease", lambda: self._lease() is not None, _LEASE_TIMEOUT_S)
-        event, address = self._lease(), self._clients.address(client)
+        event = self._lease()
+        address = self._clients.address(client)
         if event is None or address is None or event.address != address:
             raise DemoFailed("the client's interface does not have the address that its DHCP program announced")
         self._console.note(

@@ -31,7 +31,8 @@ class Lan:
 
     def _plug_in(self, realm: int) -> None:
         with Netlink() as main, Netlink(self.mesh.network.require_realm(realm)) as inside:
-            port, bridge = main.links()[layout.realm_uplink(realm)], main.links()[layout.realm_bridge(0)]
+            port = main.links()[layout.realm_uplink(realm)]
+            bridge = main.links()[layout.realm_bridge(0)]
             interface = inside.links()[layout.CLIENT_INTERFACE].index
             main.set_master(port.index, bridge.index)
             inside.remove_addresses(interface)  # the link-local address derives from the old MAC address

@@ -25,7 +25,8 @@ WINDOW_S = 0.1  # interval for the peak packet count
 CLASSIC_PERIODS_IN_T = 3.75  # claim refreshes of ddhcpd per block timeout, as observed
 CLASSIC_CLAIMS_PER_PACKET = 32
 _SO_ATTACH_FILTER = 26
-_ETH_P_IPV6, _ETH_P_ALL = 0x86DD, 3
+_ETH_P_IPV6 = 0x86DD
+_ETH_P_ALL = 3
 _BUFFER_BYTES = 8 << 20
 _POLL_S = 0.5
 # BPF program: UDP over IPv6, without extension headers, to a swarm port.
@@ -78,9 +79,8 @@ class PeerCapture:
 
     def __init__(self, realms: Sequence[int]) -> None:
         self._realms = {layout.server_port(realm): realm for realm in realms}
-        self._socket = socket.socket(
-            socket.AF_PACKET, socket.SOCK_RAW, socket.htons(_ETH_P_ALL)
-        )  # only ETH_P_ALL sockets see frames before the bridge consumes them
+        # Only ETH_P_ALL sockets see frames before the bridge consumes them.
+        self._socket = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, socket.htons(_ETH_P_ALL))
         program = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *step) for step in _FILTER))
         head = struct.pack("HP", len(_FILTER), ctypes.addressof(program))
         self._socket.setsockopt(socket.SOL_SOCKET, _SO_ATTACH_FILTER, head)
@@ -95,7 +95,8 @@ class PeerCapture:
             progress(end - now)
             with contextlib.suppress(TimeoutError):
                 data, source = self._socket.recvfrom(65536)
-                interface, kind = source[0], source[2]
+                interface = source[0]
+                kind = source[2]
                 if kind != socket.PACKET_OUTGOING and interface in self._realms:
                     sent.append(CapturedPacket(time.monotonic(), self._realms[interface], len(data)))
         return sent
@@ -133,9 +134,11 @@ def measure(network: Network, seconds: float, progress: Callable[[float], None] 
         raise TestbedError("no node is running; `./network-test srv-start N ./ddhcp` starts one")
     every_pid = [pid for found in pids.values() for pid in found]
     with contextlib.closing(PeerCapture(list(pids))) as tap:
-        before, began_at = usage(every_pid), time.monotonic()
+        before = usage(every_pid)
+        began_at = time.monotonic()
         sent = tap.listen(seconds, progress)
-        after, taken_s = usage(every_pid), time.monotonic() - began_at
+        after = usage(every_pid)
+        taken_s = time.monotonic() - began_at
     predictions = [found for realm in pids if (found := _predictions(network.runtime_directory(realm) / SOCKET_NAME))]
     whole = len(predictions) == len(pids)
     return replace(
@@ -154,12 +157,15 @@ def _predictions(socket_path: Path) -> tuple[float, float] | None:
         options = parse_options(b"".join(ask(socket_path, Request(Command.SHOW_OPTIONS))).decode())
     except (CtlError, ValueError):
         return None
-    rows, timeout_s, lease_time_s = table["blocks"], table.get("timeout_s"), options.get("lease_time_s")
+    rows = table["blocks"]
+    timeout_s = table.get("timeout_s")
+    lease_time_s = options.get("lease_time_s")
     if not (isinstance(rows, list) and isinstance(timeout_s, int) and isinstance(lease_time_s, int)):
         return None
     ours = [row for row in rows if row["state_name"] == "ours"]
     has_empty = any(not row["leased"] for row in ours)
-    count, in_use = table.get("block_count"), table.get("blocks_in_use")
+    count = table.get("block_count")
+    in_use = table.get("blocks_in_use")
     is_crowded = isinstance(count, int) and isinstance(in_use, int) and ABUNDANCE * (count - in_use) < count
     crowded = has_empty and is_crowded
     return predicted_per_s(timeout_s, lease_time_s, len(ours), crowded=crowded), classic_per_s(timeout_s, len(ours))

@@ -69,7 +69,8 @@ class Namespaces:
 
     def ensure(self, name: str) -> Path:
         """Create the network namespace if necessary and return its path."""
-        own, public = self.path(name), NETNS_DIRECTORY / name
+        own = self.path(name)
+        public = NETNS_DIRECTORY / name
         self._own.mkdir(mode=0o700, exist_ok=True)
         if kernel.namespace_inode(own) is None:
             own.touch()
@@ -84,7 +85,8 @@ class Namespaces:
 
     def remove(self, name: str) -> None:
         """Unbind the network namespace. It persists anonymously while processes run in it."""
-        own, public = self.path(name), NETNS_DIRECTORY / name
+        own = self.path(name)
+        public = NETNS_DIRECTORY / name
         if not self.is_foreign(name) and public.exists():
             while kernel.namespace_inode(public) is not None:
                 kernel.unmount(str(public))
@@ -222,7 +224,8 @@ class Network:
                 return False
         with Netlink(self.namespaces.path(name)) as inside:
             links = inside.links()
-            server, client = links.get(layout.SERVER_INTERFACE), links.get(layout.CLIENT_INTERFACE)
+            server = links.get(layout.SERVER_INTERFACE)
+            client = links.get(layout.CLIENT_INTERFACE)
             if server is None or client is None or not (server.running and client.running):
                 return False
             return layout.GATEWAY in inside.ipv4_addresses(client.index)

@@ -22,7 +22,10 @@ class Sites:
     """
 
     def __init__(self, mesh: Mesh, place: Path, net: str, members: Sequence[int]) -> None:
-        self.mesh, self.place, self.net, self._with_member = mesh, place, net, members
+        self.mesh = mesh
+        self.place = place
+        self.net = net
+        self._with_member = members
         self.members: dict[int, subprocess.Popen[bytes]] = {}
         (place / "key").write_text("a key for all of these nodes")
         (place / "key").chmod(0o600)
@@ -31,8 +34,10 @@ class Sites:
             "1"
         )
         for realm in mesh.network.realm_numbers():
-            port, inside = layout.server_port(realm), ("-n", layout.node_namespace(realm))
-            router, size = self.address(realm, 1), 64 if is_ipv6 else 24
+            port = layout.server_port(realm)
+            inside = ("-n", layout.node_namespace(realm))
+            router = self.address(realm, 1)
+            size = 64 if is_ipv6 else 24
             nodad = ["nodad"] if is_ipv6 else []
             _ip("link", "set", port, "nomaster")
             _ip("address", "add", f"{router}/{size}", "dev", port, *nodad)
@@ -50,7 +55,8 @@ class Sites:
 
     def start_member(self, realm: int) -> None:
         """Start an etcd member, keeping its existing data."""
-        own, peers = self.url(realm, 2379), self.url(realm, 2380)
+        own = self.url(realm, 2379)
+        peers = self.url(realm, 2380)
         cluster = ",".join(f"m{each}={self.url(each, 2380)}" for each in self._with_member)
         with (self.place / f"etcd{realm}.log").open("ab") as log:
             self.members[realm] = subprocess.Popen(
