@@ -1,6 +1,6 @@
-"""One integer for whatever a client can lease, so that the checks judge both address families alike.
+"""Represent IPv4 addresses, IPv6 addresses and prefixes as integers, so that one set of checks covers all.
 
-An IPv4 address stands for itself. An IPv6 address or prefix is followed by a byte with its length.
+An IPv4 address is its usual integer. An IPv6 address or prefix is ``(address << 8) + length``.
 """
 
 from __future__ import annotations
@@ -18,7 +18,8 @@ def leasable(address: int, length: int = BITS) -> int:
 
 def leasables(first: int, count: int, length: int = BITS) -> range:
     """Return the integers for ``count`` neighbouring IPv6 addresses or prefixes."""
-    start, step = leasable(first, length), leasable(1 << (BITS - length), 0)
+    start = leasable(first, length)
+    step = leasable(1 << (BITS - length), 0)
     return range(start, start + count * step, step)
 
 

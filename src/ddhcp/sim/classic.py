@@ -1,6 +1,6 @@
 """A model of the C daemon ddhcpd (a classic node), quirks included, as far as they show on the wire.
 
-Comments name these quirks by number:
+Below, t is the tentative timeout and T the block timeout. Comments name these quirks by number:
 
  1. It accepts any timeout in a claim. With 0 the block is free at a later housekeeping only.
  2. It does its housekeeping every t/2 and after every multicast that it receives, so its three inquiries may go out
@@ -149,7 +149,7 @@ class ClassicHost(Host):
         self._on_timer()
 
     def step_wall_clock(self, seconds: float) -> None:
-        super().step_wall_clock(seconds)  # noticed at the next housekeeping (8)
+        super().step_wall_clock(seconds)  # noticed at the next housekeeping (quirk 8)
 
     def _now(self) -> int:
         """Return the wall-clock time in whole seconds, as ddhcpd uses it (quirk 8)."""
@@ -165,7 +165,8 @@ class ClassicHost(Host):
 
     def _housekeeping(self) -> None:
         """Run ddhcpd's housekeeping: every half tentative timeout, and after every received multicast (quirk 2)."""
-        memory, now = self._memory, self._now()
+        memory = self._memory
+        now = self._now()
         self._time_out(now)
         for key in [key for key, pending in memory.pending.items() if pending.until < now]:
             del memory.pending[key]
@@ -207,7 +208,8 @@ class ClassicHost(Host):
 
     def _advance_claims(self, now: int) -> None:
         memory = self._memory
-        owned, inquire = [], []
+        owned = []
+        inquire = []
         for index, count in list(memory.claiming.items()):
             block = self._block(index)
             if count == 3:  # tested before the state: an objection after the third inquiry is overridden (3)
@@ -254,7 +256,8 @@ class ClassicHost(Host):
                     block.needless_since = now
                 elif now - block.needless_since > self.setup.needless_timeout_s:
                     self._memory.ours.remove(block)
-                    block.state, block.leases = FREE, None
+                    block.state = FREE
+                    block.leases = None
                     continue
             else:
                 block.needless_since = None
@@ -277,7 +280,8 @@ class ClassicHost(Host):
             missing -= size
 
     def _pick_free(self) -> BlockIndex | None:
-        memory, count = self._memory, self._pool.block_count
+        memory = self._memory
+        count = self._pool.block_count
         for _ in range(20):
             index = BlockIndex(memory.rng.randrange(count))
             if self._state(index) == FREE and index not in memory.claiming:
@@ -348,7 +352,8 @@ class ClassicHost(Host):
                     block.until = now + self.setup.block_timeout_s
                     continue
                 self._memory.ours.remove(block)  # its lease table stays allocated (5)
-            block.state, block.owner = CLAIMED, source
+            block.state = CLAIMED
+            block.owner = source
             block.until = now + claim.timeout_s  # with 0 it is free at a later housekeeping
             self._note_expiry(block.until)
         if kept:

@@ -81,7 +81,8 @@ Answer = tuple[Host, int]  # the sender of a reply, and the node that approved i
 class Client(LeaseClient[Answer]):
     """A simulated client on the client network of ``host``.
 
-    ``waiting_since`` is when it began to need an ACK, ``discovered_at`` when it began to wait for an OFFER.
+    ``waiting_since``: when the client began to need an ACK. ``discovered_at``: when it began to wait for an OFFER. Each
+    is None while the client is not waiting.
     """
 
     def __init__(self, world: World, number: int, rng: random.Random, behaviour: Behaviour) -> None:
@@ -107,12 +108,13 @@ class Client(LeaseClient[Answer]):
         return self.address != 0 and self.lease_ends_at > self.engine.now
 
     def adopt(self, oddities: Oddities) -> None:
-        """Give a simulated client that has not arrived yet its oddities."""
+        """Give the client its deviations from plain DHCP. Call before the client joins a network."""
         self.oddities = oddities
         self.wants_broadcasts = oddities.wants_broadcasts
         self._remember_another_network()
 
     def _remember_another_network(self) -> None:
+        """Choose the address that a new device had on another network, and will ask for first."""
         self.old_address = self.world.address_in_use(self) if self.oddities.is_unlucky else 0
         if not self.old_address and self.oddities.remembers:
             self.old_address = self.rng.choice(self.oddities.remembers)
@@ -206,7 +208,8 @@ class Client(LeaseClient[Answer]):
         self._timer.set(instant)
 
     def send(self, message: Message, *, is_unicast: bool) -> None:
-        oddities, is_request = self.oddities, message.message_type == c.REQUEST
+        oddities = self.oddities
+        is_request = message.message_type == c.REQUEST
         if oddities.client_id:
             message.options[c.OPT_CLIENT_ID] = _CLIENT_ID_PREFIXES[oddities.client_id] + self.chaddr[:6]
         if is_request and oddities.fills_ciaddr and self.state is ClientState.REQUESTING:
@@ -271,7 +274,8 @@ class Client(LeaseClient[Answer]):
         """Perform one random client action, such as roaming or sleeping."""
         if not self.acts_randomly:
             return
-        behaviour, rng = self.behaviour, self.rng
+        behaviour = self.behaviour
+        rng = self.rng
         choices = {
             "roam": behaviour.roam_s, "sleep": behaviour.sleep_s, "leave": behaviour.leave_s,
             "release": behaviour.release_s,

@@ -30,11 +30,11 @@ _BY_STATE = {ClientState.REQUESTING: c6.REQUEST, ClientState.RENEWING: c6.RENEW,
 
 
 class Client6(Client):
-    """A client whose ``address`` is that of its IA_NA, or the prefix of its IA_PD.
+    """A DHCPv6 client. ``address`` is the address of its IA_NA or, for a router, the prefix of its IA_PD.
 
-    Every other router asks for an address too, in the same messages. That one is checked only for duplicates, as
-    is a deprecated one. A third of the clients ask for Rapid Commit. ``server_id`` is the IPv4 address that the
-    granting server has, or would have.
+    Routers with an odd number also ask for an address, in the same messages. Such addresses and deprecated addresses
+    are "further" leases, which are checked only for duplicates. A third of the clients ask for Rapid Commit.
+    ``server_id`` is the IPv4 address that the granting server has, or would have.
     """
 
     def __init__(self, world: World, number: int, rng: random.Random, behaviour: Behaviour, segment: Segment) -> None:
@@ -45,7 +45,7 @@ class Client6(Client):
         self._kinds = (c6.OPT_IA_NA, c6.OPT_IA_PD) if segment.has_prefixes and number % 2 else (self._kind,)
         self._further: dict[int, float] = {}  # its other leases, with their ends
         self._server_duid = b""
-        self._sent: dict[int, tuple[int, int]] = {}  # by transaction id on the wire: that of the state machine, type
+        self._sent: dict[int, tuple[int, int]] = {}  # xid on the wire -> (xid of the state machine, message type)
 
     def _remember_another_network(self) -> None:
         self.old_address = self.world.address_in_use(self) if self.oddities.is_unlucky else 0
@@ -87,7 +87,9 @@ class Client6(Client):
 
     def datagram(self, message: Message) -> Dhcp6Received:
         """Return the DHCPv6 message that means the same as ``message``, as the servers receive it."""
-        segment, mac, kind = self._segment, self.chaddr[:6], self._type_of(message)
+        segment = self._segment
+        mac = self.chaddr[:6]
+        kind = self._type_of(message)
         xid = (message.xid + kind) & _XID_MASK
         self._sent = dict([*self._sent.items(), (xid, (message.xid, kind))][-_REMEMBERED:])
         is_whole = message.message_type != c.DECLINE
@@ -102,7 +104,7 @@ class Client6(Client):
         return Dhcp6Received(segment.interface, request.encode(), relay, c6.SERVER_PORT, False)
 
     def _type_of(self, message: Message) -> int:
-        is_router = self.is_router  # which neither confirms nor declines a prefix
+        is_router = self.is_router  # a router neither confirms nor declines a prefix
         if message.message_type == c.REQUEST:
             return _BY_STATE.get(self.state, c6.REBIND if is_router else c6.CONFIRM)
         return {
@@ -136,7 +138,9 @@ class Client6(Client):
         if self._waits_for_better(reply):
             self.engine.at(self._asked_at + _COLLECTING_S, self.answer, host, message, granter)
             return
-        reply.xid, source, asked_at = xid, (host, granter), self._asked_at
+        reply.xid = xid
+        source = (host, granter)
+        asked_at = self._asked_at
         if asked == c6.CONFIRM:
             self._on_confirmation(reply, source)
             return
@@ -152,7 +156,7 @@ class Client6(Client):
         return reply.kind == c6.ADVERTISE and is_early and reply.options.get(c6.OPT_PREFERENCE) != b"\xff"
 
     def _expects(self, asked: int) -> bool:
-        """Return whether the client's state is still that in which it sent a message of this type."""
+        """Return whether the client still waits for the reply to a message of type ``asked``."""
         if self.state in (ClientState.OFF, ClientState.BOUND):
             return False
         kind = c.DISCOVER if self.state is ClientState.SELECTING else c.REQUEST
@@ -161,18 +165,21 @@ class Client6(Client):
     def _on_confirmation(self, reply: dhcp6.Message, source: Answer) -> None:
         if reply.status == c6.STATUS_NOT_ON_LINK:
             self.receive(restated(reply, c.NAK), self.engine.now, source)
-        elif reply.status == c6.STATUS_SUCCESS:  # which extends nothing
+        elif reply.status == c6.STATUS_SUCCESS:  # a confirmation does not extend the lease
             self.world.confirmed(self)
-            self.state, self.waiting_since = ClientState.BOUND, None
+            self.state = ClientState.BOUND
+            self.waiting_since = None
             self.wake_at(max(self.engine.now, self._t1_at))
 
     def _on_ia(self, reply: dhcp6.Message, ia: dhcp6.Ia, source: Answer) -> None:
-        now, is_requesting = self.engine.now, self.state is ClientState.REQUESTING
+        now = self.engine.now
+        is_requesting = self.state is ClientState.REQUESTING
         granted = sorted(grants(reply, ia), key=lambda each: each.yiaddr != self.address)
         if granted:
             if self.state is ClientState.SELECTING and reply.kind == c6.REPLY:  # Rapid Commit
                 self.offered(source)
-                self.state, self.xid = ClientState.REQUESTING, reply.xid
+                self.state = ClientState.REQUESTING
+                self.xid = reply.xid
             granted[0].options[c.OPT_SERVER_ID] = self._choose(reply, source).to_bytes(4, "big")
             self.receive(granted[0], now, source)
         elif reply.kind == c6.ADVERTISE:
@@ -181,8 +188,10 @@ class Client6(Client):
             self.receive(restated(reply, c.NAK), now, source)
         elif ia.status == c6.STATUS_NO_BINDING and self.state is not ClientState.SELECTING:
             self.world.observer.trace.log(f"c{self.number} . no binding for {as_text(self.address)}")
-            self.server_id, self._offered = self._choose(reply, source), self.address
-            self.state, self.attempts = ClientState.REQUESTING, 1  # not the first after an offer
+            self.server_id = self._choose(reply, source)
+            self._offered = self.address
+            self.state = ClientState.REQUESTING
+            self.attempts = 1  # this is not the first Request after an offer
             self.ask(now)
 
     def _choose(self, reply: dhcp6.Message, source: Answer) -> int:

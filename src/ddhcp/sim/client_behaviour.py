@@ -37,14 +37,16 @@ class Behaviour:
 
 @dataclass(frozen=True, slots=True)
 class Oddities:
-    """How a client differs from the plainest one, as some real clients do.
+    """The ways in which a simulated client deviates from plain DHCP, as some real clients do.
 
-    ``client_id``: the type of its option 61, if any: 1 (its MAC) or 255 (RFC 4361). ``renews_with``: those of the
-    options 50 and 54 that it sends when it renews or rebinds, against RFC 2131 table 4. ``fills_ciaddr``: it does so
-    when it accepts an offer. ``counts_seconds``: false if ``secs`` stays 0. ``repeats``: it sends every message twice.
-    ``informs``: it sends an INFORM after a new lease. ``remembers``: each new device first asks for an address that it
-    had elsewhere, from these; like the addresses of two home routers, they may be those of this network.
-    ``is_unlucky``: that address is one that is in use here.
+    ``client_id``: the type of option 61: 0 for none, 1 for the MAC address, 255 for RFC 4361. ``renews_with``: which of
+    the options 50 and 54 the client sends when renewing or rebinding, against RFC 2131 table 4. ``fills_ciaddr``: it
+    sets ``ciaddr`` when accepting an offer. ``counts_seconds``: false if ``secs`` stays 0. ``repeats``: it sends every
+    message twice. ``informs``: it sends an INFORM after a new lease.
+
+    A new device may first ask for the address that it had on another network. ``remembers``: the range from which that
+    address is drawn. The range may overlap this network, as the networks of two home routers do. ``is_unlucky``: the
+    device asks for an address that is in use here.
     """
 
     client_id: int = 0

@@ -1,4 +1,4 @@
-"""Restate DHCPv6 replies as the DHCPv4 messages of the same meaning, which the checks and the clients act on."""
+"""Translate DHCPv6 replies into DHCPv4 messages, so that the clients and the checks need only handle DHCPv4."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ IAID = 1  # of every IA
 
 
 def stored_chaddr(kind: int, chaddr: bytes) -> bytes:
-    """Return what stands for a simulated client's hardware address in the lease record of one of its IAs."""
+    """Return the substitute hardware address that a node stores for a client's IA of this ``kind``."""
     return ia_chaddr(ia_identity(kind, IAID, duid_of(chaddr)))
 
 

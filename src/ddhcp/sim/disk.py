@@ -73,7 +73,10 @@ class Disk:
     def copy(self) -> Disk:
         """Return a snapshot of the simulated disk."""
         disk = Disk(is_damaged=self.is_damaged)
-        disk.blocks, disk.leases = dict(self.blocks), dict(self.leases)
-        disk.claims, disk.peers = dict(self.claims), dict(self.peers)
-        disk.replica_sets, disk.node = dict(self.replica_sets), self.node
+        disk.blocks = dict(self.blocks)
+        disk.leases = dict(self.leases)
+        disk.claims = dict(self.claims)
+        disk.peers = dict(self.peers)
+        disk.replica_sets = dict(self.replica_sets)
+        disk.node = self.node
         return disk

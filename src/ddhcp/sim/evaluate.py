@@ -67,7 +67,11 @@ def main(arguments: Sequence[str] | None = None) -> int:
 
 
 def _belongs(result: Measurement, options: argparse.Namespace) -> bool:
-    """Return False for the result of an earlier call that the page's tables could not tell from the others."""
+    """Return whether a stored result was measured with the present ``--clients`` and ``--nodes``.
+
+    The tables do not show these two parameters, so other results must be left out. ``--nodes`` applies only to the
+    scenario "lived-in".
+    """
     is_other_mesh = result.scenario == "lived-in" and result.run.nodes != options.nodes
     return result.run.clients == options.clients and not is_other_mesh
 

@@ -30,7 +30,7 @@ CLONE = "clone"  # the first machine, which is off, is replaced by a copy of the
 RETIRE = "retire"  # the operator retires a machine's node: the one that it ran before it was replaced, if it was
 UNPLUG = "unplug"  # a machine runs, but reaches neither servers nor clients
 
-# Kinds that are the ordinary life of a network, and excuse nothing.
+# Kinds that occur in normal operation. The checks do not count them as disturbances.
 HARMLESS = frozenset((RUSH, MOVE, LEAVE, RELEASE, VISITS, EDIT, SNAPSHOT, UPGRADE))
 
 # Faults that make a running node unreachable.

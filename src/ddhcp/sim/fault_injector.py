@@ -98,7 +98,8 @@ class FaultInjector:
 
     def _combine(self) -> None:
         """Apply the worst active network impairment of each kind, such as loss or delay."""
-        network, setup = self._simulation.network, self._simulation.setup
+        network = self._simulation.network
+        setup = self._simulation.setup
         loss, delay_s = (setup.lan.loss, setup.lan.delay_s) if setup.lan else (0.0, 0.0)
 
         def worst(*kinds: str) -> float:
@@ -263,7 +264,8 @@ class FaultInjector:
 
     def _rush(self, fault: Fault, number: int) -> None:
         """Replace the named clients, or else the share ``value`` of all, with new devices."""
-        simulation, rng = self._simulation, self._rng
+        simulation = self._simulation
+        rng = self._rng
         clients = self._clients(fault)
         if not fault.clients:
             clients = rng.sample(clients, math.ceil(fault.value * len(clients)))
@@ -282,7 +284,8 @@ class FaultInjector:
 
     def _visit(self, client: Client, fault: Fault) -> None:
         """Let a new device arrive. Most leave without a RELEASE."""
-        engine, rng = self._simulation.engine, client.rng
+        engine = self._simulation.engine
+        rng = client.rng
         if engine.now >= fault.until:
             return
         self._replace(client, self._simulation.random_host(rng, None))

@@ -80,7 +80,7 @@ class DdhcpHost(Host):
         self._latest = -math.inf
         self._step_s = 0.0  # the wall clock's offset at the last event
         self._events = 0
-        self._macs = 0  # how often they were changed
+        self._macs = 0  # how often the MACs were changed
         self._wakes = 0
         self._wakes_since = 0.0
         self.kill_at_commit: str | None = None
@@ -116,15 +116,20 @@ class DdhcpHost(Host):
         self._timer = Timer(self.engine, self._wake)
         self._armed_for = -math.inf
         self._outbox = HostOutbox(self)
-        self._is_committing, self._unwritten, self._is_writable = False, [], True
+        self._is_committing = False
+        self._unwritten = []
+        self._is_writable = True
 
     def revert_to(self, snapshot: DdhcpHost) -> None:
-        """Go on with the memory and the disk that this machine had earlier. Only its wall clock is right."""
+        """Restore the machine from a snapshot of its memory and disk. Only its wall clock is up to date afterwards."""
         assert snapshot.node is not None
         assert snapshot.is_all_written
         self.crash()
-        self.config, self.disk, self.clock = snapshot.config, snapshot.disk, snapshot.clock
-        self._latest, self._step_s = snapshot.now(), self.clock.step_s
+        self.config = snapshot.config
+        self.disk = snapshot.disk
+        self.clock = snapshot.clock
+        self._latest = snapshot.now()
+        self._step_s = self.clock.step_s
         self.clock.stand_still(self.engine.now - snapshot.engine.now)
         self._run(snapshot.node)
         self.feed(e.Wake() if self.link_is_up else e.ServerLinkDown())
@@ -192,12 +197,12 @@ class DdhcpHost(Host):
             self.feed(event)
 
     def copy_clock(self, original: DdhcpHost) -> None:
-        """Continue another machine's clock, on which the times of a copied disk were read."""
+        """Set this machine's clock to that of ``original``, so that the times on a copy of its disk stay valid."""
         self.clock.offset_s += original.now() - self.clock.boot_time(self.engine.now)
         self._latest = -math.inf
 
     def set_clock_behind(self, seconds: float) -> None:
-        """Let a machine that is off boot with a clock that has missed so many seconds."""
+        """Set the clock of a machine that is off back by ``seconds``, for its next boot."""
         self.clock.offset_s -= seconds * self.clock.rate
         self._latest = -math.inf
         if self.disk.node is not None:
@@ -223,7 +228,8 @@ class DdhcpHost(Host):
 
     def renumber(self, segments: tuple[Segment, ...]) -> None:
         """Give the machine's interfaces the IPv6 addresses for another version of the segments."""
-        before, self._segments = self._client_links6(), segments
+        before = self._client_links6()
+        self._segments = segments
         for link in self._client_links6():
             if link not in before and self.is_paused:
                 self.defer(partial(self.feed, e.ClientLink6Up(link)))
@@ -281,7 +287,8 @@ class DdhcpHost(Host):
 
     def feed(self, event: e.Event) -> None:
         """Pass an event to the node, preceded by any clock jump, then run its effects and set the timer."""
-        ahead_s, self._step_s = self.clock.step_s - self._step_s, self.clock.step_s
+        ahead_s = self.clock.step_s - self._step_s
+        self._step_s = self.clock.step_s
         if ahead_s > MIN_CLOCK_JUMP_S:
             self._feed(e.ClockStoodStill(ahead_s))
         self._feed(event)
@@ -342,7 +349,8 @@ class DdhcpHost(Host):
     def _count_wake(self, deadline: float) -> None:
         """End the run if the node keeps waking without time passing (invariant I20)."""
         if self.engine.now > self._wakes_since + 1.0:
-            self._wakes, self._wakes_since = 0, self.engine.now
+            self._wakes = 0
+            self._wakes_since = self.engine.now
         self._wakes += 1
         if self._wakes == MAX_WAKES_PER_S:
             who = f"n{self.number}{', of the older release,' if self.release else ''}"

@@ -54,7 +54,8 @@ class Host:
     """A simulated machine with a node.
 
     ``mac`` and ``address`` are those of the server link. ``is_up``: the process exists, possibly paused.
-    ``is_on_link``: it receives on the server link.
+    ``is_on_link``: the process receives on the server link. ``incarnation``: changes with every start and crash, so
+    that actions scheduled for an earlier process can be dropped.
     """
 
     is_classic = False
@@ -194,7 +195,8 @@ class Host:
 
     def reply6(self, payload: bytes) -> None:
         """Send a DHCPv6 datagram to a simulated client."""
-        reply, granter = dhcp6.Message.decode(payload), self.number
+        reply = dhcp6.Message.decode(payload)
+        granter = self.number
         message = restated(reply, 0)
         message.options[OPT_ORIGINAL] = payload
         self.observer.dhcp6_sent(self.number, message.chaddr, reply)

@@ -69,7 +69,8 @@ def _run(arguments: Sequence[str] | None) -> int:
     with contextlib.ExitStack() as stack:
         try:
             comparison = Comparison(options.compare) if options.compare is not None else None
-            trace, lines = _open(stack, options.trace), _open(stack, options.json)
+            trace = _open(stack, options.trace)
+            lines = _open(stack, options.json)
         except ValueError as error:
             print(f"{parser.prog}: {error}", file=sys.stderr)
             return EXIT_USAGE
@@ -127,7 +128,8 @@ class _Runner:
 
     def run(self) -> int:
         """Run the simulation of every seed and return the exit status."""
-        options, totals = self._options, self._totals
+        options = self._options
+        totals = self._totals
         is_same = True
         for report, same in self._results():
             row = report.as_dict()

@@ -22,7 +22,7 @@ class Receiver(Protocol):
 
     number: int
     address: bytes
-    routed_address: bytes  # if it has one, it shares no link with the others
+    routed_address: bytes  # set if the host shares no link with the others, and is reached by routing
     is_on_link: bool
     joins_ddhcp_group: bool
 
@@ -134,7 +134,9 @@ class Network:
 
     def _outside_bursts(self, receivers: list[Receiver]) -> list[Receiver]:
         probability, mean_s = self.burst
-        now, rng, burst_until = self._engine.now, self._rng, self.burst_until
+        now = self._engine.now
+        rng = self._rng
+        burst_until = self.burst_until
         kept = []
         for receiver in receivers:
             if burst_until.get(receiver.number, 0.0) > now:
@@ -146,7 +148,8 @@ class Network:
         return kept
 
     def _carry(self, receiver: Receiver, event: SwarmReceived, faults: Impairment) -> None:
-        engine, rng = self._engine, self._rng
+        engine = self._engine
+        rng = self._rng
         copies = 2 if faults.duplication and rng.random() < faults.duplication else 1
         for _ in range(copies):
             delay_s = LINK_DELAY_S + (rng.random() * faults.delay_s if faults.delay_s else 0.0)

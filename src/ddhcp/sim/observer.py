@@ -278,7 +278,8 @@ def _command_of(data: bytes) -> int:
 
 def _read_entries(data: bytes, layout: struct.Struct) -> Iterator[tuple[int, ...]]:
     """Yield the entries of a datagram, each beginning with a block index. The datagram may be truncated."""
-    body, high_halves = data[HEADER_SIZE:], b""
+    body = data[HEADER_SIZE:]
+    high_halves = b""
     if data[14] > WIDE:
         body, high_halves = body[: data[15] * layout.size], body[data[15] * layout.size :]
     for at, (index, *rest) in enumerate(layout.iter_unpack(body[: len(body) - len(body) % layout.size])):

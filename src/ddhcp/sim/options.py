@@ -15,7 +15,12 @@ from .fault import FAULT_KINDS
 from .older_releases import older_release
 from .setup import REMEDY_NAMES
 
-EXIT_GOOD, EXIT_SAFETY, EXIT_USAGE, EXIT_SERVICE, EXIT_EXCEPTION, EXIT_TRACE = 0, 1, 2, 3, 4, 5
+EXIT_GOOD = 0
+EXIT_SAFETY = 1
+EXIT_USAGE = 2
+EXIT_SERVICE = 3
+EXIT_EXCEPTION = 4
+EXIT_TRACE = 5
 _DESCRIPTION = """\
 Simulate DHCP servers and clients in virtual time, inject faults, and check
 invariants such as address uniqueness. Family and seed determine a run."""

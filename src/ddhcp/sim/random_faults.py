@@ -37,7 +37,7 @@ def _draw_rush(near: float, setup: Setup, rng: random.Random) -> Fault:
 
 
 def _with_survivors(faults: list[Fault], setup: Setup) -> list[Fault]:
-    """Make failures temporary until fewer than half of the nodes fail permanently."""
+    """Turn permanent failures into temporary ones where they would take half of the nodes or more."""
     gone: set[int] = set()
     kept = []
     for fault in faults:

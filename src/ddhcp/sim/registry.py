@@ -18,7 +18,8 @@ from .network import Network
 
 NUMBER: Final = -1  # the registry's node number in partitions
 TIMEOUT_S: Final = 10.0  # the request timeout
-MIN_DELAY_S, MAX_DELAY_S = 0.002, 0.05
+MIN_DELAY_S = 0.002
+MAX_DELAY_S = 0.05
 
 
 class Requester(Protocol):

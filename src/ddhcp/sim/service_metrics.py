@@ -65,7 +65,8 @@ class Recorder:
         """Record that a waiting client got an ACK."""
         if self._final is not None:
             return
-        figures, now = self._figures, self._engine.now
+        figures = self._figures
+        now = self._engine.now
         figures.leases += self._from <= now <= self._until
         if self._from <= waiting_since <= self._until:
             figures.waits_s.append(now - waiting_since)

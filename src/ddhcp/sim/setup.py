@@ -165,7 +165,7 @@ class Setup:
 
     @property
     def longest_fault_s(self) -> float:
-        """The longest partition, allowing for one refresh interval before and after it."""
+        """The longest partition: ``fault_length`` of a claim's lifetime, less a refresh interval at each end."""
         return self.fault_length * (self.claim_lifetime_s - 2 * self.refresh_s)
 
     def node_config(self, version: int = 0) -> NodeConfig:

@@ -171,7 +171,8 @@ class Liveness:
 
     def _check_leases(self, healed_at: float) -> None:
         simulation = self._simulation
-        setup, clients = simulation.setup, simulation.clients.values()
+        setup = simulation.setup
+        clients = simulation.clients.values()
         simulation.leases.check_replicas(clients, [host for host in simulation.ddhcp_hosts() if host.is_up])
         if all(client.is_served or client.state is ClientState.OFF for client in clients):
             return

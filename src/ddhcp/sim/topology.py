@@ -119,12 +119,15 @@ class Segment:
 
     @property
     def is_whole(self) -> bool:
-        """Whether the IPv6 subnet has no ranges."""
+        """Whether the IPv6 subnet has no ranges, so that leases are spread over its /64."""
         return self.addresses == default_addresses6(self.network6)
 
     @property
     def relay6(self) -> int:
-        """The address of the link's DHCPv6 relay. It outlasts a renumbering, since the servers are edited in turn."""
+        """The address of the link's DHCPv6 relay.
+
+        The address stays when the link is renumbered, because the servers get the new configuration one by one.
+        """
         return network6_of(self.prefix) + 1
 
     def shares_subnet(self, other: Segment) -> bool:
@@ -157,7 +160,7 @@ class Segment:
         return is_in_class(client) if address in self.class_addresses else address in self.addresses
 
     def is_first_choice(self, client: int, address: int) -> bool:
-        """Return whether a simulated client may have an address, and neither it nor its class has another."""
+        """Return whether an address is allowed for a client, and no reservation or class range takes priority."""
         if (reserved := self.reserved_for(client)) is not None:
             return address == reserved
         has_class_range = is_in_class(client) and bool(self.class_addresses)
@@ -234,19 +237,25 @@ def _reservation(segment: Segment, number: int, address: int) -> Reservation:
     return host(address6=_written(segment, address)) if segment.is_ipv6 else host(address=Address(address))
 
 
-def policy_of(segments: tuple[Segment, ...]) -> Policy:
-    """Return the ranges, reservations and classes with which servers serve these segments."""
-    ipv4, ipv6 = [x for x in segments if not x.is_ipv6], [x for x in segments if x.is_ipv6]
-    links6 = {segment.prefix: [x for x in ipv6 if x.prefix == segment.prefix] for segment in ipv6}
+def _classes(ipv4: list[Segment], ipv6: list[Segment]) -> tuple[ClientClass, ...]:
+    """Return the class of the clients that send ``VENDOR_CLASS``, if any segment has addresses for them."""
     ranges = tuple(_as_range(segment.class_addresses) for segment in ipv4 if segment.class_addresses)
     ranges6 = tuple(_as_range6(segment, segment.class_addresses) for segment in ipv6 if segment.class_addresses)
+    return (ClientClass("phones", (VENDOR_CLASS,), ranges=ranges, ranges6=ranges6),) if ranges or ranges6 else ()
+
+
+def policy_of(segments: tuple[Segment, ...]) -> Policy:
+    """Return the ranges, reservations and classes with which servers serve these segments."""
+    ipv4 = [x for x in segments if not x.is_ipv6]
+    ipv6 = [x for x in segments if x.is_ipv6]
+    links6 = {segment.prefix: [x for x in ipv6 if x.prefix == segment.prefix] for segment in ipv6}
     return Policy(
         subnets=tuple(segment.subnet() for segment in ipv4 if segment.has_subnet),
         subnets6=tuple(_subnet6(link) for link in links6.values() if not link[0].is_followed),
         followed6=tuple(_subnet6(link) for link in links6.values() if link[0].is_followed),
         ranges=tuple(_as_range(segment.addresses) for segment in ipv4 if not segment.has_subnet),
         reservations=tuple(_reservation(segment, *each) for segment in segments for each in segment.reservations),
-        classes=(ClientClass("phones", (VENDOR_CLASS,), ranges=ranges, ranges6=ranges6),) if ranges or ranges6 else (),
+        classes=_classes(ipv4, ipv6),
         rapid_commit=bool(ipv6),
     )
 

@@ -359,7 +359,8 @@ class World:
 
     def send_garbage(self, numbers: Sequence[int]) -> None:
         """Send random bytes or a truncated message to each of these nodes."""
-        rng, pool = self._garbage_rng, self.setup.pool
+        rng = self._garbage_rng
+        pool = self.setup.pool
         for number in numbers:
             source = b"\xfe\x80" + bytes(6) + rng.randbytes(8)
             codec = SwarmCodec(rng.randbytes(8), pool.prefix, pool.prefix_len, pool.block_size)

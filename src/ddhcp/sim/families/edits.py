@@ -142,7 +142,7 @@ def change_lifetimes(link: list[Segment], rng: random.Random) -> list[Segment]:
 def edited(
     segments: tuple[Segment, ...], edits: tuple[Edit, ...], servers: int, rng: random.Random
 ) -> tuple[Segment, ...]:
-    """Apply a random one of ``edits`` to a random segment of a LAN.
+    """Apply one of ``edits``, chosen at random, to a random segment of a LAN.
 
     An IPv6 segment gets the edit's IPv6 counterpart, or is renumbered.
     """

@@ -1,4 +1,7 @@
-"""The definition of a scenario family, and helpers for drawing simulation setups."""
+"""The definition of a scenario family, and helpers for drawing simulation setups.
+
+``fixed`` holds the setup fields that the command line sets. A family draws the other fields from the seed.
+"""
 
 from __future__ import annotations
 

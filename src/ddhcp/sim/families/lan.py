@@ -19,10 +19,10 @@ DAY_S = 86400
 LEASES_S = (HOUR_S, HOUR_S, 2 * HOUR_S, 12 * HOUR_S, DAY_S, 7 * DAY_S)
 RANGE_SIZES = {10: 30, 16: 30, 25: 25, 50: 11, 100: 3, 250: 1}  # with weights: small ranges fail alike, and faster
 HEARTBEATS_PER_LEASE = 40  # heartbeats at the default interval would be nearly all events of a run
-LEAD_TIMES_PER_LEASE = 12  # likewise the renewals of unreplicated leases during a long outage
+LEAD_TIMES_PER_LEASE = 12  # at the default lead time, renewals would dominate a long outage
 MAX_SERVERS = 8
 README_RANGE = range(100, 200)  # host numbers
-VISITOR_SHARE = 0.2  # of the clients; each stands for about three leases
+VISITOR_SHARE = 0.2  # of the clients; a visitor is a series of devices, and holds about three leases
 PREFIXES = (0x0A000000, 0xC0A80100, 0xAC100500)  # 10.0.0.0, 192.168.1.0, 172.16.5.0
 
 MAINTENANCE = (Script.restart, Script.power_loss, Script.blackout)
@@ -43,9 +43,14 @@ EDITS = (Script.edit, Script.edit, Script.edit, Script.missed_edit)
 class LanFamily:
     """Generates LAN setups with one outage from each of ``steps``. Each ``_share`` is a probability per run.
 
-    ``is_untidy``: clients have oddities, and some are visitors. ``is_readme``: the README's command line runs, with
-    its range and all defaults. ``is_routed``: each server is in a location of its own, and the clients behind a relay.
-    ``has_ipv6``: of three ``segments``, the last two have IPv6 addresses and prefixes; in a third of the runs all.
+    ``death_share``: servers fail permanently at the end. ``cable_share``: the servers have a dedicated link.
+    ``never_share``: the peer-down timer is off. ``probe_share``: clients answer conflict probes. ``between``: the pause
+    before and after each outage.
+
+    ``is_untidy``: clients have oddities, and some are visitors. ``is_readme``: the README's command line runs, with its
+    range and all defaults. ``is_routed``: each server is in a location of its own, and the clients behind a relay.
+    ``has_ipv6``: of three ``segments``, the second has IPv6 addresses and the third prefixes. In a third of the runs,
+    the first has IPv6 addresses too.
     """
 
     name: str

@@ -47,7 +47,7 @@ def draw_paused(seed: int, fixed: Fixed) -> Setup:
 
 
 def draw_late_link(seed: int, fixed: Fixed) -> Setup:
-    """Generate routers that reboot without a store and get new clients, while their link has only a carrier."""
+    """Generate routers that reboot without a store, and get new clients before their link passes packets."""
     rng = random.Random(f"{seed}/late-link")
     nodes = chosen(fixed, "nodes", rng.choice((3, 4, 6)))
     clients = chosen(fixed, "clients", nodes * rng.choice((4, 6)))

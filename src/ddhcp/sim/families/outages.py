@@ -268,7 +268,7 @@ class Script:
         self._faults.append(Fault(EDIT, self.at, self.at, (server,), version))
 
     def _reboot_clients(self, at: float) -> None:
-        """Let half of the clients ask all servers for their addresses, whose configurations may differ."""
+        """Reboot half of the clients, so that they ask all servers while the configurations may differ."""
         self._faults.append(
             Fault(MOVE, at, at + 2.0, clients=self._dynamic[self._rng.randrange(2) :: 2] or self._dynamic)
         )
@@ -330,7 +330,7 @@ class Script:
         return tuple(number for number in range(self._setup.nodes) if number != server)
 
     def _beyond_timer_s(self) -> float:
-        """Return an outage length in which the peer-down timer fires and the waits after it end."""
+        """Return an outage length that outlasts the peer-down timer and the waits before a takeover."""
         return self._setup.lease_s * self._rng.choice((5.0, 7.0)) + 4 * self._calm_s
 
     def _length(self, leases: tuple[float, ...] = LONG) -> float:

@@ -45,7 +45,7 @@ class AllocationChecker:
         self._recovery_s = setup.longest_lease_s + self._lead_s + availability.sync_s
         self._ends_at: dict[int, float] = {}  # by address: when its last lease expires
         self._began_at: dict[int, float] = {}  # by address: when its last client got it
-        self._free_for: dict[int, dict[bytes, float]] = {}  # by address and client: when that lease cannot count
+        self._free_for: dict[int, dict[bytes, float]] = {}  # by address and client: when the lease is surely over
         self._prolonged_to: dict[int, float] = {}  # by address: the expiry that a server assumes after a crash
         self._lost_at: dict[int, float] = {}  # by client: when the network last lost one of its packets
         self._complete_at = 0.0  # when all servers were last connected and recovered
@@ -69,14 +69,20 @@ class AllocationChecker:
             self._free_for.setdefault(message.yiaddr, {})[message.chaddr] = ends_at + self._longest_s
 
     def _is_kept(self, address: int) -> bool:
-        """Return whether a stopped server may store a lease of an address, and would renew it after a lone return."""
+        """Return whether a cleanly stopped server may still have a lease of this address on its disk.
+
+        If that server returned alone, it would renew the lease. The others therefore need not reuse the address.
+        """
         availability = self._availability
         stopped_at = [availability.absent_since[number] for number in availability.stopped]
         began_at = self._began_at.get(address, math.inf)
         return any(began_at < at + availability.sync_s and self._free_at(address) > at for at in stopped_at)
 
     def recovered(self, host: DdhcpHost) -> None:
-        """Count a start after a crash as a renewal of the leases on that disk, within ``store.renewal-slack``."""
+        """After a crashed server has restarted, extend the leases on its disk by ``store.renewal-slack``.
+
+        The server may have renewed them without writing, so it treats them as lasting that much longer.
+        """
         for address, ends_at in self._ends_at.items():
             row = host.disk.leases.get(table_key(address))
             if row is not None and row.state == "leased":
@@ -95,7 +101,11 @@ class AllocationChecker:
             self._observer.violation("I13", text, address=reserved)
 
     def _reserved_for(self, client: Client) -> int | None:
-        """Return the reserved address of a client once all servers know it and no other client can have it."""
+        """Return the reserved address that a client must get now, or None.
+
+        After the reservation was edited, the client must get the address only once all servers have the edit and no
+        other lease of the address can still be valid.
+        """
         if client.chaddr != client_chaddr(client.number):
             return None  # another device
         configurations = self._configurations
@@ -142,6 +152,7 @@ class AllocationChecker:
             self._bound_since.clear()
 
     def _note_declarations(self) -> None:
+        """Update the latest time at which the operator or the timer may have declared a server down."""
         availability = self._availability
         now = self._observer.engine.now
         lan = self._observer.setup.lan
@@ -152,7 +163,7 @@ class AllocationChecker:
             self._declared_at = max(self._declared_at, min(now, availability.changed_at + timer_s))
 
     def waiting(self, client: Client, servers: list[int]) -> None:
-        """Check a simulated client that still has no address and can reach these servers."""
+        """A client has no address and can reach ``servers``. Report a violation if they should have served it."""
         availability = self._availability
         now = self._observer.engine.now
         if (
@@ -191,7 +202,7 @@ class AllocationChecker:
         if availability.are_connected(ready):
             is_intact = now - self._data_lost_at() >= self._recovery_s
             if is_intact and not missing and availability.is_all_current:
-                return self._free(now - MAX_WAIT_S)  # a comparison ends every wait
+                return self._free(now - MAX_WAIT_S)  # servers that have compared their leases need not wait
             # A restart may begin the waiting periods again, but not the timer.
             down_at = max(map(self._down_at, missing), default=0.0)
             waited_s = min(availability.stable_s, now - down_at) - availability.sync_s - MAX_WAIT_S
@@ -217,7 +228,7 @@ class AllocationChecker:
         return free - len(missing) * max(KEPT_AT_LEAST, math.ceil(KEPT_SHARE * len(self._open())))
 
     def _were_lost_apart(self, missing: list[int]) -> bool:
-        """Return whether the survivors had time for a takeover between one loss and the next (the Takeover rule)."""
+        """Return whether the survivors had time for a takeover after each failure of a server, before the next."""
         availability = self._availability
         lost = sorted((availability.absent_since.get(number, -math.inf), number) for number in missing)
         pause_s = self._lead_s + availability.sync_s
@@ -256,7 +267,10 @@ class AllocationChecker:
         return max(map(self._over_at, self._leased_as(address)), default=0.0)
 
     def _over_at(self, address: int) -> float:
-        """Return when a lease is over. After a failure, a server knows only a bound on its last renewal."""
+        """Return when the servers must regard the last lease of an address as ended.
+
+        After a failure they may not know the last renewal, and may wait for a further lease time.
+        """
         ends_at = self._ends_at[address]
         availability = self._availability
         is_exact = availability.failed_until + availability.sync_s < ends_at - self._longest_s

@@ -25,7 +25,8 @@ class _Grant:
     """A client's latest ACK.
 
     ``known_since``: the servers that sent the ACK or have had time to replicate the lease. ``knew_before``: the same
-    for earlier ACKs of that address. ``is_left``: the client has accepted an offer of another address.
+    for earlier ACKs of that address. ``ignored``: the client's requests since then that should have been answered.
+    ``is_left``: the client has accepted an offer of another address.
     """
 
     address: int
@@ -40,7 +41,11 @@ class _Grant:
 
 
 class ContinuityChecker:
-    """Derives which servers must know a lease from their connectivity, so a missing replica is no excuse."""
+    """Checks that clients keep their leases.
+
+    The servers that must know a lease are derived from their connectivity, not from their stores. A failure to
+    replicate is therefore reported too.
+    """
 
     def __init__(self, observer: Observer, availability: Availability, configurations: Configurations) -> None:
         self._observer = observer
@@ -84,7 +89,7 @@ class ContinuityChecker:
         )
 
     def selected(self, client: Client, address: int) -> None:
-        """Record that a client accepts an offer. With another address, its old lease ends before the ACK leaves."""
+        """Record that a client accepts an offer. If the address differs, the server may end the old lease already."""
         if (grant := self._grants.get(client.number)) is not None and grant.address != address:
             grant.is_left = True
 
@@ -119,7 +124,10 @@ class ContinuityChecker:
         return is_short and self._configurations.awaits_reservation(granter, client.number, client.address)
 
     def _can_know(self, server: int, grant: _Grant) -> bool:
-        """Return False if a server has been cut off from a lease since it began; its offer may then come first."""
+        """Return whether a server knew the lease, or is connected to a server that knows it.
+
+        A server that is cut off from the lease cannot be blamed for offering the client another address.
+        """
         is_connected = any((source, server) in self._availability.connected_since for source in grant.known_since)
         return is_connected or server in grant.known_since or server in grant.knew_before
 
@@ -201,6 +209,7 @@ class ContinuityChecker:
                     self._observer.violation("I15", text, address=address)
 
     def _propagate(self, grant: _Grant) -> None:
+        """Add the servers that have had time to receive a lease to its ``known_since``."""
         known = grant.known_since
         for (source, target), since in self._availability.connected_since.items():
             if source in known and target not in known:

@@ -144,7 +144,7 @@ class LanSimulation(Site):
         if lost:
             servers = [number for number in servers if number not in lost]
             self._note_loss(client)
-        if isinstance(client, Client6):  # which multicasts also what it means for one server
+        if isinstance(client, Client6):  # DHCPv6 clients multicast even the messages for one server
             self._carry6(client, message, [number for number in self._reachable(client) if number not in lost])
         else:
             self._carry(client, message, destination, servers)
@@ -173,7 +173,7 @@ class LanSimulation(Site):
                 self.engine.after(2.0, self._pause_unserved, client)
 
     def _seeks_another_address(self, client: Client) -> bool:
-        """Return whether a client sends DISCOVERs after an edit has forbidden its address, like a new one."""
+        """Return whether a client is sending DISCOVERs because an edit has forbidden its address."""
         return client.state is ClientState.SELECTING and self.configurations.may_be_moved(client.number, client.address)
 
     def _pause_unserved(self, client: Client) -> None:
