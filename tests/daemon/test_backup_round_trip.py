@@ -229,6 +229,14 @@ def test_an_unpacked_or_recompressed_backup_of_0_7_is_restored(
     assert sum(lease.state == "leased" for lease in load_store(NEW.store).leases) == 51
 
 
+def test_endless_zeros_after_a_compressed_backup_are_not_read(saved: Path) -> None:
+    os.truncate(saved, 1 << 20)
+    with pytest.raises(StartError, match="damaged"):
+        restore_to(NEW, saved)
+    os.truncate(saved, 1 << 16)
+    restore_to(NEW, saved)
+
+
 def test_a_huge_file_is_judged_by_its_start(saved: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     saved.write_bytes(gzip.decompress(saved.read_bytes()))
     os.truncate(saved, 1 << 40)

@@ -21,7 +21,7 @@ import re
 import shutil
 import tarfile
 import zlib
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from ipaddress import IPv4Interface
 from pathlib import Path
 from typing import IO, NamedTuple
@@ -59,6 +59,7 @@ _MEMBER = r"manifest\.json|settings\.toml|secret\.[a-z-]+|leases\.sqlite(\.[a-z]
 _MAGIC = "ddhcp-backup.tar"
 _MAGIC_AT = 10
 _GZIP = b"\x1f\x8b"
+_MAX_PADDING_BYTES = 1 << 17  # more than tar and tapes add
 _HEAD_BYTES = 4096  # enough for the headers and the start of the manifest
 
 
@@ -125,9 +126,8 @@ def unpack(path: Path, directory: Path) -> Manifest:
     """Verify a backup, and write its files into the empty ``directory``. Raises :class:`StartError` or OSError."""
     manifest = None
     members: list[tarfile.TarInfo] = []
-    open_file = gzip.open if has_checksum(path) else open
     try:
-        with open_file(path, "rb") as stream, tarfile.open(fileobj=stream, mode="r|") as archive:
+        with _decompressed(path) as stream, tarfile.open(fileobj=stream, mode="r|") as archive:
             for member in archive:
                 members.append(member)
                 _require_room(members, directory)
@@ -146,6 +146,28 @@ def unpack(path: Path, directory: Path) -> Manifest:
     except (gzip.BadGzipFile, EOFError, zlib.error, tarfile.TarError, ValueError):
         raise StartError(f"{path} is damaged or incomplete, so nothing was changed; use another backup") from None
     return manifest
+
+
+@contextlib.contextmanager
+def _decompressed(path: Path) -> Iterator[io.BufferedIOBase]:
+    with _ShortPadding(io.FileIO(path)) as file:
+        yield gzip.GzipFile(fileobj=file) if file.peek().startswith(_GZIP) else file
+
+
+class _ShortPadding(io.BufferedReader):
+    """Raises ValueError in a long run of single zeros.
+
+    gzip skips the zeros after its checksum byte by byte, which would take hours in a preallocated file or a disk image.
+    """
+
+    _zeros = 0
+
+    def read(self, size: int | None = -1) -> bytes:
+        data = super().read(size)
+        self._zeros = self._zeros + 1 if data == b"\0" else 0
+        if self._zeros > _MAX_PADDING_BYTES:
+            raise ValueError("data after the archive")
+        return data
 
 
 def _require_room(members: list[tarfile.TarInfo], directory: Path) -> None:
