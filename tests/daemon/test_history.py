@@ -309,6 +309,20 @@ def test_a_node_of_the_last_release_is_asked_in_its_own_format(cluster: Recordin
     assert (row["began_at"], row["ended_at"], row["circuit_id"]) == (100, 200, None)
 
 
+def test_a_reply_in_the_older_format_does_not_cut_a_history_short(cluster: Recording) -> None:
+    cluster.stores[1].commit([seen(at, is_end=bool(at % 2)) for at in range(2, 202)])
+    pages: list[HeardMemo] = []
+
+    def is_lost(memo: HeardMemo) -> bool:
+        if memo.source != cluster.swarm.addresses[1] or not isinstance(m.read(memo.data), m.PeriodsReply):
+            return False
+        pages.append(memo)
+        return len(pages) <= 2
+
+    intercept(cluster, 0, is_lost)
+    assert len(cluster.history(0, "10.0.3.7")) == 100
+
+
 def test_an_unreachable_node_is_named(cluster: Recording) -> None:
     cluster.isolate(2)
     assert cluster.run(0, "history", subject="10.0.3.7")["silent"] == ["yard"]

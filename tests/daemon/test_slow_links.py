@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import random
 from dataclasses import replace
+from ipaddress import IPv4Address
 
 import pytest
 
@@ -11,9 +12,11 @@ from ddhcp.core import events as e
 from ddhcp.core.effects import HeardMemo
 from ddhcp.daemon.cluster.alert_urls import decrypt
 from ddhcp.daemon.cluster.requests import Outcome
+from ddhcp.daemon.links.auto_interfaces import PROBATION_ASK_S
 from ddhcp.daemon.names.exchange import NameExchange
 from ddhcp.daemon.names.leases import LocalLeases
 from ddhcp.daemon.names.poller import PeerPoller
+from ddhcp.store.history import HistoryQuery
 from ddhcp.swarm import Key, KeyRing
 from support.cluster import reload
 from support.lived_in.virtual import lived_in
@@ -84,6 +87,9 @@ def test_history_and_alert_urls_are_copied(lan):
     rows = []
     assert result_of(lan, attic.history.fetch_since(partner, 0, rows.extend, lan.now)) is Outcome.COMPLETE
     assert len(rows) == len(set(rows)) > 10
+    found, silent = result_of(lan, attic.query_history(HistoryQuery(rows[0].mac), lan.now))
+    assert not silent
+    assert {each.mac for each in found[partner]} == {rows[0].mac}
     reload(lan.servers[1], "alerts.share-urls = true")
     cellar.alert_urls.urls = lambda: noise(100)
     token = result_of(lan, attic.alert_urls.fetch([partner], lan.now))[partner]
@@ -114,6 +120,16 @@ def exchange_names(lan, server) -> NameExchange:
 
     server.on_effect = receive
     return exchange
+
+
+def test_a_partner_s_addresses_arrive_between_two_searches_for_foreign_servers(lan):
+    attic, cellar = (exchange_names(lan, each) for each in lan.servers)
+    cellar.dns_addresses = [IPv4Address("10.0.0.3")]
+    for _ in range(3):  # the first request is lost, and so is the first reply
+        attic.ask_for_addresses(lan.now)
+        lan.pass_time(PROBATION_ASK_S)
+    attic.ask_for_addresses(lan.now)
+    assert attic.peer_addresses() == set(cellar.dns_addresses)
 
 
 def test_names_are_polled_even_if_the_first_reply_comes_too_late(lived_in):

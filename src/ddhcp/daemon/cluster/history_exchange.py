@@ -10,6 +10,7 @@ from ..runtime.deferred import Deferred, settled
 from . import messages as m
 from .requests import END, Address, Outcome, Requests, RoundTrips
 
+Reply = m.PeriodsReply | m.HistoryReply  # the latter is that of version 0.3
 Histories = tuple[dict[Address, list[HistoryRow]], set[Address]]  # the rows by peer, and the peers that lack some
 
 
@@ -19,11 +20,12 @@ class HistoryExchange:
     def __init__(self, send: m.Send, round_trips: RoundTrips) -> None:
         self._send = send
         self.read: Callable[[HistoryQuery, int, int], Deferred[list[HistoryRow]]] = lambda *_: settled([])
-        self.requests: Requests[m.PeriodsReply] = Requests(round_trips)
+        self.requests: Requests[Reply] = Requests(round_trips)
 
     def query(self, peers: Sequence[Address], query: HistoryQuery, now: float) -> Deferred[Histories]:
         """Ask peers for their history. Raises ValueError if too many queries are in progress."""
         found: dict[Address, list[HistoryRow]] = {}
+        in_older_format: dict[Address, list[HistoryRow]] = {}
         asked: set[Address] = set()
 
         def request(peer: Address, number: int, skip: int) -> None:
@@ -33,12 +35,20 @@ class HistoryExchange:
                 self._send(peer, m.HistoryRequest(number, query.subject, query.since * (query.since == query.until)))
             asked.add(peer)
 
-        def accept(peer: Address, reply: m.PeriodsReply, skip: int, now: float) -> int:
+        def accept(peer: Address, reply: Reply, skip: int, now: float) -> int | None:
+            if isinstance(reply, m.HistoryReply):
+                # A current peer answers both requests, and this reply has only the newest rows. So wait for the other.
+                in_older_format[peer] = list(reply.rows)
+                return None
             rows = found.setdefault(peer, [])
             rows += reply.rows
             return len(rows) if reply.has_more and reply.rows and len(rows) < MAX_ROWS else END
 
-        return self.requests.fetch_all(peers, request, accept, now).map(lambda silent: (found, silent))
+        def conclude(silent: set[Address]) -> Histories:
+            older_peers = in_older_format.keys() - found.keys()
+            return in_older_format | found, silent - older_peers
+
+        return self.requests.fetch_all(peers, request, accept, now).map(conclude)
 
     def fetch_since(
         self, peer: Address, since: int, store: Callable[[Sequence[HistoryRow]], None], now: float
@@ -48,16 +58,17 @@ class HistoryExchange:
         def request(number: int, skip: int) -> None:
             self._send(peer, m.PeriodsRequest(number, HistoryQuery(None, since), skip))
 
-        def accept(reply: m.PeriodsReply, skip: int, now: float) -> int:
+        def accept(reply: Reply, skip: int, now: float) -> int | None:
+            if isinstance(reply, m.HistoryReply):
+                return None
             store(reply.rows)
             return skip + len(reply.rows) if reply.has_more and reply.rows else END
 
         return self.requests.fetch(peer, request, accept, now)
 
-    def handle_reply(self, source: Address, reply: m.PeriodsReply | m.HistoryReply, now: float) -> None:
+    def handle_reply(self, source: Address, reply: Reply, now: float) -> None:
         """Take a page of a peer's history."""
-        page = m.PeriodsReply(reply.number, reply.rows) if isinstance(reply, m.HistoryReply) else reply
-        self.requests.handle_reply(source, page.number, page, now)
+        self.requests.handle_reply(source, reply.number, reply, now)
 
     def handle_request(self, source: Address, request: m.PeriodsRequest | m.HistoryRequest) -> None:
         """Send a peer a page of this node's history.
