@@ -113,7 +113,8 @@ def test_the_advised_commands_work_for_a_server_that_was_reinstalled_under_its_n
     evidence = Evidence(node, lambda peer, message: None, RoundTrips())
 
     def warnings():
-        return " ".join(each.text for each in redundancy_problems(node.inspect.redundancy(lan.now)))
+        found = redundancy_problems(node.inspect.redundancy(lan.now), node.inspect.forecast.takeover(lan.now))
+        return " ".join(each.text for each in found)
 
     for _ in range(ghosts):
         (name,) = shlex.split(re.findall("`ddhcpctl retire ([^`]+)`", warnings())[0])

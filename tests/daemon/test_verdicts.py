@@ -21,6 +21,7 @@ from support.api_host import CONFIG, Host
 from support.lived_in.network import ANNEX, GUESTS, HOME, newcomer, shared_configuration
 from support.lived_in.virtual import lived_in  # noqa: F401
 from support.segment import say
+from support.virtual_lan import VirtualLan
 from support.virtual_swarm import VirtualSwarm
 
 SEEDS = range(int(os.environ.get("DDHCP_VERDICT_SEEDS", "4")))
@@ -64,6 +65,15 @@ class Site:
     def wait(self, seconds):
         self.lan.run_for(seconds)
         self.lan.pass_time(12)  # partners exchange reports
+
+    def keep_leases_until(self, instant, *rebinding):
+        """Let time pass while newcomers renew, since a lease that ends would free an address sooner."""
+        residents = self.lan.residents
+        while self.lan.now < instant - 15:
+            residents.renew([each for each in residents.awake if each.name.startswith("newcomer")])
+            assert all(map(self.is_renewed, rebinding))
+            self.lan.run_until(max(self.lan.now, min(self.lan.now + 50, instant)))
+        self.lan.run_until(max(self.lan.now, instant))
 
     def befall(self, rng):
         lan = self.lan
@@ -232,15 +242,54 @@ def test_each_subnet_has_the_time_of_its_own_wait(site):
     status = survivor.ask("status")
     assert 0 == wait_in(status, ANNEX) < wait_in(status, GUESTS) < 3600 < wait_in(status, HOME)
     assert status["devices"]["text"].count("one from") == 2
-    ends_at = site.lan.now + wait_in(status, GUESTS)
-    residents = site.lan.residents
-    while site.lan.now < ends_at - 20:  # a lease that ends would free an address sooner
-        residents.renew([each for each in residents.awake if each.name.startswith("newcomer")])
-        site.lan.run_until(min(site.lan.now + 50, ends_at - 20))
+    site.keep_leases_until(site.lan.now + wait_in(status, GUESTS) - 20)
     assert not site.is_offered(GUESTS)
     site.wait(5)
     assert site.is_offered(GUESTS)
     assert not site.is_offered(HOME)
+
+
+@pytest.mark.slow
+def test_a_dead_partners_addresses_come_at_the_named_time_without_a_command(site):
+    lan = site.lan
+    lan.kill(1)
+    site.wait(100)
+    site.fill(GUESTS)
+    status = lan.servers[0].ask("status")
+    wait_s = wait_in(status, GUESTS)
+    assert wait_s is not None
+    text = status["attention"][0]["text"]
+    assert f"though some in {GUESTS}0/24 after {wait_s // 60}m" in text
+    assert "takes them over within 10m" in text
+    site.keep_leases_until(lan.now + wait_s - 20, "guest0", "guest1", "guest2")
+    assert not site.is_offered(GUESTS)
+    site.wait(5)
+    assert site.is_offered(GUESTS)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("timer", [{}, {"peer_down_after_s": 400}])
+@pytest.mark.parametrize("past", ["crash", "stop", "crash during a stop"])
+def test_a_survivor_without_addresses_names_the_time_of_the_takeover(past, timer):
+    lan = VirtualLan(pool=Pool(0x0A000080, 27, 8), lease_time_s=900, **timer)
+    lan.arrive(4)
+    if past == "crash during a stop":
+        lan.stop(0)
+        lan.kill(1)
+        lan.start(0)
+    else:
+        (lan.kill if past == "crash" else lan.stop)(1)
+    lan.run_for(150)
+    while lan.arrive(1):
+        pass
+    (wait,) = Host(lan, 0).status()["devices"]["waits"]
+    ends_at = lan.now + wait["wait_s"]
+    while lan.now < ends_at - 30:
+        lan.renew(list(lan.held))
+        lan.run_until(min(lan.now + 50, ends_at - 30))
+    assert not lan.arrive(1)
+    lan.run_until(max(lan.now, ends_at + 10))
+    assert lan.arrive(1)
 
 
 def test_a_subnet_with_one_server_on_purpose_is_no_warning(site):

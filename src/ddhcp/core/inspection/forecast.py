@@ -6,18 +6,21 @@ with what clients get.
 
 from __future__ import annotations
 
+import math
 from dataclasses import dataclass
 
 from ...dhcp import suboptions
 from ...dhcp.constants import RELAY_CIRCUIT_ID, RELAY_REMOTE_ID
 from ...primitives.identifiers import Address, BlockIndex, NodeIdentity
 from ..address_set import AddressSet
+from ..config import NEVER
 from ..identity.peer import Peer
 from ..policy import Reservation
 from ..state.component import Component
 from ..state.failover_times import margin_s
 from ..state.lease import KEPT, LEASED, SELF, Lease
 from ..state.ledger import Loss
+from ..state.peers import Peers
 from ..state.relation import is_listed
 from ..state.replica_sets import NOBODY
 from ..wiring import Components
@@ -47,6 +50,19 @@ class Forecast:
         )
 
 
+@dataclass(frozen=True, slots=True)
+class Takeover:
+    """The seconds until this node may use the free addresses of its missing partners, with the hold included.
+
+    ``by_command_s``: if they are declared down now. ``by_timer_s``: without a command; infinity if no timer runs.
+    ``sooner``: the subnets whose shorter leases free the stored blocks before that, the earliest first.
+    """
+
+    by_command_s: float
+    by_timer_s: float
+    sooner: tuple[tuple[str, float], ...]
+
+
 class ForecastInspection(Component):
     """Makes forecasts. A reservation or release need not have been made yet."""
 
@@ -56,6 +72,7 @@ class ForecastInspection(Component):
         self._authority = components.authority
         self._arbitration = components.arbitration
         self._detector = components.detector
+        self._losses = components.losses
         self._partners = components.partners
         self._standing = components.standing
         self._waits = components.waits
@@ -93,6 +110,44 @@ class ForecastInspection(Component):
         """Return when all addresses can be leased that an edit adds to the ranges."""
         missing = [peer.address for peer in self._missing_partners() if self._may_allocate(peer, added)]
         return self._of_takeover(missing, None, now) if missing else Forecast()
+
+    def takeover(self, now: float) -> Takeover:
+        """Return when the missing partners' free addresses become usable. Takes time for each stored block."""
+        nodes = frozenset([peer.address for peer in self._missing_partners()])
+        by_timer_s = self.timed_takeover_s(None, now)
+        plan = self._leases.plan
+        stored = self._replica_sets.all() if by_timer_s < math.inf else []
+        examples = {tuple(plan.scopes_in(replicas.index)): replicas.index for replicas in stored}
+        sooner: dict[str, float] = {}
+        for scopes, index in examples.items():
+            left_s = self.timed_takeover_s(index, now)
+            for scope in scopes:
+                subnet = self._running.subnet_of(scope)
+                if plan.size_of(scope) and 0 < left_s < sooner.get(subnet, by_timer_s):
+                    sooner[subnet] = left_s
+        ordered = tuple(sorted(sooner.items(), key=lambda each: (each[1], each[0])))
+        return Takeover(self._hold_s(nodes, None, now), by_timer_s, ordered)
+
+    def timed_takeover_s(self, index: BlockIndex | None, now: float) -> float:
+        """Return the seconds until the missing partners' addresses in a block are usable without a command.
+
+        That is after the timer and the hold that follows it; infinity if no timer runs. None stands for all blocks.
+        """
+        missing = self._missing_partners()
+        stored = index if index is not None and self._leases.has_block(index) else None
+        is_unclaimed = index is not None and stored is None
+        ends = []
+        for peer in missing:
+            down_at = self._detector.down_at(peer, stored)
+            if down_at - now >= NEVER / 2 or self._partners.is_heard(peer, now):
+                return math.inf
+            alone_until = self._losses.alone_until_timer(peer.address, down_at)
+            loss = Loss(down_at, alone_until, lacks_copy=len(missing) > 1)
+            ends_at = self._times.hold_ends_at(self._ledger.present(peer.address), loss, index)
+            if is_unclaimed and not self._standing.is_back_from_stop:  # a partner's share ends with its last claim
+                ends_at = min(ends_at, max(down_at, Peers.active_until(peer, self._context.silence_s)))
+            ends.append(ends_at)
+        return max(ends, default=math.inf) - now
 
     def _may_allocate(self, peer: Peer, added: AddressSet) -> bool:
         """Return whether a partner may be the allocator of any of the ``added`` addresses.

@@ -7,12 +7,13 @@ import random
 from collections.abc import Iterator
 from typing import Final
 
-from ...primitives.identifiers import Address, BlockIndex, ScopeNumber
+from ...primitives.identifiers import Address, BlockIndex, NodeIdentity, ScopeNumber
 from ..compat.capabilities import lends_addresses
 from ..state.component import Component
 from ..state.lease import SELF
 from ..state.peers import Peers
 from ..wiring import Components
+from .forecast import ForecastInspection
 from .room import Room, RoomInspection
 from .waits import WaitInspection
 
@@ -28,13 +29,14 @@ class SupplyInspection(Component):
         self._components = components
         self._room = room
         self._running = WaitInspection(components)
+        self._forecast = ForecastInspection(components, self._running)
         self._open_at: dict[tuple[str, str], float] = {}  # by subnet and pool
         self._reused_until = -math.inf
 
     def waits(self, now: float) -> dict[str, dict[str, float]]:
         """Return the seconds until a new client is served, by subnet and pool. Pools that serve at once are left out.
 
-        Infinity means that no running wait helps: the pool is full, or other servers have its free addresses.
+        Infinity means that no wait or timer helps: the pool is full, or other servers have its free addresses.
         """
         if now >= self._reused_until:
             self._search(now)
@@ -124,6 +126,8 @@ class SupplyInspection(Component):
         if replicas is None or not replicas.epoch:
             return self._claim_wait_s(index, wait_s, now)
         allocator = self._leases.allocator(address)
+        if self._awaits_timer(allocator) and replicas.has_live(allocator):
+            return max(wait_s, self._forecast.timed_takeover_s(index, now))
         if allocator != SELF:
             is_inherited = wait is not None and not replicas.has_live(allocator)
             return wait_s if is_inherited else math.inf
@@ -132,12 +136,19 @@ class SupplyInspection(Component):
             return wait_s
         return authority.ends_at(index, now) - now
 
+    def _awaits_timer(self, node: NodeIdentity) -> bool:
+        partner = self._peers.partners.get(node)
+        return partner is not None and partner.is_unreachable and not partner.is_down
+
     def _claim_wait_s(self, index: BlockIndex, wait_s: float, now: float) -> float:
         """Return when a block can be claimed that the running waits withhold for ``wait_s``."""
         components = self._components
         missing = components.arbitration.missing_claimants(index, now)
-        if not self._context.link_up or not all(map(self._running.is_down, missing)):
+        undeclared = [node for node in missing if not self._running.is_down(node)]
+        if not self._context.link_up or not all(map(self._awaits_timer, undeclared)):
             return math.inf
+        if undeclared:
+            wait_s = max(wait_s, self._forecast.timed_takeover_s(index, now))
         for partner in components.arbitration.partners_to_ask(index, now):
             wait_s = max(wait_s, components.waits.for_lost_stores(partner, index).ends_at - now)
         if wait_s > 0:

@@ -6,10 +6,11 @@ import math
 from collections.abc import Callable, Iterator, Sequence
 from typing import TYPE_CHECKING
 
-from ...console.durations import at_most, duration
+from ...console.durations import at_most, duration, is_endless
 from ...control_protocol import commands
 from ...core.authority.partners import DOWN, INTERRUPTED, NORMAL, STOPPED
 from ...core.authority.standing import DEMOTED
+from ...core.inspection.forecast import Takeover
 from ...core.inspection.redundancy import RECOVERING, UNCONFIRMED
 from ...core.views import RedundancyView, ReplicaPeerView
 from ...primitives.identifiers import NodeIdentity
@@ -135,9 +136,9 @@ def _remedy(peer: ReplicaPeerView, view: RedundancyView) -> Remedy | None:
     return Remedy(commands.PEER_DOWN, label(peer))
 
 
-def redundancy_problems(view: RedundancyView) -> Iterator[Problem]:
+def redundancy_problems(view: RedundancyView, takeover: Takeover) -> Iterator[Problem]:
     """Yield the failover health warnings: missing peers, unreplicated leases, and the waits that are running."""
-    yield from _missing_peers(view)
+    yield from _missing_peers(view, takeover)
     if view.unreplicated:
         missing = [peer for peer in view.peers if peer.state != "up"]
         otherwise = "retire what will stay off" if _has_running_partner(view) else "add a server"
@@ -157,7 +158,7 @@ def redundancy_problems(view: RedundancyView) -> Iterator[Problem]:
         )
 
 
-def _missing_peers(view: RedundancyView) -> Iterator[Problem]:
+def _missing_peers(view: RedundancyView, takeover: Takeover) -> Iterator[Problem]:
     unreachable = [peer for peer in view.peers if peer.state == "unreachable"]
     if cut_off := [peer for peer in unreachable if peer.is_running]:
         yield finding(
@@ -170,7 +171,7 @@ def _missing_peers(view: RedundancyView) -> Iterator[Problem]:
     silent = [peer for peer in unreachable if not peer.is_running]
     if silent:
         first = min(silent, key=lambda peer: (peer.phase == STOPPED.name, peer.silent_s))
-        outlook, remedies = _outlook(first, view)
+        outlook, remedies = _outlook(first, view, takeover)
         yield finding(
             "peer-missing",
             f"No contact with {labels(silent)} for {duration(int(first.silent_s))}. {outlook}",
@@ -183,7 +184,7 @@ def _has_running_partner(view: RedundancyView) -> bool:
     return any(peer.is_partner and peer.phase == NORMAL.name for peer in view.peers)
 
 
-def _outlook(peer: ReplicaPeerView, view: RedundancyView) -> tuple[str, list[Remedy]]:
+def _outlook(peer: ReplicaPeerView, view: RedundancyView, takeover: Takeover) -> tuple[str, list[Remedy]]:
     """Say what the absence of a peer means for clients, and what the operator can do."""
     peer_down = Remedy(commands.PEER_DOWN, label(peer))
     retire = Remedy(commands.RETIRE, label(peer))
@@ -215,11 +216,25 @@ def _outlook(peer: ReplicaPeerView, view: RedundancyView) -> tuple[str, list[Rem
             "Known leases are still renewed, but this server handed most free addresses over when it was shut down. "
             f"Start the partner, or run `{peer_down}` if it is off and will stay off."
         ), [peer_down]
-    until = "" if peer.ends_s is None else f" for another {at_most(peer.ends_s)}"
+    if not peer.is_partner and peer.ends_s is not None:
+        return "Known leases are still renewed. A mesh goes on without a silent node, and needs no command.", []
+    delay = f" within {at_most(takeover.by_command_s)}" if takeover.by_command_s else ""
     return (
-        f"Known leases are still renewed, but its free addresses cannot be used{until}. If it is off and will stay "
-        f"off, `{peer_down}` takes them over."
+        f"Known leases are still renewed, but its free addresses cannot be used{_until(takeover)}. If it is off and "
+        f"will stay off, `{peer_down}` takes them over{delay}."
     ), [peer_down]
+
+
+def _until(takeover: Takeover) -> str:
+    """Say for how long a missing partner keeps its free addresses without a command; empty if no timer runs."""
+    if is_endless(takeover.by_timer_s):
+        return ""
+    text = f" for up to {at_most(takeover.by_timer_s)}"
+    if not takeover.sooner:
+        return text
+    first_s = takeover.sooner[0][1]
+    subnets = [subnet for subnet, left_s in takeover.sooner if left_s == first_s]
+    return f"{text}, though some in {listed(subnets)} after {at_most(first_s)}"
 
 
 def label(peer: ReplicaPeerView) -> str:

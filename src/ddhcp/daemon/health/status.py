@@ -102,7 +102,8 @@ class Health:
         found += [*disagreements(node, now), *setting_problems(node, self._cluster.evidence, now)]
         found += [*rival_problems(node, now), *own_address_problems(node, daemon.addresses)]
         found += self.subnets.problems(self._host.shared_config.effective.settings, now)
-        found += [*service_problems(node, redundancy, now), *redundancy_problems(redundancy)]
+        found += service_problems(node, redundancy, now)
+        found += redundancy_problems(redundancy, inspect.forecast.takeover(now))
         ipv6 = None
         if totals.ipv6 is not None:
             from .status6 import ignored_clients, ipv6_status
