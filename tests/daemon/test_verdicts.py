@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import contextlib
+import io
+import json
 import os
 import random
 from dataclasses import replace
@@ -13,8 +16,13 @@ from ddhcp.core import Pool
 from ddhcp.core import events as e
 from ddhcp.ctl import views
 from ddhcp.ctl.formatting import console
+from ddhcp.daemon.alerts import service as alert_service
+from ddhcp.daemon.health import islands
+from ddhcp.daemon.health.findings import FINDINGS
 from ddhcp.daemon.http import queries
+from ddhcp.daemon.runtime.deferred import settled
 from ddhcp.dhcp import constants as c
+from ddhcp.settings import parse
 from ddhcp.sim.disk import Disk
 from ddhcp.store.backup import rollback_rows
 from support.api_host import CONFIG, Host
@@ -143,11 +151,37 @@ def wait_in(status, link):
     return next((x["wait_s"] for x in devices["waits"] if x["pool"] == f"{link}0/24"), 0)
 
 
-def assert_surfaces_agree(server):
+def on_a_terminal(status, subnets=()):
+    with contextlib.redirect_stdout(io.StringIO()) as printed:
+        console().print(views.brief_status(status, subnets))
+    return " ".join(printed.getvalue().split())
+
+
+def alert_messages(server, now, directory, monkeypatch):
+    """Return the messages that a server sends about its present findings, if it has sent none before."""
+    sent = []
+    monkeypatch.setattr(alert_service, "deliver", lambda jobs: [sent.append(message) or "" for _, message in jobs])
+    urls = directory / "urls"
+    urls.touch(0o600)
+    urls.write_text("json://127.0.0.1/phone\n")
+    alerts = alert_service.Alerts(
+        server.node, server.api.health, server.log, None, lambda work: settled(work()), None, lambda: now
+    )
+    alerts.configure(parse(f'alerts = {{ url-file = "{urls}", delay = 0 }}'.encode(), "lan.toml"))
+    alerts.run(now)
+    return sent
+
+
+def assert_surfaces_agree(server, messages):
     printed = " ".join(server.ctl("status").split())
     status = server.ask("status")
     devices = status["devices"]
-    assert devices["text"].partition(" get one ")[0] in printed
+    verdict = devices["text"].partition(" get one ")[0]
+    assert verdict in printed
+    assert on_a_terminal(status).startswith(verdict)
+    assert json.loads(server.http("/api/v1/status"))["devices"]["text"].startswith(verdict)  # the dashboard's
+    assert all(message.body.startswith(verdict) for message in messages)
+    assert messages or all(FINDINGS[each["name"]].is_quiet for each in status["problems"])
     server.http("/readyz", status=200 if status["ready"] else 503)
     server.http("/redundantz", status=503 if status["failover"]["headline"] == "Not redundant" else 200)
     metrics = server.http("/metrics")
@@ -180,12 +214,13 @@ def assert_verdicts_hold(site):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS)
-def test_verdicts_agree_with_what_devices_get(site, seed, monkeypatch):
+def test_verdicts_agree_with_what_devices_get(site, seed, monkeypatch, tmp_path):
     monkeypatch.setattr(queries, "STATUS_TTL_S", 0)
     rng = random.Random(seed)
     for _ in range(STEPS):
         site.befall(rng)
-        assert_surfaces_agree(site.lan.servers[site.lan.running()[0]])
+        server = site.lan.servers[site.lan.running()[0]]
+        assert_surfaces_agree(server, alert_messages(server, site.lan.now, tmp_path, monkeypatch))
         assert_verdicts_hold(site)
     wait_s = wait_in(site.statuses()[0], HOME)
     if wait_s and wait_s < 3600:
@@ -194,7 +229,7 @@ def test_verdicts_agree_with_what_devices_get(site, seed, monkeypatch):
 
 
 @pytest.mark.slow
-def test_a_restored_pair_names_its_wait_and_is_not_redundant(site, capsys):
+def test_a_restored_pair_names_its_wait_and_is_not_redundant(site):
     lan = site.lan
     site.restore(0)
     site.wait(15)
@@ -207,9 +242,7 @@ def test_a_restored_pair_names_its_wait_and_is_not_redundant(site, capsys):
         assert status["devices"]["text"].startswith("Known devices keep their addresses. New ones get one from ")
         assert not status["subnet_redundancy"]["redundant"]
     assert len(restored["problems"]) > len(restored["attention"]) == 1
-    capsys.readouterr()
-    console().print(views.brief_status(restored, []))
-    brief = capsys.readouterr().out
+    brief = on_a_terminal(restored)
     assert brief.startswith("Known devices keep")
     assert brief.count("warning:") == 1
     assert "blocks" not in brief
@@ -300,6 +333,29 @@ def test_a_subnet_with_one_server_on_purpose_is_no_warning(site):
     server.ctl("config", "set", f"single-server-subnets={GUESTS}0/24")
     assert server.ask("status")["failover"]["headline"] == "Redundant"
     server.http("/redundantz")
+
+
+def test_a_reservations_only_subnet_is_named_and_does_not_look_full(site):
+    server = site.lan.servers[0]
+    server.ask("set-entry", form="subnet", key=f"subnet {GUESTS}0/24", values={"reservations-only": "true"})
+    status = server.ask("status")
+    assert status["devices"]["text"] == f"Known and new devices get addresses, but need a reservation in {GUESTS}0/24."
+    assert "guests: reservations only, 0 reserved" in on_a_terminal(status, server.ask("subnets")["subnets"])
+
+
+@pytest.mark.slow
+def test_only_the_smaller_side_of_a_split_mesh_warns_and_not_for_ever(monkeypatch):
+    mesh = VirtualSwarm(5, CONFIG)
+    mesh.run_for(60)
+    mesh.cut = lambda sender, receiver: (sender < 2) != (receiver < 2)
+    mesh.run_for(3600)
+    status = Host(mesh, 0).status()
+    assert (status["health"], status["devices"]["level"]) == ("warning", "ok")
+    (entry,) = status["attention"]
+    assert entry["text"].startswith("3 of 4 other nodes are out of reach")
+    assert Host(mesh, 4).status()["health"] == "ok"
+    monkeypatch.setattr(islands, "COUNTED_FOR_S", 3000)
+    assert Host(mesh, 0).status()["health"] == "ok"
 
 
 def test_a_mesh_node_that_must_borrow_addresses_serves_new_devices():

@@ -70,7 +70,7 @@ class Attention(TypedDict):
     name: Annotated[str, "The finding that is the cause"]
     title: str
     level: Annotated[str, one_of("warning", "failing")]
-    text: Annotated[str, "Cause and remedy"]
+    text: Annotated[str, "Cause and remedy, with a line for each paragraph"]
     remedies: Annotated[list[Remedy], "The commands that help, each under the condition in the text"]
     subnets: list[str]
     consequences: Annotated[list[Consequence], "Further findings with this cause"]

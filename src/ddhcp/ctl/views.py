@@ -63,7 +63,7 @@ def brief_status(found: replies.Status, subnets: Sequence[replies.Subnet]) -> Re
     lines: list[RenderableType] = [text(devices["text"], HEALTH_STYLES.get(devices["level"], "")), Text("")]
     for entry in found["attention"]:
         lines.append(text(f"{entry['level']}: {entry['title']}", HEALTH_STYLES.get(entry["level"], "")))
-        lines.append(text(entry["text"]))
+        lines += map(text, entry["text"].splitlines())
         if titles := dict.fromkeys(each["title"] for each in entry["consequences"]):
             lines.append(text(f"Same cause (see --verbose): {'; '.join(titles)}.", "dim"))
         lines.append(Text(""))
@@ -71,11 +71,12 @@ def brief_status(found: replies.Status, subnets: Sequence[replies.Subnet]) -> Re
     rows = [("failover", f"{failover['headline']}. {failover['text']}")]
     rows += [(name, value) for name, value in _server_rows(found) if name]  # the entries explain a partner's state
     if not is_ipv6_only(found):
-        rows += _titled("subnets", _usage_lines(subnets) or [_pool(found)])
+        rows += _titled("subnets", list(map(_brief_usage, subnets)) or [_pool(found)])
     leased4, leased6 = count_leases(found)
-    rows.append(("leases", f"{count(leased4)} IPv4, {count(leased6)} IPv6" if found["ipv6"] else count(leased4)))
+    leased = f"{count(leased4)} IPv4, {count(leased6)} IPv6" if found["ipv6"] else count(leased4)
     partners = sum(peer["partner"] for peer in _replica_peers(found))
     is_mesh = not partners and any(peer["state"] == "up" for peer in _replica_peers(found))
+    rows.append(("leases", f"{leased} in this server's blocks" if is_mesh else leased))
     rows += _detail_rows(found) if is_mesh else [("config", summary(found["config"]))]
     return Group(*lines, _status_table(found, rows))
 
@@ -123,13 +124,20 @@ def _subnet_rows(found: replies.Status, subnets: Sequence[replies.Subnet]) -> Ro
     lacks_only_evidence = dict(counts).get("unproven") and not found.get("subnets_lacking_redundancy")
     if lacks_only_evidence and any(peer["partner"] for peer in _replica_peers(found)):
         states += " (until a client asks, or `ddhcpctl check`)"
-    yield from _titled("subnets", filter(None, (states, *_usage_lines(subnets))))
+    yield from _titled("subnets", filter(None, (states, *map(_usage_line, subnets))))
 
 
-def _usage_lines(subnets: Sequence[replies.Subnet]) -> list[str]:
-    return [
-        f"{_subnet_name(x['network'], x['name'])}: {count(x['used'])} used, {count(x['free'])} free" for x in subnets
-    ]
+def _usage_line(subnet: replies.Subnet) -> str:
+    name = _subnet_name(subnet["network"], subnet["name"])
+    return f"{name}: {count(subnet['used'])} used, {count(subnet['free'])} free"
+
+
+def _brief_usage(subnet: replies.Subnet) -> str:
+    """Like :func:`_usage_line`, but a subnet without dynamic addresses does not look full."""
+    if subnet["size"]:
+        return _usage_line(subnet)
+    name = _subnet_name(subnet["network"], subnet["name"])
+    return f"{name}: reservations only, {count(subnet['reservations'])} reserved"
 
 
 def _titled(title: str, lines: Iterable[str]) -> Rows:

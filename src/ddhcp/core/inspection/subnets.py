@@ -85,14 +85,25 @@ class SubnetInspection(Component):
         scope = plan.scope_at(wanted_in) if wanted_in else None
         if scope is not None:
             return {plan.network_of(scope): leases.free_in_scope(scope)} if plan.size_of(scope) else {}
-        served = [x for x in sorted(self._policies.subnets.served()) if any(map(plan.size_of, plan.scopes_of(x)))]
+        served = [x for x in sorted(self._policies.subnets.served()) if self._has_ranges(x)]
         return {plan.network_of(x): sum(map(leases.free_in_scope, plan.scopes_of(x))) for x in served}
 
     def has_ranges_beside(self, address: Address) -> bool:
         """Return whether the subnet of an IPv4 address has dynamic addresses."""
+        network = self._leases.plan.network_at(address)
+        return network is not None and self._has_ranges(network)
+
+    def reservations_only(self) -> list[Network]:
+        """Return the served subnets that have no dynamic addresses, not even for a class."""
         plan = self._leases.plan
-        network = plan.network_at(address)
-        return network is not None and any(map(plan.size_of, plan.scopes_of(network)))
+        served = [
+            plan.subnet(scope) for scope in sorted(self._policies.subnets.served()) if not self._has_ranges(scope)
+        ]
+        return [subnet.network for subnet in served if subnet is not None and not subnet.is_dynamic]
+
+    def _has_ranges(self, subnet: ScopeNumber) -> bool:
+        plan = self._leases.plan
+        return any(map(plan.size_of, plan.scopes_of(subnet)))
 
     def usage(self, now: float) -> list[SubnetUsage]:
         """Count the total, used and free addresses of each subnet."""

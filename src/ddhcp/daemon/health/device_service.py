@@ -79,7 +79,11 @@ def device_service(
 
 def _about_full_service(node: Node, now: float) -> str:
     has_ranges = any(each.size for each in node.subnets.usage(now)) or node.subnets.room.ipv6(now)
-    return "Known and new devices get addresses." if has_ranges else "Devices with a reservation get their addresses."
+    if not has_ranges:
+        return "Devices with a reservation get their addresses."
+    if closed := node.subnets.reservations_only():
+        return f"Known and new devices get addresses, but need a reservation in {listed(list(map(str, closed)))}."
+    return "Known and new devices get addresses."
 
 
 def _answer(known: str, new: str, level: str, text: str, waits: Mapping[str, float]) -> replies.DeviceService:

@@ -46,12 +46,12 @@ def _entry(cause: Problem, consequences: list[Problem]) -> replies.Attention:
             texts.append(text)
             remedies |= dict.fromkeys(each.remedies)
     if definition.lacks_remedy and not remedies:
-        texts.append(definition.remedy)
+        texts[-1] += f" {definition.remedy}"
     return {
         "name": cause.name,
         "title": definition.title,
         "level": worst_level([cause, *consequences]),
-        "text": " ".join(texts),
+        "text": "\n".join(texts),
         "remedies": [each.as_json() for each in remedies],
         "subnets": list(cause.subnets),
         "consequences": details,

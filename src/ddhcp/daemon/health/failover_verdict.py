@@ -69,5 +69,7 @@ class FailoverVerdict:
         return "ok", "Redundant", f"In {which}, clients' messages reach at least two servers."
 
     def _share(self, subnets: list[Judgement], what: str) -> str:
+        if len(self._used) == 1:
+            return f"The subnet has {what}."
         verb = "has" if len(subnets) == 1 else "have"
         return f"{len(subnets):,} of {counted(len(self._used), 'subnet')} {verb} {what}."

@@ -85,6 +85,15 @@ STATUS_FINDINGS: Final = (
         page="how-to/troubleshooting.md#the-servers-do-not-discover-each-other",
     ),
     Finding(
+        "mesh-split",
+        "Much of the mesh out of reach",
+        "Half or more of the mesh nodes that ran in the last week are silent.",
+        "Repair the links between the nodes, or retire those that will stay off.",
+        Impact.FAILOVER,
+        is_quiet=True,
+        page="how-to/mesh.md#islands-and-wrong-flags",
+    ),
+    Finding(
         "peers-unanswered",
         "Listed servers silent",
         "None of the servers in `swarm.peers` has answered.",

@@ -177,6 +177,7 @@ def _missing_peers(view: RedundancyView, takeover: Takeover) -> Iterator[Problem
             f"No contact with {labels(silent)} for {duration(int(first.silent_s))}. {outlook}",
             remedies=remedies,
             subjects=map(label, silent),
+            causes=("mesh-split",),
         )
 
 

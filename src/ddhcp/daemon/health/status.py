@@ -21,6 +21,7 @@ from .device_service import device_service
 from .entries import entries
 from .failover_verdict import FailoverVerdict
 from .findings import FAILING
+from .islands import island_problems
 from .local_settings import Tokens, describe, setting_problems
 from .muted import known_while_muted
 from .occurrences import Problem, finding, worst_level
@@ -104,6 +105,7 @@ class Health:
         found += self.subnets.problems(self._host.shared_config.effective.settings, now)
         found += service_problems(node, redundancy, now)
         found += redundancy_problems(redundancy, inspect.forecast.takeover(now))
+        found += island_problems(peers, redundancy)
         ipv6 = None
         if totals.ipv6 is not None:
             from .status6 import ignored_clients, ipv6_status

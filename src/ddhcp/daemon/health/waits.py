@@ -56,7 +56,7 @@ def describe_waits(waits: list[WaitView]) -> str:
     lost = waits[0].lost if reason.addresses in (PARTNERS_FREE, ENDED) else ()
     condition = LISTS_ALL if "" in lost or len(lost) > 1 else reason.needless_if
     names = list(dict.fromkeys(name or "this server" for name in lost))
-    several = f" Leases may be missing from {listed(names)}." if len(lost) > 1 else ""
+    several = f" Leases may be missing from these stores: {listed(names)}." if len(lost) > 1 else ""
     return f"{text} If {condition}, `{END_WAIT}`{where} frees them now.{several}"
 
 

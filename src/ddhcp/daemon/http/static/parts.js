@@ -59,6 +59,7 @@ export const percentUsed = ({ free, size }) => (size ? (100 * (size - free)) / s
 export const isNearlyFull = (usage) => percentUsed(usage) >= WARNING_PERCENT;
 
 export function Usage({ of, name }) {
+  if (!of.size) return html`<p class="usage quiet small">No dynamic addresses, ${count(of.reservations ?? 0)} reserved</p>`;
   const percent = percentUsed(of);
   const level = percent >= CRITICAL_PERCENT ? "failing" : isNearlyFull(of) ? "warning" : "ok";
   const size = of.size >= 1e12 ? of.size.toExponential(0) : count(of.size);

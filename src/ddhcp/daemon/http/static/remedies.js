@@ -65,7 +65,7 @@ export function Problem({ problem: { name, level, title, text, remedies, subnets
   return html`
     <li class="problem" data-level=${level}>
       <strong><span>${level}</span>${title && `: ${title}`}</strong>
-      <p><${Prose} text=${text} /></p>
+      ${text.split("\n").map((paragraph) => html`<p><${Prose} text=${paragraph} /></p>`)}
       ${consequences.length > 0 && html`
         <details>
           <summary>Same cause: ${[...new Set(consequences.map((each) => each.title))].join("; ")}</summary>

@@ -1,0 +1,33 @@
+"""Report that a mesh node reaches only a small part of its mesh.
+
+A dead node and one beyond a split are equally silent. Every mesh has a few dead nodes, so only the smaller side of a
+split warns, and a node that stays silent stops counting.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from ...core.state.peers import MISSING_AFTER
+from ...core.views import PeerView, RedundancyView
+from ..rows import address_text
+from .occurrences import Problem, finding, listed
+
+COUNTED_FOR_S: Final = 7 * 86400.0
+
+
+def island_problems(peers: Sequence[PeerView], view: RedundancyView) -> Iterator[Problem]:
+    """Yield a warning if half of the nodes or more are silent. A node that reaches none reports "no-peers" instead."""
+    partners = {peer.address for peer in view.peers if peer.is_partner}
+    recent = [x for x in peers if x.is_ours and x.address not in partners and x.heard_ago_s < COUNTED_FOR_S]
+    reached = [peer for peer in recent if peer.state == "up"]
+    silent = [x for x in recent if x.state == "silent" and x.heard_ago_s > MISSING_AFTER * (x.refresh_s or 0)]
+    if reached and len(silent) > len(reached):
+        names = listed([peer.name or str(address_text(peer.address)) for peer in silent])
+        yield finding(
+            "mesh-split",
+            f"{len(silent):,} of {len(silent) + len(reached):,} other nodes are out of reach: {names}. This node goes "
+            "on serving, but a device that roams to them may get another address. If they run, repair the links to "
+            "them. Nodes that stay off count for a week, or until they are retired.",
+        )
