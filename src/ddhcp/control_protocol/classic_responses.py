@@ -77,7 +77,8 @@ def parse_options(text: str) -> dict[str, object]:
             found["disabled"] = match[1] == "1"
         elif match := _OPTION.match(line):
             payload = [int(byte) for byte in match[3].split()]
-            code, length = int(match[1]), int(match[2])
+            code = int(match[1])
+            length = int(match[2])
             if code <= 255 and length == len(payload) and all(byte <= 255 for byte in payload):
                 rows.append({"code": code, "payload": payload})
     if not found and not rows:

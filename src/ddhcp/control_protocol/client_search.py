@@ -109,7 +109,8 @@ class Ranking:
     """Sorts the client list by one column, keeping only the first ``count`` rows to bound memory."""
 
     def __init__(self, column: str, count: int | None, *, is_descending: bool = False) -> None:
-        self._key, self._count = COLUMNS[column], count
+        self._key = COLUMNS[column]
+        self._count = count
         self._address = COLUMNS["address"]
         self._is_descending = is_descending
         self._valued: list[Row] = []

@@ -61,7 +61,8 @@ def _about(explained: replies.LocalExplanation) -> Callable[[Row], bool]:
     """Build a filter for the clients that a ``ddhcpctl explain`` result concerns."""
     if "duid" in explained:
         return _name_filter(explained["duid"])
-    address, mac = explained.get("address"), explained.get("mac")
+    address = explained.get("address")
+    mac = explained.get("mac")
     return lambda row: row["mac"] == mac if mac is not None else row["address"] == address
 
 
@@ -120,7 +121,8 @@ def _ipv6_subjects(subject: str, explained: replies.LocalExplanation, clients: S
 
 def _is_own_lease(explained: replies.LocalExplanation) -> bool:
     """Return whether an explanation is about a running lease in the node's own block, to which peers add nothing."""
-    lease, block = explained.get("lease"), explained.get("block")
+    lease = explained.get("lease")
+    block = explained.get("block")
     return bool(lease and block and lease["state"] == "leased" and block["state_name"] == "ours")
 
 

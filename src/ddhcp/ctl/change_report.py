@@ -133,7 +133,8 @@ def confirmations(reply: replies.Change) -> Iterator[str]:
 
 def confirming_nodes(found: replies.Confirmations) -> Iterator[str]:
     """Format which nodes have the current shared configuration."""
-    confirmed, unconfirmed = found["confirmed"], found["unconfirmed"]
+    confirmed = found["confirmed"]
+    unconfirmed = found["unconfirmed"]
     yield f"Confirmed by {len(confirmed)} of {len(confirmed) + len(unconfirmed)} servers: {_names(confirmed)}"
     for why in dict.fromkeys(node["why"] for node in unconfirmed):
         yield f"Not confirmed: {_names([n for n in unconfirmed if n['why'] == why])} ({_REASONS.get(why, why)})"

@@ -85,7 +85,8 @@ def reserve(daemon: Daemon, options: argparse.Namespace) -> Printed:
 
 def _reserve_host(daemon: Daemon, options: argparse.Namespace, client: ClientLookup) -> Printed:
     macs = client.device()
-    mac, address = macs[0], options.address or client.address or client.address6
+    mac = macs[0]
+    address = options.address or client.address or client.address6
     settings = _settings(options)
     # Settings alone leave a reserved address as it is, and reserve none for a device that has a dynamic one.
     has_settings = bool(settings.keys() - {"name", "label"}) or options.subnet is not None

@@ -40,7 +40,9 @@ class ClientLookup:
         self._daemon = daemon
         self._subject = subject
         self._nodes: Object = {}
-        address, prefix, duid = read_ipv4(subject), read_prefix(subject), read_duid(subject)
+        address = read_ipv4(subject)
+        prefix = read_prefix(subject)
+        duid = read_duid(subject)
         mac = None if address or prefix else read_mac(subject)  # 192.168.100.200 also has twelve hexadecimal digits
         self.address6 = None if prefix is None else prefix_text(prefix)
         self.duid = None if duid is None else duid.hex(":")

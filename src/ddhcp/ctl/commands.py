@@ -97,12 +97,14 @@ def blocks(daemon: Daemon, options: argparse.Namespace) -> Printed | None:
         if views.is_ipv6_only(status) and not options.json:
             print("This server has no IPv4 subnet. `ddhcpctl subnets` shows the use of its IPv6 pools.")
             return None
-        network, block_size = status["pool"]["network"], status["pool"]["block_size"]
+        network = status["pool"]["network"]
+        block_size = status["pool"]["block_size"]
         pool = daemon.map(MAP_CELLS)
         source = iter(()) if options.map else daemon.blocks()
     except UnsupportedByClassic:
         table = daemon.classic_blocks()
-        network, block_size = table.get("network", "0.0.0.0/0"), table.get("block_size", 1)
+        network = table.get("network", "0.0.0.0/0")
+        block_size = table.get("block_size", 1)
         pool = map_of_blocks(table, MAP_CELLS)
         source = iter(() if options.map else table["blocks"])
     wanted = (row for row in source if not options.ours or row["state_name"] == "ours")
@@ -196,7 +198,8 @@ def events(daemon: Daemon, options: argparse.Namespace) -> Printed | None:
 
 def _follow(daemon: Daemon, found: replies.Events, emit: Callable[[replies.Events], None]) -> NoReturn:
     """Print new log events until interrupted, across restarts of the daemon."""
-    instance, latest = found["instance"], found["latest"]
+    instance = found["instance"]
+    latest = found["latest"]
     is_away = False
     while True:
         time.sleep(POLL_INTERVAL_S)
@@ -205,7 +208,8 @@ def _follow(daemon: Daemon, found: replies.Events, emit: Callable[[replies.Event
             found = daemon.ask(commands.EVENTS, after=latest, limit=MAX_PAGE_SIZE)
             if found["instance"] != instance:
                 print("ddhcpctl: the daemon was restarted", file=sys.stderr)
-                instance, latest = found["instance"], 0
+                instance = found["instance"]
+                latest = 0
                 found = daemon.ask(commands.EVENTS, after=latest, limit=MAX_PAGE_SIZE)
         except CtlError as error:
             if not is_away:
@@ -338,15 +342,19 @@ def dhcp_options(daemon: Daemon, options: argparse.Namespace) -> Printed:
     if options.change is not None and options.option is None:
         example = "dns-servers=10.0.0.53" if options.change == "set" else "dns-servers"
         raise CtlError(f"which option? for example: ddhcpctl options {options.change} {example}")
-    request, command, arguments = None, commands.OPTIONS, {}
+    request = None
+    command = commands.OPTIONS
+    arguments = {}
     if options.change == "set":
         code, value = parse_option(options.option)
         request = Request(Command.SET_OPTION, code=code, payload=value)
-        command, arguments = commands.SET_OPTION, {"code": code, "value": value.hex()}
+        command = commands.SET_OPTION
+        arguments = {"code": code, "value": value.hex()}
     elif options.change == "remove":
         code = option_code(options.option)
         request = Request(Command.REMOVE_OPTION, code=code)
-        command, arguments = commands.REMOVE_OPTION, {"code": code}
+        command = commands.REMOVE_OPTION
+        arguments = {"code": code}
     try:
         found = daemon.ask(command, **arguments)
     except UnsupportedByClassic:

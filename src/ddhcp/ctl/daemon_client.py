@@ -86,7 +86,8 @@ class Daemon:
 
     def leases(self, limit: int | None = None, **arguments: object) -> Iterator[replies.AnyLease]:
         """Yield up to ``limit`` leases."""
-        after, left = None, limit
+        after = None
+        left = limit
         while left is None or left > 0:
             answer = self.ask(
                 commands.LEASES,

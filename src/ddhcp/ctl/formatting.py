@@ -55,7 +55,8 @@ def text(value: object, style: str = "") -> Text:
 
 def clock(at: float) -> str:
     """Format a Unix time, with the date unless it is today."""
-    then, now = time.localtime(at), time.localtime()
+    then = time.localtime(at)
+    now = time.localtime()
     is_today = (then.tm_year, then.tm_yday) == (now.tm_year, now.tm_yday)
     return time.strftime("%H:%M:%S" if is_today else "%Y-%m-%d %H:%M:%S", then)
 

@@ -36,7 +36,8 @@ def _families(options: argparse.Namespace) -> tuple[bool, bool]:
 
 def _ranked(rows: Iterable[replies.AnyLease], options: argparse.Namespace, most: int | None) -> Ranking:
     """Filter and sort leases as the command line says."""
-    ranking, matches = Ranking(options.sort, most, is_descending=options.reverse), matcher(options.search or "")
+    ranking = Ranking(options.sort, most, is_descending=options.reverse)
+    matches = matcher(options.search or "")
     ranking.add(row for row in map(with_vendor, rows) if matches(row) and options.state in (None, row["state"]))
     return ranking
 
@@ -75,7 +76,9 @@ def show_swarm_leases(daemon: Daemon, options: argparse.Namespace) -> Object | N
             ranking6 = _ranked(rows6, options, most)
     except UnsupportedByClassic:
         raise classic_leases_error() from None
-    found, found6, nodes = ranking.rows(), ranking6.rows(), less_complete(nodes, nodes6)
+    found = ranking.rows()
+    found6 = ranking6.rows()
+    nodes = less_complete(nodes, nodes6)
     if options.json:  # "leases" keeps its meaning from version 0.1: this node only
         own = daemon.leases(most, search=options.search, state=options.state) if ipv4 else ()
         return {"leases": list(own), "clients": found, "clients6": found6, "nodes": nodes}

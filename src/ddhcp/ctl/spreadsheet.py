@@ -92,7 +92,8 @@ def read_reservations(data: bytes, source: str) -> Sheet:
         del columns["subnet"]  # many spreadsheets have a mask or a VLAN's name there
     if "client_id" in columns and all(read_mac(_cell(cells, columns["mac"])) for _, cells in rows):
         del columns["client_id"]  # needed only by hosts without a MAC address
-    hosts, errors = [], []
+    hosts = []
+    errors = []
     unread = {*outside, *(number for number, _ in rows)}
     first_use: dict[str, int] = {}
     for number, cells in _current(layout, rows):
@@ -245,15 +246,18 @@ def _columns_by_content(cells: Sequence[str]) -> dict[str, int]:
 
 def _host(fields: Mapping[str, str]) -> dict[str, Any]:
     identifiers = _identifiers(fields["mac"], fields.get("client_id", ""))
-    address, name = fields.get("address", ""), fields.get("name", "")
+    address = fields.get("address", "")
+    name = fields.get("name", "")
     if _PLACEHOLDER.fullmatch(name):
         name = ""
-    ipv4, ipv6 = read_ipv4(address), read_prefix(address)
+    ipv4 = read_ipv4(address)
+    ipv6 = read_prefix(address)
     if address and ipv4 is None and ipv6 is None:
         raise ValueError(f"{address[:40]!r} is not an {'IPv6' if ':' in address else 'IPv4'} address")
     host: dict[str, Any] = {each: fields[each] for each in _DETAILS if fields.get(each)}
     if not _HOST_NAME.fullmatch(name):
-        host, name = {"label": name[:_MAX_LABEL]} | host, ""
+        host = {"label": name[:_MAX_LABEL]} | host
+        name = ""
     if "classes" in host:
         host["classes"] = [each.strip() for each in re.split("[,;]", host["classes"]) if each.strip()]
     if options := {key.removeprefix(_OPTION): x for key, x in fields.items() if x and key.startswith(_OPTION)}:
@@ -315,7 +319,8 @@ def _details(host: Mapping[str, Any]) -> dict[str, str | None]:
 
 def write_leases(file: TextIO, leases: Iterable[Mapping[str, Any]], *, ipv6: bool = False) -> None:
     """Write rows of the swarm's client list as CSV. ``ipv6``: add the columns that DHCPv6 leases need."""
-    now, fields = time.time(), ("address", "mac", "hostname", "state", "node", "maker")
+    now = time.time()
+    fields = ("address", "mac", "hostname", "state", "node", "maker")
     leases = list(leases)
     more = ("duid", "iaid") * ipv6 + ("label",) * any(row.get("label") for row in leases)
     rows = ([*map(row.get, fields), date_and_time(now + row["expires_in_s"]), *map(row.get, more)] for row in leases)

@@ -79,7 +79,8 @@ def render(now: Snapshot, before: Snapshot | None, height: int) -> RenderableTyp
     room = max(3, height - used - bool(status.get("ipv6")))
     lines = [views.event(event) for event in now.events[-room:][::-1]] or [Text("No events yet.", "dim")]
     for line in lines:
-        line.no_wrap, line.overflow = True, "ellipsis"
+        line.no_wrap = True
+        line.overflow = "ellipsis"
     parts += lines
     return Group(*parts)
 
@@ -97,7 +98,8 @@ def _header(status: replies.Status) -> Text:
 
 
 def _gauges(status: replies.Status) -> RenderableType:
-    pool, blocks = status["pool"], status["blocks"]
+    pool = status["pool"]
+    blocks = status["blocks"]
     result = table("", "", "")
     result.show_header = False
     taken = pool["blocks"] - blocks["free"]
@@ -179,7 +181,8 @@ def run_top(daemon: Daemon, interval_s: float, *, once: bool) -> None:
             if _wait_for_quit(interval_s):
                 return
             try:
-                before, now = now, take_snapshot(daemon)
+                before = now
+                now = take_snapshot(daemon)
             except UnsupportedByClassic:
                 raise
             except CtlError as error:

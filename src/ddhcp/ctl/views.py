@@ -169,7 +169,8 @@ def _lease_rows(found: replies.Status) -> Rows:
 def _replicas(found: replies.Redundancy) -> str:
     if not found["peers"]:
         return "none on other servers"
-    leases, lacking = found["leases"] + found.get("leases6", 0), found["unreplicated"] + found.get("unreplicated6", 0)
+    leases = found["leases"] + found.get("leases6", 0)
+    lacking = found["unreplicated"] + found.get("unreplicated6", 0)
     stored = "1 lease stored" if leases == 1 else f"{count(leases)} leases stored"
     if not lacking:
         return f"{stored}, no copy is missing" if leases else stored
@@ -187,7 +188,8 @@ def _detail_rows(found: replies.Status) -> Rows:
     clients = ", ".join(found["client_interfaces"]) or "none"
     yield "links", f"server {found['server_interface']} ({found['server_link']}), clients {clients}"
     yield "ID", " ".join(filter(None, (found.get("name"), found["node_id"], "at", safe(found["address"]))))
-    peers, blocks = found["peers"], found["blocks"]
+    peers = found["peers"]
+    blocks = found["blocks"]
     others = peers["known"] - peers["ddhcp"] - peers["classic"]  # known from others, or from before a restart
     unclear = f", {others} unidentified" if others > 0 else ""
     known = "1 server" if peers["known"] == 1 else f"{count(peers['known'])} servers"
@@ -295,7 +297,8 @@ def leases(rows: Sequence[replies.Lease], is_search: bool) -> RenderableType:
     result = table("address", "MAC address", "state", "expires", "server", "name", right=("expires",))
     for row in rows:
         address, mac, state, left, where, name = lease_cells(row)
-        state_style, where_style = STATE_STYLES.get(state, "dim"), "dim" if where == HERE else ""
+        state_style = STATE_STYLES.get(state, "dim")
+        where_style = "dim" if where == HERE else ""
         result.add_row(address, mac, Text(state, state_style), left, Text(where, where_style), name)
     return result
 
@@ -422,7 +425,8 @@ def _usage(row: replies.Usage) -> tuple[int, int, str | None]:
 
 
 def _pool(found: replies.Status) -> str:
-    pool, usage = found["pool"], found.get("addresses")
+    pool = found["pool"]
+    usage = found.get("addresses")
     if usage is None:  # a daemon before version 0.3
         blocks = f"{count(pool['blocks'])} blocks of {pool['block_size']}"
         return f"{pool['network']}, {count(pool['addresses'])} addresses in {blocks}"
@@ -452,7 +456,8 @@ def peers(rows: Sequence[replies.Peer]) -> RenderableType:
 
 def _last_seen(row: replies.Peer) -> Text:
     """Format when a peer was last seen, highlighted if it is overdue."""
-    ago, state = duration(row["heard_ago_s"]), row.get("state", "up")
+    ago = duration(row["heard_ago_s"])
+    state = row.get("state", "up")
     if state == "unheard":
         return Text("never", "yellow")
     said = {"silent": f"silent for {ago}", "stopped": f"stopped {ago} ago"}.get(state, f"{ago} ago")
@@ -523,7 +528,8 @@ def _option_rows(rows: Sequence[replies.Option]) -> RenderableType:
     has_sources = any("from" in row for row in rows)
     result = table("code", "option", "value", *(["from"] if has_sources else []), right=("code",))
     for row in rows:
-        code, value = row["code"], bytes.fromhex(row["value"])
+        code = row["code"]
+        value = bytes.fromhex(row["value"])
         cells = [code, option_name(code), option_text(code, value) if value else "-"]
         result.add_row(*map(text, [*cells, row.get("from")] if has_sources else cells))
     return result

@@ -64,7 +64,8 @@ def options(rows: Sequence[replies.Option6]) -> list[RenderableType]:
 
 def status(found: replies.Status6, leased: int) -> list[tuple[str, str]]:
     """Return the status rows on DHCPv6."""
-    leases, subnets = found["leases"], "1 subnet" if found["subnets"] == 1 else f"{count(found['subnets'])} subnets"
+    leases = found["leases"]
+    subnets = "1 subnet" if found["subnets"] == 1 else f"{count(found['subnets'])} subnets"
     routes = f", {count(found['routes'])} routes to prefixes" if found["routes"] else ""
     lines = [
         f"{subnets}, clients {', '.join(found['interfaces']) or 'none'}{routes}",

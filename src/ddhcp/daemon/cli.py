@@ -219,7 +219,8 @@ def parse(arguments: Sequence[str] | None) -> Invocation:
             value = given[setting.key]
             flags.put(setting, tuple(dict.fromkeys(value)) if isinstance(value, list) else value, setting.flags[0])
     _apply_special_flags(given, flags)
-    check, config = given["check_config"], given["config"]
+    check = given["check_config"]
+    config = given["config"]
     if check is not None and given["print_config"]:
         raise StartError("--check-config and --print-config exclude each other; give one of them")
     if check and config:

@@ -50,7 +50,8 @@ def check(local: Settings) -> list[str]:
     if errors or access_errors:
         raise SettingsError([*access_errors, *errors, *map(str, warnings)])
     effective = judged()
-    settings, inactive = effective.settings, sorted({**effective.rejected, **effective.overridden}.items())
+    settings = effective.settings
+    inactive = sorted({**effective.rejected, **effective.overridden}.items())
     warnings += [Problem(f"the shared {key} would not be in force: {why}") for key, why in inactive]
     clients, about_interfaces = _check_interfaces(settings)
     warnings += [*about_interfaces, *by_name(settings, review(settings, effective.config, site_of(settings, clients)))]
@@ -121,7 +122,8 @@ def _access_steps(settings: Settings) -> Iterable[Callable[[], object]]:
 
 def _startup_steps(settings: Settings) -> Iterable[Callable[[], object]]:
     """Yield the other startup steps that ``--check-config`` tries."""
-    user, group = settings[schema.USER], settings[schema.GROUP]
+    user = settings[schema.USER]
+    group = settings[schema.GROUP]
     to_blame = schema.GROUP if user is None else schema.USER
     yield lambda: with_error_source(settings, to_blame, lambda: find_identity(user, group))
     if settings[schema.HTTP_LISTEN] is not None:
@@ -166,7 +168,8 @@ def _unwritable_paths(settings: Settings) -> Iterable[Problem]:
 
 def _check_interfaces(settings: Settings) -> tuple[list[Interface], list[Problem]]:
     """Return the client interfaces that are ready for DHCPv4, and a warning for each that should be but is not."""
-    found, warnings = [], []
+    found = []
+    warnings = []
     has_ipv6 = bool(networks6(settings))
     for name in settings[schema.CLIENT_INTERFACES]:
         interface = _find_interface(name)

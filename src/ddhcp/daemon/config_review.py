@@ -127,7 +127,8 @@ def _about_new_devices(settings: Settings, subnets: Sequence[SubnetReach], site:
 
 
 def _about_options(subnet: SubnetReach, told: Told, servers: Servers) -> Iterator[Problem]:
-    place, link = dhcp.GLOBAL_OPTIONS.place, next(iter(subnet.links), None)
+    place = dhcp.GLOBAL_OPTIONS.place
+    link = next(iter(subnet.links), None)
     clients = f"clients on {link}, in {subnet.network}," if link else f"clients in {subnet.network}"
     if lacking := [name for name, lacks in (("routers", told.lacks_router), ("dns-servers", told.lacks_dns)) if lacks]:
         reason = f"{clients} get no {' and no '.join(lacking)}"
@@ -204,7 +205,8 @@ def _opened_subnets(before: Policy, after: Policy) -> Iterator[str]:
 def _lines(effective: Effective, hosts: Sequence[Entry], servers: Servers) -> list[str]:
     """Format the warnings with the names of their entries, which unlike positions stay the same in an edit."""
     placed = (Entry(each.values, (dhcp.RESERVATION.name, at)) for at, each in enumerate(hosts))
-    settings, config = effective.settings.with_entries(dhcp.RESERVATION, placed), effective.config
+    settings = effective.settings.with_entries(dhcp.RESERVATION, placed)
+    config = effective.config
     try:
         ready = interfaces_with_ipv4(schema.ipv4_interfaces(settings))
         site = replace(site_of(settings, [x for x in ready if not lacks_policy(effective, x)]), servers=servers)

@@ -116,7 +116,8 @@ def _are_all_ready(settings: Settings, clients: Sequence[Interface]) -> bool:
 
 def network_warnings(settings: Settings, config: NodeConfig, clients: Sequence[Interface]) -> list[Problem]:
     """Warn about routers and reservations outside all client networks, and about networks leased by oversight."""
-    policy, home = config.policy, ipaddress.IPv4Network((config.pool.prefix, config.pool.prefix_len))
+    policy = config.policy
+    home = ipaddress.IPv4Network((config.pool.prefix, config.pool.prefix_len))
     found = router_problems(settings, _client_networks(settings, home, clients))
     if not _are_all_ready(settings, clients):
         found = [problem for problem in found if problem.place[0] == dhcp.SUBNET.name]
@@ -223,7 +224,8 @@ class NetworkMismatch:
 
 def network_mismatches(config: NodeConfig, clients: Sequence[Interface], interface_count: int) -> list[NetworkMismatch]:
     """Return the client interfaces whose clients would get no address from the interface's own network."""
-    policy, found = config.policy, []
+    policy = config.policy
+    found = []
     pool = ipaddress.IPv4Network((config.pool.prefix, config.pool.prefix_len))
     for interface in clients:
         if interface.ipv4 is None or interface.is_borrowed or policy.serves_links or _has_subnet(interface, policy):

@@ -167,9 +167,12 @@ class EffectRunner(Outbox):
         self._counters["daemon.answers_withheld"] += withheld
         self._withheld += withheld
         if self._failing_since is None:
-            self._failing_since, self._logged_at, self._logged_error = now, -ERROR_LOG_INTERVAL_S, None
+            self._failing_since = now
+            self._logged_at = -ERROR_LOG_INTERVAL_S
+            self._logged_error = None
         if error != self._logged_error or now - self._logged_at >= ERROR_LOG_INTERVAL_S:
-            self._logged_error, self._logged_at = error, now
+            self._logged_error = error
+            self._logged_at = now
             fields = {"error": error, "answers_withheld": self._withheld, "advice": "check the disk"}
             self._log.write(logging.ERROR, "store-failed", fields)
             self._withheld = 0

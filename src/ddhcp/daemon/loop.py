@@ -190,7 +190,8 @@ class Loop:
 
     def _detect_clock_jump(self, now: float) -> None:
         """Report a forward jump of the wall clock to the node, since a VM pause also stops the boot clock."""
-        before, self._wall_minus_boot = self._wall_minus_boot, wall_minus_boot()
+        before = self._wall_minus_boot
+        self._wall_minus_boot = wall_minus_boot()
         ahead_s = self._wall_minus_boot - before
         if ahead_s > MIN_CLOCK_JUMP_S and now > CLOCK_SET_WITHIN_S:
             self._effect_runner.feed_guarded(e.ClockStoodStill(ahead_s), now)

@@ -77,13 +77,15 @@ class Reloader:
 
     def prepare(self) -> Change:
         """Read and validate the configuration without applying it. Raises StartError."""
-        old, new = self._settings, self._read()
+        old = self._settings
+        new = self._read()
         changed = [setting for setting in schema.SETTINGS if old[setting] != new[setting]]
         tables = [entries for entries in schema.ENTRIES if _values(old, entries) != _values(new, entries)]
         applied = [setting.key for setting in changed if setting.reloadable]
         applied_tables = [entries.name for entries in tables if entries.reloadable]
         settings = old.with_values_from(new, [s.key for s in schema.SETTINGS if s.reloadable], applied_tables)
-        settings.file, settings.lines = new.file, new.lines
+        settings.file = new.file
+        settings.lines = new.lines
         has_other_log = any(key in _LOG_KEYS and key != schema.LOG_LEVEL.key for key in applied)
         needs_restart = [setting.key for setting in changed if not setting.reloadable]
         needs_restart += [entries.name for entries in tables if not entries.reloadable]
@@ -145,14 +147,16 @@ class ReloadRunner:
             self._next = self._next or Deferred()
             return self._next
         self._service.reloading()
-        self._current, self._is_dry_run = Deferred(), dry_run
+        self._current = Deferred()
+        self._is_dry_run = dry_run
         self._task = BackgroundTask(self._reloader.prepare)
         self._watch(self._task.fileno(), self._on_prepared)
         return self._current
 
     def _on_prepared(self, now: float) -> None:
         assert self._task is not None
-        task, self._task = self._task, None
+        task = self._task
+        self._task = None
         self._unwatch(task.fileno())
         answer: replies.Reloaded | Exception = RuntimeError("internal error; see the daemon's log")
         try:
@@ -173,7 +177,8 @@ class ReloadRunner:
             self._service.ready()
             self._current.settle(answer)
             if self._next is not None:
-                following, self._next = self._next, None
+                following = self._next
+                self._next = None
                 self.start().then(following.settle)
 
     def _put_in_force(self, change: Change, now: float) -> None:

@@ -49,7 +49,8 @@ def leased_text(inspect: Inspection, address: Address) -> str:
 
 def node_text(inspect: Inspection, node: NodeIdentity) -> str:
     """Format a node's name with its IPv4 address, or else with its address on the server link."""
-    name, address = inspect.name_of(node), inspect.client_address(node) or address_text(node)
+    name = inspect.name_of(node)
+    address = inspect.client_address(node) or address_text(node)
     return f"{name} ({address})" if name else f"the server at {address}"
 
 
@@ -78,7 +79,8 @@ def holder_text(lease: StoredLease) -> str:
     """Name the client of a lease by its hardware address or, if it has none, by its identifier or DUID."""
     if lease.address >= FIRST_SLOT:
         return mac_text(lease.binding6.mac) or lease.binding6.duid.hex(":")
-    hardware, client_id = keys.hardware(lease.identity, lease.chaddr)[1], keys.client_id(lease.identity)
+    hardware = keys.hardware(lease.identity, lease.chaddr)[1]
+    client_id = keys.client_id(lease.identity)
     return (
         client_ids.id_text(client_id)
         if client_id and not hardware

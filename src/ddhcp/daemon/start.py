@@ -108,7 +108,8 @@ def _run(
     invocation: Invocation,
     identity: Identity | None,
 ) -> int:
-    settings, config = alone.local, alone.config
+    settings = alone.local
+    config = alone.config
     raise_open_file_limit()
     gc.disable()  # loading the stored leases creates no garbage
     log = EventLog(_log_handler(settings), level_number(settings))
@@ -116,7 +117,8 @@ def _run(
     open_names = _names(settings)
     open_http = _http(settings)
     # Default paths follow the invoking user, even with --user.
-    control, store = _control_path(settings), _store_path(settings, config.pool)
+    control = _control_path(settings)
+    store = _store_path(settings, config.pool)
     shared_file = ConfigFile(store)
     shared = ConfigManager(settings, shared_file, _config_builder(alone.settings, config))
     config = replace(shared.effective.config, keys=config.keys)
@@ -144,7 +146,8 @@ def _run(
         if server is not None:
             check_at_start(server)
         elif registry is None and not settings[schema.PEERS]:
-            name, advice = settings[schema.SERVER_INTERFACE], f"waiting for it to appear; {_existing_interfaces_hint()}"
+            name = settings[schema.SERVER_INTERFACE]
+            advice = f"waiting for it to appear; {_existing_interfaces_hint()}"
             log.write(logging.WARNING, "server-interface-missing", {"interface": name, "advice": advice})
             if background is not None:  # also warn on the terminal, in case the name is a typo
                 print(f"ddhcp: warning: there is no server interface {name!r} yet; {advice}", file=sys.stderr)
@@ -178,7 +181,8 @@ def _run(
 
 def _pool_text(settings: Settings, config: NodeConfig, clients: list[Interface]) -> str:
     """Name the IPv4 pool or, on an IPv6-only server, the first subnet once there is one."""
-    subnets6, names = config.policy.subnets6 or config.policy.followed6, settings[schema.CLIENT_INTERFACES]
+    subnets6 = config.policy.subnets6 or config.policy.followed6
+    names = settings[schema.CLIENT_INTERFACES]
     if clients or schema.has_ipv4_pool(settings) or not (subnets6 or names):
         return str(config.pool)
     return str(subnets6[0].network) if subnets6 else "none"
@@ -323,7 +327,8 @@ def _make_parts(
 
 def _server_interface(settings: Settings) -> str:
     """With named peers the default is the first client interface, unless the usual default exists."""
-    name, clients = settings[schema.SERVER_INTERFACE], settings[schema.CLIENT_INTERFACES]
+    name = settings[schema.SERVER_INTERFACE]
+    clients = settings[schema.CLIENT_INTERFACES]
     is_open = settings[schema.PEERS] and not settings.is_given(schema.SERVER_INTERFACE)
     return clients[0] if is_open and clients and get_interface(name) is None else name
 

@@ -56,7 +56,8 @@ class ClientCommands:
         shown = arguments["limit"]
         old_mac = mac_argument(arguments, "old_mac") if arguments.get("old_mac") else None
         host = replace(self._host(arguments), replaces=arguments["replace"], old_mac=old_mac)
-        label, only = label_argument(arguments), arguments.get("only")
+        label = label_argument(arguments)
+        only = arguments.get("only")
         if only == "new" and any(not each.is_shared for each in self._node.config.policy.hosts.with_mac(host.mac)):
             raise RequestError(f"{mac_text(host.mac)} has a reservation in this server's own file already", "conflict")
         device_name = "" if host.name or label or not host.has_mac else self._device_name(host.mac, arguments)
@@ -104,7 +105,8 @@ class ClientCommands:
         """
         keys = self._node.config.keys
         is_strict = keys is not None and not keys.is_mixed
-        labelled, apart = [], {}
+        labelled = []
+        apart = {}
         for host, label in zip(hosts, given, strict=True):
             text = labels.label_of(shared, host.mac) if label is None else label
             if text is not None:
@@ -135,7 +137,9 @@ class ClientCommands:
         rows = arguments.get("hosts")
         if not isinstance(rows, list) or len(rows) > MAX_ENTRIES or not all(isinstance(row, dict) for row in rows):
             raise RequestError(f'"hosts" must be a list of at most {MAX_ENTRIES} objects with mac, address and name')
-        places, hosts, given = [], [], []
+        places = []
+        hosts = []
+        given = []
         for number, row in enumerate(rows, 1):
             # In version 0.4, "label" names the row in errors. It still does in a row without "place".
             place = string_argument(row, "place" if "place" in row else "label", MAX_SEARCH) or f"row {number}"
@@ -161,7 +165,9 @@ class ClientCommands:
 
     def unreserve(self, arguments: Arguments) -> Deferred[replies.HostChange]:
         """Remove a device's shared reservations, or only that of ``address`` or in ``subnet``."""
-        mac, address, subnet = device_argument(arguments)[0], reserved_argument(arguments), subnet_argument(arguments)
+        mac = device_argument(arguments)[0]
+        address = reserved_argument(arguments)
+        subnet = subnet_argument(arguments)
         address = self._hosts.as_reserved(address) if isinstance(address, IPv6Address) else address
         shown = arguments["limit"]
 
@@ -181,7 +187,8 @@ class ClientCommands:
         if kind != dhcp.HOST_MAC.name:
             host = edits.HostEdit(mac, None, "", kind=kind, values={"deny": True})
             return self._config.change(lambda shared: self._changes(shared, [host], [None])[0], arguments)
-        key, name = DENY + mac.hex(":"), self._device_name(mac, arguments)
+        key = DENY + mac.hex(":")
+        name = self._device_name(mac, arguments)
         return self._config.change(lambda shared: {key: "true", **labels.remember(shared, mac, name)}, arguments)
 
     def allow(self, arguments: Arguments) -> Deferred[replies.Change]:
@@ -212,7 +219,8 @@ class ClientCommands:
                 who = mac_text(client.mac)
                 is_meant = mac in (None, client.mac) and (client_id is None or _has_client_id(client, client_id))
             else:
-                held, who = client.binding, client.binding.duid.hex(":")
+                held = client.binding
+                who = client.binding.duid.hex(":")
                 is_meant = mac in (None, held.mac) and (duid in ("", who) or read_duid(duid) == held.duid)
             if not is_meant:
                 raise RequestError(f"{text} is leased to another client by now: {who}", "conflict")

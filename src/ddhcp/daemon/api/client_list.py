@@ -127,7 +127,9 @@ class ClientList:
     def _matcher(self, subject: str) -> Callable[[StoredLease | ReportedLease], bool]:
         if not self._ipv6 and (identifier := client_ids.read_identifier(subject)):
             return lambda client: identifier in self._identifiers(client)
-        mac, wanted, names = read_mac(subject), subject.strip().lower(), self._leases.names()
+        mac = read_mac(subject)
+        wanted = subject.strip().lower()
+        names = self._leases.names()
 
         def matches(client: StoredLease | ReportedLease) -> bool:
             if mac is not None:
@@ -138,7 +140,9 @@ class ClientList:
         return matches
 
     def _ipv6_matcher(self, subject: str) -> Callable[[StoredLease | ReportedLease], bool]:
-        network, duid, mac = read_prefix(subject), read_duid(subject), read_mac(subject)
+        network = read_prefix(subject)
+        duid = read_duid(subject)
+        mac = read_mac(subject)
         if network is not None:
             wanted = Prefix(int(network.network_address), network.prefixlen)
             return lambda client: holds(self._binding(client), wanted)
@@ -154,7 +158,8 @@ class ClientList:
 
         They stand in for nodes that do not reply, and for leases granted since the last query.
         """
-        found, inspect = self._lease_query.result, self._node.inspect
+        found = self._lease_query.result
+        inspect = self._node.inspect
         private = {node for node, why in found.missing.items() if why == "private"} if found is not None else set()
 
         def is_listed(lease: StoredLease) -> bool:
@@ -165,7 +170,8 @@ class ClientList:
     def _row(self, client: StoredLease | ReportedLease, now: float) -> replies.AnyLease:
         if isinstance(client, StoredLease):
             return self._leases.row(client, is_replica=self._node.inspect.lease(client.address) is None)
-        x, reported_at = client.client, client.at
+        x = client.client
+        reported_at = client.at
         lease = self._lease(client)
         seen = Sighting(x.at or client.source, _timestamp(reported_at, x.since_s), _timestamp(reported_at, x.heard_s))
         return lease_row(
@@ -195,7 +201,8 @@ class ClientList:
 
     def _nodes(self, now: float) -> replies.QueriedNodes:
         """Summarise the lease query: peers asked, pending and unresponsive."""
-        found, name_of = self._lease_query.result, self._node.inspect.name_of
+        found = self._lease_query.result
+        name_of = self._node.inspect.name_of
         missing = found.missing if found is not None else {}
         silent = {address for address, why in missing.items() if why == "silent"}
         awaited = {x.address for x in self._node.inspect.known_peers(now) if x.state != "down"} if silent else set()

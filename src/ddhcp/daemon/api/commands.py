@@ -176,7 +176,8 @@ class Api:
     def _config(self) -> ConfigCommands:
         from .config_commands import ConfigCommands
 
-        manager, confirmations = self._host.shared_config, self.cluster.confirmations
+        manager = self._host.shared_config
+        confirmations = self.cluster.confirmations
         return ConfigCommands(
             self._node,
             manager,
@@ -226,7 +227,8 @@ class Api:
         return {"statistics": self._host.statistics()}
 
     def _subnets(self, arguments: Arguments) -> replies.Subnets:
-        node, now = self._node, self._clock()
+        node = self._node
+        now = self._clock()
         judged = {network: each.as_json(now) for network, each in self.health.subnets.judgements(now).items()}
         rows6 = []
         if node.config.policy.subnets6:
@@ -298,7 +300,8 @@ class Api:
             if any(arguments.get(name) for name in ("search", "state", "copies")):
                 raise RequestError('"everywhere" returns all leases and takes no filter')
             clients = self._clients6 if ipv6 else self.clients
-            now, count_only = self._clock(), arguments["count"]
+            now = self._clock()
+            count_only = arguments["count"]
             if first:
                 about = arguments["about"]
                 last = read_prefix(arguments["up_to"]) if ipv6 else None
@@ -322,7 +325,8 @@ class Api:
 
     def _peers(self, arguments: Arguments) -> replies.Peers:
         limit = arguments["limit"]
-        now, is_silent = self._clock(), self.cluster.lease_query.is_silent
+        now = self._clock()
+        is_silent = self.cluster.lease_query.is_silent
         peers = self._node.inspect.peers(now)
         rows = [peer_row(peer, self._node.inspect.locator(peer.address)) for peer in reversed(peers[-limit:])]
         for row, peer in zip(rows, reversed(peers[-limit:]), strict=True):
@@ -337,7 +341,8 @@ class Api:
     def _events(self, arguments: Arguments) -> replies.Events:
         limit = arguments["limit"]
         if arguments.get("after") is None:
-            found, missed = self._recent.last(limit), 0
+            found = self._recent.last(limit)
+            missed = 0
         else:
             found, missed = self._recent.after(arguments["after"], limit)
         return {
@@ -352,7 +357,8 @@ class Api:
 
         subject = arguments["subject"]
         row = cast("LeaseRow", self._leases_of_node.row)  # it gets only IPv4 leases
-        now, has_ipv6 = self._clock(), bool(self._node.config.policy.subnets6)
+        now = self._clock()
+        has_ipv6 = bool(self._node.config.policy.subnets6)
         if (prefix := prefix_argument(arguments, "subject")) is not None:
             return self._with_dns_name(self._explainer6.address(prefix), prefix.first)
         if (duid := read_duid(subject)) is not None:
@@ -395,11 +401,13 @@ class Api:
 
         ``about``: an address, MAC address or name; reservations that are in force and of other hosts are left out.
         """
-        skip, about = arguments["skip"], arguments["about"]
+        skip = arguments["skip"]
+        about = arguments["about"]
         hosts = self._hosts.about(about) if about else self._node.reservations()
         limit = arguments["limit"]
         end = skip + limit
-        shared, denied = self._hosts.rows(skip, limit, only_inactive=bool(about)), self._hosts.denied(skip, limit)
+        shared = self._hosts.rows(skip, limit, only_inactive=bool(about))
+        denied = self._hosts.denied(skip, limit)
         return {
             "hosts": [self._hosts.row(host) for host in hosts[skip:end]],
             "left_out": max(0, len(hosts) - end),

@@ -138,7 +138,8 @@ class ConfigCommands:
 
     def _servers(self) -> dict[str, list[str]]:
         """Return the IP addresses of each server by its name; nothing unless all servers have reported theirs."""
-        node, latest = self._node, self._evidence.latest
+        node = self._node
+        latest = self._evidence.latest
         peers = [peer.address for peer in node.inspect.known_peers(self._clock())]
         found = {node_name(node, peer): latest[peer].report.identifiers for peer in peers if peer in latest}
         found[node_name(node, node.inspect.address)] = self._evidence.addresses()
@@ -184,7 +185,8 @@ class ConfigCommands:
 
     def apply(self, arguments: Arguments) -> Deferred[replies.ConfigApplied]:
         """Replace the shared configuration with the DHCP policy of a TOML file."""
-        prune, kept = arguments["prune"], set[str]()
+        prune = arguments["prune"]
+        kept = set[str]()
         refusal = "" if prune else "contains no DHCP settings; to remove everything, apply it with --prune"
         upload = Upload(arguments, refusal)
 
@@ -220,7 +222,8 @@ class ConfigCommands:
 
     def remove(self, arguments: Arguments) -> Deferred[replies.Change]:
         """Remove subnets and classes, each named as in "subnet 10.0.5.0/24" or "class phones"."""
-        subjects, local = arguments.get("keys"), self.manager.effective.local
+        subjects = arguments.get("keys")
+        local = self.manager.effective.local
         if not isinstance(subjects, list) or not 0 < len(subjects) <= MAX_LISTED:
             raise RequestError(f'"keys" must list 1 to {MAX_LISTED} entries, such as "subnet 10.0.5.0/24"')
 
@@ -261,7 +264,8 @@ class ConfigCommands:
 
     def log(self, arguments: Arguments) -> Deferred[replies.ChangeLog]:
         """List the recorded changes, newest first; with ``version``, that one in full."""
-        shared, limit = self.manager.shared, MAX_PREVIEWED if arguments.get("version") is None else MAX_LISTED
+        shared = self.manager.shared
+        limit = MAX_PREVIEWED if arguments.get("version") is None else MAX_LISTED
         version = arguments.get("version")
 
         def work() -> replies.ChangeLog:
@@ -302,7 +306,8 @@ class ConfigCommands:
 
     def show(self, arguments: Arguments) -> Deferred[replies.Config]:
         """Format the shared configuration as TOML; with ``effective``, including this node's own policy."""
-        current, is_effective = self.manager.effective, arguments["effective"]
+        current = self.manager.effective
+        is_effective = arguments["effective"]
 
         def work() -> replies.Config:
             shared = current.shared
@@ -321,7 +326,8 @@ class ConfigCommands:
         """Report which nodes have the current shared configuration, its entries inactive here, and edit conflicts."""
 
         def report(nodes: replies.Confirmations) -> replies.ConfigStatus:
-            inactive, conflicts = sorted(self.manager.inactive().items()), self.manager.shared.conflicts
+            inactive = sorted(self.manager.inactive().items())
+            conflicts = self.manager.shared.conflicts
             return {
                 **config_status(self._node, self.manager),
                 "nodes": nodes,

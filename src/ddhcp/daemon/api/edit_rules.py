@@ -49,7 +49,8 @@ def with_ranges_in_subnets(current: Values, changes: Changes) -> Changes:
     found = dict(changes)
     keys = [key for key in (dhcp.RANGES.key, IPV6 + dhcp.RANGES.key) if key in changes]
     for key in keys:
-        wanted, old = try_parse(key, changes[key]) or (), set(try_parse(key, current.get(key)) or ())
+        wanted = try_parse(key, changes[key]) or ()
+        old = set(try_parse(key, current.get(key)) or ())
         rest = list(wanted)
         for subnet, network in _subnets_with_ranges(current):
             inside = [each for each in wanted if is_inside(each, network)]
@@ -107,7 +108,8 @@ def objections(node: Node, current: Values, changes: Changes) -> Iterator[Reques
     stored_names = {_fields(key, current).get(dhcp.HOST_HOSTNAME.name) for key in keys}
     for key in keys:
         fields = _fields(key, changes)
-        name, address = fields.get(dhcp.HOST_HOSTNAME.name), fields.get(dhcp.HOST_ADDRESS.name)
+        name = fields.get(dhcp.HOST_HOSTNAME.name)
+        address = fields.get(dhcp.HOST_ADDRESS.name)
         if name and name not in stored_names and not _is_host_name(name):
             cure = f"use up to {MAX_NAME_BYTES} of a to z, digits and hyphens, or make it the label"
             yield RequestError(f"{key}: {excerpt(name)} is not a host name; {cure}")

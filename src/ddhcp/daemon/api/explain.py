@@ -130,7 +130,8 @@ def explain_address(node: Node, pool: Pool, address: Address, now: float, row: L
         }
     index = pool.index_of(address)
     inspect = node.inspect
-    block, lease = inspect.block(index, now), inspect.lease(address)
+    block = inspect.block(index, now)
+    lease = inspect.lease(address)
     reserved = inspect.is_reserved(address)
     known = lease or _running(inspect.record(address))
     because = []
@@ -217,7 +218,8 @@ def _describe_subnet(node: Node, address: Address, now: float) -> list[str]:
     subnet = node.subnets.view_at(address, now)
     if subnet is None:
         return []
-    network, servers = str(subnet.usage.network), [node_text(node.inspect, each) for each in subnet.servers]
+    network = str(subnet.usage.network)
+    servers = [node_text(node.inspect, each) for each in subnet.servers]
     name = "" if subnet.name in ("", network) else f" ({subnet.name})"
     served = f", served by {listed(servers)}" if servers else ""
     return [f"The address is in subnet {network}{name}{served}."]

@@ -23,7 +23,8 @@ _EMPTY: Final[tuple[object, ...]] = ("", [], {})
 def host_argument(arguments: Arguments) -> HostEdit:
     """Read a device with its address, host name, subnet, boot settings, classes and options."""
     (device, kind), name = device_argument(arguments), string_argument(arguments, "name", MAX_TEXT)
-    address, subnet = reserved_argument(arguments), subnet_argument(arguments)
+    address = reserved_argument(arguments)
+    subnet = subnet_argument(arguments)
     is_comparable = address and subnet and address.version == subnet.version and not isinstance(address, IPv6Network)
     if is_comparable and subnet and address not in subnet:
         raise RequestError(f"{address} is not in the subnet {subnet}")

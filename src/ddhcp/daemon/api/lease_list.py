@@ -39,7 +39,10 @@ class LeaseList:
         return self._rows([lease], is_replica=is_replica)[0]
 
     def _rows(self, leases: list[StoredLease], *, is_replica: bool) -> list[replies.AnyLease]:
-        inspect, pool, names, now = self._node.inspect, self._pool, self.names(), self._clock()
+        inspect = self._node.inspect
+        pool = self._pool
+        names = self.names()
+        now = self._clock()
         rows = []
         for lease in leases:
             block = inspect.block(pool.index_of(lease.address), now) if is_replica else None

@@ -43,7 +43,8 @@ class OptionCommands:
 
     def show(self, arguments: Arguments) -> replies.Options:
         """Return the options that the clients of each network get."""
-        options, networks6 = self._node.options(), []
+        options = self._node.options()
+        networks6 = []
         if self._node.config.policy.subnets6:
             from ..health.subnets6 import option_rows
 

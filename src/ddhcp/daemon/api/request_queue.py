@@ -109,7 +109,8 @@ class RequestQueue:
         """Reject queued and future API requests."""
         with self._lock:
             self._closed = True
-            waiting, self._waiting = self._waiting, deque()
+            waiting = self._waiting
+            self._waiting = deque()
         for _, done in waiting:
             done(Busy("the daemon is stopping"))
         os.close(self._event)

@@ -54,7 +54,9 @@ class ReservationList:
             return [x for x in self._node.reservations() if x.address6 in firsts or given == x.prefix6]
         if identifier := client_ids.read_identifier(subject):
             return self._identified(identifier, identifier)
-        address, mac, name = read_ipv4(subject), read_mac(subject), subject.strip().lower()
+        address = read_ipv4(subject)
+        mac = read_mac(subject)
+        name = subject.strip().lower()
         hosts = self._node.config.policy.hosts
         if address is not None:
             host = hosts.by_address.get(Address(int(address)))
@@ -129,7 +131,8 @@ class ReservationList:
         if not key.startswith((RESERVATION, DENY, LABEL)):
             return None
         subject = key.split(" ")[1]
-        mac, identifier = read_mac(subject), client_ids.read_identifier(subject)
+        mac = read_mac(subject)
+        identifier = client_ids.read_identifier(subject)
         hosts = (
             self._identified(identifier, identifier)
             if identifier
@@ -175,7 +178,8 @@ class ReservationList:
 
     def denied(self, skip: int, limit: int) -> list[replies.DeniedDevice]:
         """Return a page of the list of denied MAC addresses."""
-        macs, values = sorted(self._node.config.policy.denied)[skip : skip + limit], self._manager.shared.values
+        macs = sorted(self._node.config.policy.denied)[skip : skip + limit]
+        values = self._manager.shared.values
         return [
             {
                 "mac": mac_text(mac),
@@ -206,7 +210,8 @@ class ReservationList:
 
     def explain(self, chaddr: bytes, now: float) -> list[str]:
         """Describe a client's host reservation, and why the client does not have the reserved address."""
-        mac, node = chaddr[:ETHERNET_SIZE], self._node
+        mac = chaddr[:ETHERNET_SIZE]
+        node = self._node
         key = RESERVATION + mac.hex(":")
         if reason := self._manager.inactive().get(key):
             what = reserved_address(key, self._manager.shared.values.get(key)) or "a name"
@@ -224,7 +229,8 @@ class ReservationList:
     def _why_not(self, chaddr: bytes, address: Address, now: float) -> str:
         """Return why a device lacks its reserved address; empty if nothing prevents it."""
         inspect = self._node.inspect
-        lease, present = inspect.record(address), inspect.record_of(chaddr)
+        lease = inspect.record(address)
+        present = inspect.record_of(chaddr)
         if lease is not None and lease.state == "leased" and lease.chaddr == chaddr:
             return ""
         if address in self._node.held():

@@ -48,7 +48,8 @@ class ControlHandler:
 
     def answer(self, request: Request) -> str | Deferred[str]:
         """Return the response text for a control request. Raises ValueError to reject it."""
-        node, now = self._node, boot_time()
+        node = self._node
+        now = boot_time()
         match request.command:
             case Command.SHOW_BLOCKS:
                 return classic_output.blocks_text(node.view(), node.block_views(now))

@@ -54,7 +54,8 @@ class _Connection:
         """Parse what was received. Raises ValueError or :class:`OverBudget`."""
         if self.refusal is not None:
             raise self.refusal
-        data, self.received = bytes(self.received), bytearray()
+        data = bytes(self.received)
+        self.received = bytearray()
         if data[0] == Command.JSON and len(data) <= MAX_REQUEST:
             REQUESTS.hold(self, len(data) + VALUE_BYTES * count_values(data[1:]))
         return parse_request(data)
@@ -165,7 +166,8 @@ class ControlSocket:
                     return
                 answer = self._respond(connection, sock)
                 if isinstance(answer, Deferred):
-                    connection.until, connection.is_deferred = now + MAX_DEFERRED_S, True
+                    connection.until = now + MAX_DEFERRED_S
+                    connection.is_deferred = True
                     self._selector.unregister(sock)  # a half-closed socket is always readable
                     answer.then(lambda _: REQUESTS.release(connection))  # the work may outlast its connection
                     answer.then(partial(self._on_answer, sock))

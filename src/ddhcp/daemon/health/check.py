@@ -58,7 +58,8 @@ class Check:
 
     def _start(self) -> Deferred[replies.Check]:
         """Find the servers that can take part, let each run its trial, and compare their reports."""
-        evidence, clock = self._evidence, self._clock
+        evidence = self._evidence
+        clock = self._clock
         known = self._node.inspect.known_peers(clock())
         peers = [peer for peer in known if peer.is_partner or len(known) < MAX_SERVERS]
         states = {NO_PEER: CHECKED} | {x.address: NO_ANSWER if x.state == "up" else ABSENT for x in peers}

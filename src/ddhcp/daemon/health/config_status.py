@@ -19,7 +19,8 @@ HOST_KEYS: Final = (entries.RESERVATION, IPV6 + entries.RESERVATION)
 
 def config_status(node: Node, manager: ConfigManager) -> replies.KeyAndConfig:
     """Return the status fields on peer authentication (``key``) and the shared configuration (``config``)."""
-    keys, latest = node.config.keys, manager.shared.latest
+    keys = node.config.keys
+    latest = manager.shared.latest
     return {
         "key": None
         if keys is None

@@ -120,7 +120,8 @@ def _links(daemon: DaemonState) -> Iterable[Problem]:
     is_any_up = not set(daemon.client_interfaces) <= set(daemon.clients_missing)
     for name in daemon.clients_missing:
         why = daemon.client_faults.get(name) or f"check `ip address show {name}`"
-        lack, advice = "is not served, so its clients get no replies", ""
+        lack = "is not served, so its clients get no replies"
+        advice = ""
         if name in daemon.dhcp6.up:
             lack = "is not ready for IPv4, so its clients get no DHCPv4 replies"
             advice = " For DHCPv6 alone, list it in ipv6-only-interfaces."

@@ -92,8 +92,11 @@ class Health:
         inspect = node.inspect
         pool = node.subnets.pool
         daemon = self._host.daemon_state()
-        view, totals, peers = node.view(), inspect.totals(), inspect.peers(now)
-        registry, others = inspect.registry(now), inspect.other_swarms(now)
+        view = node.view()
+        totals = inspect.totals()
+        peers = inspect.peers(now)
+        registry = inspect.registry(now)
+        others = inspect.other_swarms(now)
         redundancy = inspect.redundancy(now)
         is_peer_off = any(map(is_off, redundancy.peers)) if redundancy.peers else bool(inspect.retired())
         found = problems(view, inspect.address, totals, peers, daemon, self._recent, others, registry, is_peer_off)

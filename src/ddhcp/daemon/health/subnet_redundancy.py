@@ -32,10 +32,15 @@ SLACK_S: Final = 1.0  # by which the reports of one round may disagree about an 
 SUBNETS_PER_S: Final = 500  # a judgement is reused for a second per so many subnets, which bounds its share of the CPU
 
 REDUNDANT, UNPROVEN, SINGLE, NONE, UNUSED = STATES = ("redundant", "unproven", "single", "none", "unused")
-PROVEN, UNREACHED, SILENT, NOT_SERVING, ABSENT = "proven", "unreached", "silent", "not-serving", "absent"
+PROVEN = "proven"
+UNREACHED = "unreached"
+SILENT = "silent"
+NOT_SERVING = "not-serving"
+ABSENT = "absent"
 UNREADY: Final = "unready"
 SERVER_STATES: Final = (PROVEN, UNPROVEN, UNREACHED, SILENT, NOT_SERVING, ABSENT, UNREADY)
-BY_CLIENTS, BY_CHECK = "clients", "check"
+BY_CLIENTS = "clients"
+BY_CHECK = "check"
 
 
 @dataclass(slots=True)
@@ -192,8 +197,11 @@ class _Seen:
             return at if at > now - EVIDENCE_LASTS_S else -math.inf
 
         self.identifiers = dated.report.identifiers
-        self.is_on_link, self.answers, self.hears_router = report.is_on_link, report.answers, report.hears_router
-        self.since, self.until = dated.at - report.served_age / 1000, dated.at
+        self.is_on_link = report.is_on_link
+        self.answers = report.answers
+        self.hears_router = report.hears_router
+        self.since = dated.at - report.served_age / 1000
+        self.until = dated.at
         self.informed_at, self.tried_at = instant(report.informed_age), instant(report.trial_age)
         self.unready_s = None if report.unready_age == NEVER else report.unready_age / 1000
         self.pools_open_at = {
@@ -296,7 +304,8 @@ class SubnetRedundancy:
 
     def judge(self, reports: Mapping[NodeIdentity, Dated], now: float) -> dict[str, Judgement]:
         """Judge each subnet by the reports of one round."""
-        node, inspect = self._node, self._node.inspect
+        node = self._node
+        inspect = self._node.inspect
         partners, others = self._peers(now)
         subnets = node.subnets.reach.subnets()
         serving = node.subnets.reach.servers(subnets, [*partners, *others])

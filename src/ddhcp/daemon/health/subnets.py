@@ -111,7 +111,8 @@ def _unserved(node: Node) -> Iterator[Problem]:
 
 def _relays(node: Node, now: float) -> Iterator[Problem]:
     for address, link, reason in node.subnets.dropped_relays(now)[-MAX_NAMED:]:
-        relay, network = dotted(address), node.subnets.network_at(address)
+        relay = dotted(address)
+        network = node.subnets.network_at(address)
         is_configured = any(subnet.network == network for subnet in node.config.policy.subnets)
         subnet = f"the [[subnet]] {network}" if is_configured else "a [[subnet]] for its clients"
         advice = _RELAY_ADVICE[reason].format(relay=relay, link=link, subnet=subnet)

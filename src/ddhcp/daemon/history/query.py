@@ -129,7 +129,8 @@ def _query(arguments: Arguments) -> HistoryQuery:
     subject = prefix_argument(arguments, "subject") or read_duid(text) or _subject(text)
     if arguments.get("at") is None:
         return HistoryQuery(subject)
-    at, until = arguments["at"], arguments.get("until", arguments["at"])
+    at = arguments["at"]
+    until = arguments.get("until", arguments["at"])
     return HistoryQuery(subject, min(at, LATEST), min(until, LATEST))
 
 

@@ -53,7 +53,8 @@ class HistoryRecorder:
     def start(self, retention_s: int, now: float, *, has_history: bool) -> None:
         """Set the retention time after the store is loaded. ``has_history``: it has rows."""
         if has_history:
-            self.retention_s, self._prune_at = retention_s, now
+            self.retention_s = retention_s
+            self._prune_at = now
         else:
             self.set_retention(retention_s, now)
 
@@ -65,7 +66,8 @@ class HistoryRecorder:
             # Clients with long leases may not be heard for days.
             self._unrecorded = [(copies, at) for at in (FIRST_SLOT, 0) for copies in (True, False) if retention_s]
             self._written.clear()
-        self.retention_s, self._prune_at = retention_s, now
+        self.retention_s = retention_s
+        self._prune_at = now
 
     def deadline(self) -> float:
         """Return when :meth:`run` is due to prune the lease history or record current leases; infinity if never."""
@@ -117,7 +119,8 @@ class HistoryRecorder:
 
     def copy(self, peer: NodeIdentity, rows: Sequence[HistoryRow]) -> None:
         """Add periods that a peer has recorded, unless this node knows them."""
-        name, lasts_until = self._node.inspect.name_of(peer).encode(), time.time() + COPY_LASTS_S
+        name = self._node.inspect.name_of(peer).encode()
+        lasts_until = time.time() + COPY_LASTS_S
         for row in rows if self.retention_s else ():
             past = StoredPast(
                 row.address, row.mac, min(row.heard_at, lasts_until), min(row.ended_at or math.inf, lasts_until),
@@ -129,7 +132,9 @@ class HistoryRecorder:
         return at + self._node.subnets.lease_time_at(address) + WRITE_INTERVAL_S
 
     def _of_lease(self, lease: StoredLease) -> SavePast:
-        at, mac, inspect = time.time(), lease.chaddr[:ETHERNET_SIZE], self._node.inspect
+        at = time.time()
+        mac = lease.chaddr[:ETHERNET_SIZE]
+        inspect = self._node.inspect
         port = suboptions(lease.relay_info)
         if lease.address >= FIRST_SLOT:
             held = inspect.slots.binding(lease)
@@ -155,7 +160,8 @@ def _address_and_holder(address: str, mac: str, duid: str | None = None) -> tupl
     if duid is None:
         return Address(int(IPv4Address(address))), octets
     text, _, bits = address.partition("/")
-    first, length = int(IPv6Address(text)), int(bits or BITS)
+    first = int(IPv6Address(text))
+    length = int(bits or BITS)
     return slot_of(first, length), holder_key(octets, first, length, bytes.fromhex(duid.replace(":", "")))
 
 

@@ -57,7 +57,8 @@ class RegisteredAddresses:
     def load(self, now: float) -> RestoreRegistrations:
         """Return the event that gives a new core the saved registrations. A damaged line is left out."""
         text = read_text(self._path) if self._path is not None else ""
-        lines, offset_s = text.splitlines(), now - time.time()
+        lines = text.splitlines()
+        offset_s = now - time.time()
         self._lines, self._needs_rewrite = len(lines), not text.endswith("\n")
         rows: dict[Address, StoredLease] = {}
         for line in lines:
@@ -93,12 +94,14 @@ class RegisteredAddresses:
             self._lines += 1
         self._save_at = min(self._save_at, now + SAVE_AFTER_S)
         if self._lines > 2 * len(registrations.by_slot) + SPARE_LINES:
-            self._needs_rewrite, self._unsaved = True, []
+            self._needs_rewrite = True
+            self._unsaved = []
 
     def _on_saved(self, began_at: float, outcome: object) -> None:
         self._is_saving = False
         if isinstance(outcome, Exception):  # the lease store, on the same disk, reports the fault
-            self._needs_rewrite, self._save_at = True, began_at + RETRY_AFTER_S
+            self._needs_rewrite = True
+            self._save_at = began_at + RETRY_AFTER_S
 
     def close(self, now: float) -> None:
         """Save what is not saved yet."""
@@ -108,12 +111,16 @@ class RegisteredAddresses:
             self._write()
 
     def _queue_write(self, now: float) -> None:
-        save, rows = _append, self._unsaved
+        save = _append
+        rows = self._unsaved
         if self._needs_rewrite:
             registrations = self._node.registrations
-            save, rows = _rewrite, [] if registrations is None else list(registrations.by_slot.values())
+            save = _rewrite
+            rows = [] if registrations is None else list(registrations.by_slot.values())
             self._lines = len(rows)
-        self._needs_rewrite, self._unsaved, self._save_at = False, [], math.inf
+        self._needs_rewrite = False
+        self._unsaved = []
+        self._save_at = math.inf
         if self._path is not None:
             self._writes.append(partial(save, self._path, rows, time.time() - now))
 

@@ -62,7 +62,8 @@ class Acceptor:
         ``factory(on_close)`` creates a protocol; ``report`` logs errors.
         """
         self._loop = asyncio.get_running_loop()
-        self._factory, self._report = factory, report
+        self._factory = factory
+        self._report = report
         for listener in self._listeners:
             self._watch(listener)
         self._rebind()

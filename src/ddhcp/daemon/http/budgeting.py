@@ -47,7 +47,8 @@ class _Exchange:
         """Return the whole body in one message, once it is known to be safe to parse."""
         if self._scope["method"] in SAFE_METHODS:  # their bodies are never parsed
             return await self._receive()
-        announced, received = int(Headers(scope=self._scope).get("content-length", 0)), bytearray()
+        announced = int(Headers(scope=self._scope).get("content-length", 0))
+        received = bytearray()
         try:
             has_more = True
             while has_more:
@@ -74,7 +75,8 @@ class _Exchange:
         if message["type"] == "http.response.start":
             await self._start(message)
         elif not self._is_refused:
-            body, at = message.get("body", b""), 0
+            body = message.get("body", b"")
+            at = 0
             while len(body) - at > _CHUNK:
                 await self._send({**message, "body": body[at : at + _CHUNK], "more_body": True})
                 at += _CHUNK

@@ -153,7 +153,8 @@ def route(
     it is "closed". ``via``: a method of ``Queries`` that caches the command's replies, or joins their pages.
     """
     command = declarations.COMMANDS[name]
-    parameters, schema = dict(command.arguments), None
+    parameters = dict(command.arguments)
+    schema = None
     if body is not None:
         fields = {key: parameters.pop(key) for key in command.arguments if f"{{{key}}}" not in path}
         schema = record(**fields) | {"required": [key for key in command.required if key in fields]}
@@ -175,7 +176,8 @@ def _parse(name: str, text: str | None, schema: Schema) -> object:
     if text is None or (not text and "enum" in schema):
         return schema.get("default")
     if schema["type"] == "integer":
-        least, most = schema["minimum"], schema["maximum"]
+        least = schema["minimum"]
+        most = schema["maximum"]
         if not (text.isascii() and text.isdigit() and len(text) <= MAX_DIGITS and least <= int(text) <= most):
             raise RequestError(f"{name} must be an integer from {least} to {most}")
         return int(text)

@@ -64,7 +64,8 @@ class EventStreams:
 
     def wake(self) -> None:
         """Notify the server-sent event streams of new log events."""
-        changed, self._changed = self._changed, asyncio.Event()
+        changed = self._changed
+        self._changed = asyncio.Event()
         changed.set()
 
     def stop(self) -> None:

@@ -254,7 +254,8 @@ def _ipv6(status: Measured, ipv6: replies.Status6) -> Iterable[Metric]:
         for labels, usage in pools.items():
             metric.add_metric(labels, usage[key])
         yield metric
-    leases, redundancy = ipv6["leases"], status["redundancy"]
+    leases = ipv6["leases"]
+    redundancy = status["redundancy"]
     by_state = {state: leases[state] for state in ("leased", "offered", "free")}
     yield _gauges("ddhcp_dhcp6_leases", "Addresses and prefixes in this node's blocks by state", "state", by_state)
     yield _gauge("ddhcp_dhcp6_clients_waiting", "IAs waiting for a free address or prefix", leases["waiting"])

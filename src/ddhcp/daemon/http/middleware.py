@@ -141,7 +141,8 @@ class RequestGuard:
         await self._app(scope, receive_bounded, send_with_headers)
 
     def _check(self, scope: Scope, headers: Headers, max_body: int) -> Response | None:
-        method, path = scope["method"], scope["path"]
+        method = scope["method"]
+        path = scope["path"]
         if self._check_host and not host_is_known(headers.get("host", ""), self._names):
             return _reject_host(headers)
         if not _is_length_allowed(headers, max_body):

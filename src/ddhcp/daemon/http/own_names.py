@@ -33,7 +33,8 @@ class OwnNames:
         self._configured = set(map(_plain, configured))
         self._settings = settings
         self._certificate = certificate
-        hosts, resolver = etc / "hosts", etc / "resolv.conf"
+        hosts = etc / "hosts"
+        resolver = etc / "resolv.conf"
         self._aliases = Watched(lambda: _aliases(hosts), [str(hosts)])
         self._searched = Watched(lambda: _search_domains(resolver), [str(resolver)])
 

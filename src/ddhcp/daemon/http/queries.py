@@ -242,7 +242,8 @@ class Queries:
         ended: bool | None = None, quick: bool = False, family: str = "4",
     ) -> Object:  # fmt: skip
         states = {each for each in LEASE_STATES if state in (None, each) and ended in (None, each in ENDED_STATES)}
-        ranking, matches = Ranking(sort, skip + limit, is_descending=descending), matcher(search)
+        ranking = Ranking(sort, skip + limit, is_descending=descending)
+        matches = matcher(search)
         may_stop_early = is_in_order(sort, is_descending=descending) and (quick or not (search or subnet))
         network = network_of(subnet) if subnet else None
         nodes: Object = {}
@@ -291,7 +292,8 @@ class Queries:
         """Yield the leases of all nodes page by page. ``quick``: use what the peers have last reported."""
         if not quick:
             await self._ask_peers(family)
-        after, limit = first or FIRST_CURSORS[family], MAX_PAGE if about else ROWS_PER_STEP
+        after = first or FIRST_CURSORS[family]
+        limit = MAX_PAGE if about else ROWS_PER_STEP
         for _ in range(MAX_STEPS):
             answer = await self.command(
                 commands.LEASES, everywhere=True, family=family, limit=limit, after=after, about=about

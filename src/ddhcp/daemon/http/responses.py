@@ -31,7 +31,8 @@ _COMPONENTS = (
 
 def schema_of(hint: Any) -> Schema:
     """Return the JSON Schema of a type of :mod:`ddhcp.control_protocol.replies`."""
-    origin, parts = get_origin(hint), get_args(hint)
+    origin = get_origin(hint)
+    parts = get_args(hint)
     if origin in (Annotated, NotRequired):
         schema = schema_of(parts[0])
         for note in parts[1:]:

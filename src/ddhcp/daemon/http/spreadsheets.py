@@ -28,14 +28,16 @@ async def import_hosts(queries: Queries, *, data: bytes, source: str, **edit: ob
 
 async def export_hosts(queries: Queries, *, family: str) -> Response:
     """Return the reservations that are in force on this node."""
-    hosts, file = await queries.hosts(), io.StringIO()
+    hosts = await queries.hosts()
+    file = io.StringIO()
     omitted = write_reservations(file, hosts, FAMILIES[family])
     return _csv(file, ", and ".join(omitted))
 
 
 async def export_clients(queries: Queries, *, family: str) -> Response:
     """Return the leases of all nodes."""
-    found, file = await queries.all_clients(family), io.StringIO()
+    found = await queries.all_clients(family)
+    file = io.StringIO()
     write_leases(file, found["clients"], ipv6=family != "4")
     nodes = found["nodes"]
     is_incomplete = nodes["missing"] or nodes["waiting"] or nodes["too_many_clients"]

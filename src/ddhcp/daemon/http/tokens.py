@@ -43,7 +43,8 @@ def read_tokens(path: str) -> Tokens:
     for number, line in enumerate(lines, 1):
         if not (words := list(takewhile(lambda word: not word.startswith("#"), line))):
             continue
-        name, token = words[0].removesuffix(":") if words[1:] else UNNAMED, words[-1]
+        name = words[0].removesuffix(":") if words[1:] else UNNAMED
+        token = words[-1]
         if len(words) > 2 or not _is_token(token) or not (0 < len(name) <= MAX_NAME and name.isprintable()):
             raise StartError(
                 f"token file {path} must contain one word of {MIN_TOKEN} to {MAX_TOKEN} characters per line, "

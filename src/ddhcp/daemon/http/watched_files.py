@@ -35,7 +35,8 @@ class Watched(Generic[T]):
             if versions != self._versions:
                 self._versions = versions
                 try:
-                    self._value, self._error = self._load(), None
+                    self._value = self._load()
+                    self._error = None
                 except StartError as error:
                     self._error = str(error)
                     self.on_error(error)

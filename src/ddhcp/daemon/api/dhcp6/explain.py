@@ -63,7 +63,9 @@ class Explainer:
 
     def address(self, wanted: Prefix) -> replies.LocalExplanation:
         """Describe an address or prefix, or the delegated prefix that contains it."""
-        node, now, found = self._node, self._clock(), self._slots.find(wanted)
+        node = self._node
+        now = self._clock()
+        found = self._slots.find(wanted)
         if found is None:
             return {**_NOTHING_OF_IPV4, "address6": str(wanted), "decisions6": [], "because": [self._outside(wanted)]}
         slot, leased = found
@@ -101,7 +103,8 @@ class Explainer:
 
     def _obstacles(self, host: Reservation, reserved: Prefix, now: float) -> list[str]:
         """Say what keeps a host from its reserved address or prefix."""
-        inspect, found = self._node.inspect, self._slots.find(reserved)
+        inspect = self._node.inspect
+        found = self._slots.find(reserved)
         if found is None:
             return []
         withheld = why_reserved_is_withheld(inspect, found[0], str(reserved), now)
@@ -180,7 +183,8 @@ class Explainer:
     def _describe(
         self, clients: Sequence[tuple[bytes, Binding6]], hosts: Iterable[Reservation]
     ) -> replies.LocalExplanation:
-        now, because = self._clock(), []
+        now = self._clock()
+        because = []
         rows: list[replies.Decision6] = []
         for chaddr, client in clients:
             decisions = [self._row(client, each, now) for each in self._node.decisions.of(chaddr)]
@@ -201,7 +205,8 @@ class Explainer:
         return {**_NOTHING_OF_IPV4, "decisions6": rows, "because": because + if_nowhere, "if_nowhere6": if_nowhere}
 
     def _row(self, client: Binding6, decision: Decision, now: float) -> replies.Decision6:
-        row, leased = decision_fields(decision, now), self._slots.prefix_at(decision.address)
+        row = decision_fields(decision, now)
+        leased = self._slots.prefix_at(decision.address)
         return {
             **row,
             "duid": client.duid.hex(":"),

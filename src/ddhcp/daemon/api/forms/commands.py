@@ -32,13 +32,16 @@ def list_entries(config: ConfigCommands, arguments: Arguments) -> Deferred[repli
     ``about`` selects a subnet or class, or the reservations of an address, a name, or a device: its MAC address,
     identifiers and reserved addresses.
     """
-    form, about = arguments["form"], arguments["about"]
-    current, inactive = config.manager.effective, config.manager.inactive()
+    form = arguments["form"]
+    about = arguments["about"]
+    current = config.manager.effective
+    inactive = config.manager.inactive()
     if form == dhcp.SUBNET.name:
         about = _follower_of(config.manager.runtime.node, about) or about
 
     def work() -> replies.Entries:
-        shared, local = current.shared.values, _own_values(current.local, form)
+        shared = current.shared.values
+        local = _own_values(current.local, form)
         keys = list(dict.fromkeys([*_keys(local, form, about), *_keys(shared, form, about)]))
         rows: list[replies.Entry] = [
             {
@@ -56,8 +59,11 @@ def list_entries(config: ConfigCommands, arguments: Arguments) -> Deferred[repli
 
 def set_entry(config: ConfigCommands, arguments: Arguments) -> Deferred[replies.Change]:
     """Add, change, move or remove one entry on all nodes. Fields that ``values`` omits stay as they are."""
-    form, key, texts = arguments["form"], arguments["key"], arguments.get("values", {})
-    position, is_removal = arguments.get("position"), arguments["remove"]
+    form = arguments["form"]
+    key = arguments["key"]
+    texts = arguments.get("values", {})
+    position = arguments.get("position")
+    is_removal = arguments["remove"]
     if not isinstance(texts, dict):
         raise RequestError('"values" must be an object such as {"lease-time": "12h"}')
     if key and key.partition(" ")[0] != form:

@@ -16,7 +16,8 @@ if TYPE_CHECKING:
 def changed_fields(key: str, before: str | None, after: str | None) -> list[ChangedField]:
     """List the fields and options that differ. A global setting is its own only field."""
     key = key.removeprefix(IPV6)
-    old, new = _texts(key, before), _texts(key, after)
+    old = _texts(key, before)
+    new = _texts(key, after)
     return [
         {"name": name, "title": title_of(key.partition(" ")[0], name), "before": old.get(name), "after": new.get(name)}
         for name in old | new

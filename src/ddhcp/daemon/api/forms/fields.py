@@ -101,7 +101,8 @@ def _in_order(form: str, fields: Mapping[str, Setting[object]]) -> list[tuple[st
 
 
 def _field(form: str, name: str, setting: Setting[object]) -> Answer:
-    kind, table = setting.kind, TABLES.get(form)
+    kind = setting.kind
+    table = TABLES.get(form)
     example = (table.example if table else {}).get(name) or _EXAMPLES.get(name) or setting.example
     is_first = any(each.key == setting.key for each in _FIRST[form])
     is_inherited = table is not None and setting in (*table.profile, dhcp.SUBNET_ROUTERS)

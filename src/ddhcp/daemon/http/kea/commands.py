@@ -30,7 +30,8 @@ async def _version(queries: Queries, arguments: Arguments) -> Object:
 
 async def _status(queries: Queries, arguments: Arguments) -> Object:
     status = await queries.status()
-    uptime_s, changed_s = status["uptime_s"], int(time.time() - (status["config"]["changed_at"] or 0))
+    uptime_s = status["uptime_s"]
+    changed_s = int(time.time() - (status["config"]["changed_at"] or 0))
     return reply(
         "Status returned.", {"pid": os.getpid(), "uptime": uptime_s, "reload": max(0, min(uptime_s, changed_s))}
     )

@@ -47,7 +47,8 @@ async def handle(queries: Queries, request: Request) -> Response:
 
 
 async def _answer(queries: Queries, body: Object) -> Object:
-    name, arguments = body.get("command"), body.get("arguments") or {}
+    name = body.get("command")
+    arguments = body.get("arguments") or {}
     try:
         if not isinstance(name, str) or not isinstance(arguments, dict) or not body.keys() <= _KEYS:
             raise RequestError('a request has "command" as text, and may have "service" and the object "arguments"')

@@ -72,7 +72,8 @@ async def all_hosts(queries: Queries, max_age_s: float = _FRESH_S) -> dict[int, 
     """Return the reservations in force by :func:`_position`, ascending."""
 
     async def collect() -> Object:
-        subnets, rows = await Subnets.of(queries), await queries.hosts()
+        subnets = await Subnets.of(queries)
+        rows = await queries.hosts()
         records = {_position(record): record for row in rows for record in _records(row, subnets)}
         return {"hosts": dict(sorted(records.items()))}
 
@@ -84,7 +85,8 @@ async def all_hosts(queries: Queries, max_age_s: float = _FRESH_S) -> dict[int, 
 
 async def _find(queries: Queries, subnets: Subnets, arguments: Arguments) -> tuple[replies.Host, Object] | None:
     """Return the row and the record of the host that is named by its subnet, and its address or an identifier."""
-    number, named = u32_argument(arguments, "subnet-id"), {}
+    number = u32_argument(arguments, "subnet-id")
+    named = {}
     if "ip-address" in arguments:
         address = str(IPv4Address(address_argument(arguments, "ip-address")))
         rows = await queries.hosts(address)
@@ -117,7 +119,8 @@ async def get_all(queries: Queries, arguments: Arguments) -> Object:
 async def get_page(queries: Queries, arguments: Arguments) -> Object:
     """Execute ``reservation-get-page``."""
     only = (await Subnets.of(queries)).argument(arguments) if "subnet-id" in arguments else None
-    after, limit = int_argument(arguments, "from", 0, MAX_NUMBER), u32_argument(arguments, "limit", minimum=1)
+    after = int_argument(arguments, "from", 0, MAX_NUMBER)
+    limit = u32_argument(arguments, "limit", minimum=1)
     hosts = await all_hosts(queries, _PAGING_S if after else _FRESH_S)
     shown = [at for at, each in hosts.items() if at > after and only in (None, each["subnet-id"])][:limit]
     following = {"next": {"from": shown[-1], "source-index": 0}} if shown else {}
@@ -127,7 +130,8 @@ async def get_page(queries: Queries, arguments: Arguments) -> Object:
 async def get_by_hostname(queries: Queries, arguments: Arguments) -> Object:
     """Execute ``reservation-get-by-hostname``."""
     only = (await Subnets.of(queries)).argument(arguments) if "subnet-id" in arguments else None
-    name, hosts = text_argument(arguments, "hostname").lower(), (await all_hosts(queries)).values()
+    name = text_argument(arguments, "hostname").lower()
+    hosts = (await all_hosts(queries)).values()
     return listing("hosts", [x for x in hosts if x["hostname"].lower() == name and only in (None, x["subnet-id"])])
 
 
@@ -198,7 +202,8 @@ async def _free_address(queries: Queries, subnets: Subnets, host: Arguments, dev
     """Return the address of a new record, if it has one. It must be in the record's subnet, and no other host's."""
     if host.get("ip-address") in (None, "", _NO_ADDRESS):
         return None
-    address, number = str(IPv4Address(address_argument(host, "ip-address"))), subnets.argument(host)
+    address = str(IPv4Address(address_argument(host, "ip-address")))
+    number = subnets.argument(host)
     if subnets.id_at(address) != number:
         raise RequestError(f"{address} is not in the subnet {subnets.networks[number]}")
     if holders := [row for row in await queries.hosts(address) if device not in _devices(row)]:

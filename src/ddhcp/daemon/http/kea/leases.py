@@ -73,7 +73,9 @@ async def _find(
     """
 
     async def scan() -> Object:
-        nodes, subnets, now = await collect(queries), await Subnets.of(queries), int(time.time())
+        nodes = await collect(queries)
+        subnets = await Subnets.of(queries)
+        now = int(time.time())
         found: list[Object] = []
         async for row in _rows(queries, str(IPv4Address(first or FIRST_CURSORS[4])), about):
             if len(found) >= limit or int(IPv4Address(row["address"])) > last:
@@ -88,11 +90,14 @@ async def _find(
 
 
 def _lease(row: replies.Lease, subnets: Subnets, now: int) -> Object:
-    number, left_s, age_s = subnets.id_at(row["address"]), row["expires_in_s"], row["heard_ago_s"]
+    number = subnets.id_at(row["address"])
+    left_s = row["expires_in_s"]
+    age_s = row["heard_ago_s"]
     if age_s is None:  # after a restart, or in a replica
         age_s = max(0, subnets.rows[number]["lease_time_s"] - left_s) if number in subnets.rows else 0
     age_s = 0 if is_endless(age_s) else age_s
-    is_infinite, has_client = is_endless(left_s), row["state"] == "leased"
+    is_infinite = is_endless(left_s)
+    has_client = row["state"] == "leased"
     client_id = bytes.fromhex(row["client_id"] or "") if has_client else b""
     return {
         "ip-address": row["address"],
@@ -120,7 +125,8 @@ async def _one(queries: Queries, arguments: Arguments) -> Object | None:
         address = address_argument(arguments, "ip-address")
         found = await _find(queries, first=address, last=address, is_lookup=True)
     else:
-        number, kind = u32_argument(arguments, "subnet-id"), text_argument(arguments, "identifier-type")
+        number = u32_argument(arguments, "subnet-id")
+        kind = text_argument(arguments, "identifier-type")
         if kind not in ("hw-address", "client-id"):
             raise RequestError('"identifier-type" must be hw-address or client-id')
         identifier = octets_argument(arguments, "identifier").hex(":")
@@ -144,7 +150,8 @@ async def get_all(queries: Queries, arguments: Arguments) -> Object:
         return listing("leases", await _find(queries))
     if not isinstance(given, list):
         raise RequestError('"subnets" must be a list of subnet IDs')
-    numbers, known = {u32_argument({"subnets": each}, "subnets") for each in given}, await Subnets.of(queries)
+    numbers = {u32_argument({"subnets": each}, "subnets") for each in given}
+    known = await Subnets.of(queries)
     networks = [known.networks[number] for number in numbers if number in known.networks]
     first = min((int(each.network_address) for each in networks), default=1)
     last = max((int(each.broadcast_address) for each in networks), default=0)

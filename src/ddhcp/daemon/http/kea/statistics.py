@@ -60,7 +60,9 @@ def _timestamp() -> str:
 
 
 async def _samples(queries: Queries) -> Object:
-    counters, usage, now = (await queries.status())["statistics"], await _usage(queries), _timestamp()
+    counters = (await queries.status())["statistics"]
+    usage = await _usage(queries)
+    now = _timestamp()
     values = {name: counters.get(counter, 0) for name, counter in _PACKETS.items()}
     for number, row in usage.items():
         values |= {f"subnet[{number}].{name}": value for name, value in zip(_COLUMNS, row, strict=True)}
@@ -74,7 +76,8 @@ async def get_all(queries: Queries, arguments: Arguments) -> Object:
 
 async def get(queries: Queries, arguments: Arguments) -> Object:
     """Execute ``statistic-get``."""
-    name, samples = text_argument(arguments, "name"), await _samples(queries)
+    name = text_argument(arguments, "name")
+    samples = await _samples(queries)
     return reply("Statistic returned.", {name: samples[name]} if name in samples else {})
 
 

@@ -49,7 +49,9 @@ class Subnets:
 
     def holding(self, first: str, last: str) -> int | None:
         """Return the id of the subnet that has all addresses from ``first`` to ``last``, if there is one."""
-        number, low, high = self.id_at(first), IPv4Address(first), IPv4Address(last)
+        number = self.id_at(first)
+        low = IPv4Address(first)
+        high = IPv4Address(last)
         is_cut = any(low < each.network_address <= high for each in self.networks.values())
         return number if not is_cut and number == self.id_at(last) else None
 
