@@ -34,6 +34,7 @@ from support.virtual_swarm import VirtualSwarm
 
 SEEDS = range(int(os.environ.get("DDHCP_VERDICT_SEEDS", "4")))
 STEPS = 5
+OPENINGS = ("restore", "crowd", None, None)  # so that even a few seeds leave a new device without an address
 ASKING_S = 10  # for which a device keeps asking
 
 
@@ -45,6 +46,7 @@ class Site:
         self.backups = [disk.copy() for disk in lan.disks]
         self.numbers = count()
         self.has_lost_leases = False
+        self.lease_ends = {}  # of the newcomers, which renew only once
 
     def start(self, number, disk=None):
         self.has_lost_leases |= disk is not None
@@ -67,8 +69,12 @@ class Site:
         self.start(number, disk)
 
     def fill(self, link):
-        while self.lan.residents.boot(newcomer(next(self.numbers), link), attempts=2):
-            self.lan.residents.renew(list(self.lan.residents.devices.values())[-1:])
+        residents = self.lan.residents
+        for name in [name for name, at in self.lease_ends.items() if at < self.lan.now]:
+            del residents.devices[name], residents.acks[name], self.lease_ends[name]
+        while residents.boot(device := newcomer(next(self.numbers), link), attempts=2):
+            residents.renew([device])
+            self.lease_ends[device.name] = self.lan.now + residents.acks[device.name].lease_time_s
 
     def wait(self, seconds):
         self.lan.run_for(seconds)
@@ -83,7 +89,7 @@ class Site:
             self.lan.run_until(max(self.lan.now, min(self.lan.now + 50, instant)))
         self.lan.run_until(max(self.lan.now, instant))
 
-    def befall(self, rng):
+    def befall(self, rng, name=None):
         lan = self.lan
         number = rng.choice(lan.running())
         other = 1 - number
@@ -106,7 +112,7 @@ class Site:
             events["link toggles"] = lambda: lan.partition(not lan.cut(0, 1), splits_lan=False)
             if not lan.nodes[number].inspect.is_muted and not lan.cut(0, 1):
                 events["stop"] = lambda: lan.stop(number)
-        name = rng.choice(list(events))
+        name = name or rng.choice(list(events))
         print(name, number)
         events[name]()
         self.wait(rng.choice([75, 200]))
@@ -217,8 +223,8 @@ def assert_verdicts_hold(site):
 def test_verdicts_agree_with_what_devices_get(site, seed, monkeypatch, tmp_path):
     monkeypatch.setattr(queries, "STATUS_TTL_S", 0)
     rng = random.Random(seed)
-    for _ in range(STEPS):
-        site.befall(rng)
+    for step in range(STEPS):
+        site.befall(rng, None if step else OPENINGS[seed % len(OPENINGS)])
         server = site.lan.servers[site.lan.running()[0]]
         assert_surfaces_agree(server, alert_messages(server, site.lan.now, tmp_path, monkeypatch))
         assert_verdicts_hold(site)
