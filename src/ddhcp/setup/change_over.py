@@ -45,7 +45,9 @@ class ChangeOver:
     """Replaces another DHCP server. All steps raise :class:`StartError`. ``result``: the import, for ``--json``."""
 
     def __init__(self, options: argparse.Namespace, instance: Instance, dialogue: Dialogue) -> None:
-        self._options, self._instance, self._dialogue = options, instance, dialogue
+        self._options = options
+        self._instance = instance
+        self._dialogue = dialogue
         self._files = OldFiles(options, instance)
         self._interfaces: list[Interface] = []
         self._stopped: list[Unit] = []
@@ -56,7 +58,8 @@ class ChangeOver:
         self._require_fresh_start()
 
     def _require_fresh_start(self) -> None:
-        config, directory = self._instance.config, self._instance.store.parent
+        config = self._instance.config
+        directory = self._instance.store.parent
         for name in _POLICY_FLAGS:
             if getattr(self._options, name):
                 flag = f"--{name.replace('_', '-')}"
@@ -121,7 +124,8 @@ class ChangeOver:
 
     def convert(self) -> None:
         """Write the converted configuration where ``init`` takes it over, and show the report."""
-        instance, dialogue = self._instance, self._dialogue
+        instance = self._instance
+        dialogue = self._dialogue
         self.result = result = self._files.convert()
         capture = result["capture"]
         if self._files.converted is None:
@@ -174,7 +178,10 @@ class ChangeOver:
         return links
 
     def _name_remote_subnets(self) -> None:
-        """The old server may have had an interface in them, which neither its files nor a capture reveal as missing."""
+        """Warn of imported subnets in which this machine has no address.
+
+        The old server may have had an interface there. Neither its files nor a capture show that one is missing now.
+        """
         own = [IPv4Address(x[0]) for each in candidate_interfaces() for x in (each.ipv4, *each.more_ipv4) if x]
         reported = {line for step in self.result["next_steps"] for line in step["lines"]}
         subnets = [IPv4Network(each) for each in self.result["subnets"] if each not in reported]
@@ -189,7 +196,9 @@ class ChangeOver:
 
     def switch(self) -> None:
         """Check the finished files, have the old server stop, and import its last leases."""
-        instance, dialogue, expected = self._instance, self._dialogue, self.result["active_leases"]
+        instance = self._instance
+        dialogue = self._dialogue
+        expected = self.result["active_leases"]
         instance.check()
         if (listen := load(instance.config)[schema.HTTP_LISTEN]) is not None:
             Acceptor(parse_listen(listen)).close()

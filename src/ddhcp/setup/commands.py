@@ -132,7 +132,8 @@ class _Setup:
 
     def run(self) -> Object:
         """Take all steps, and return the result as ``--json`` prints it."""
-        instance, change_over = self._instance, self._change_over
+        instance = self._instance
+        change_over = self._change_over
         has_unit, status = self._start() if change_over is None else self._replace_old_server(change_over)
         if self._is_join and not instance.unfinished.exists():
             self._partners.follow(self._options.server, has_unit=has_unit)
@@ -204,14 +205,16 @@ class _Setup:
 
     def _run_again(self, secret: bytes | None) -> bool:
         """Apply the flags that a running server can take. Returns whether systemd runs the server."""
-        instance, options = self._instance, self._options
+        instance = self._instance
+        options = self._options
         self._confirm_key(secret)
         if self._backup is None:
             self._dialogue.say(f"This server is set up already, in {instance.config}.")
         if self._export is not None:
             self._links = self._choose_links(None)
             self._export.add_to(instance, self._links, self._dialogue)
-        settings, domain = load(instance.config), getattr(options, "domain", None)
+        settings = load(instance.config)
+        domain = getattr(options, "domain", None)
         has_unit = provide_unit(self._dialogue.warn)
         link = read_link(settings[schema.CLIENT_INTERFACES][0])
         answers_dns = options.answer_dns or bool(domain)
@@ -250,7 +253,8 @@ class _Setup:
         return not has_any(self._instance.wait(has_any, PEERS_TIMEOUT_S))
 
     def _confirm_key(self, secret: bytes | None) -> None:
-        instance, key_file = self._instance, load(self._instance.config)[schema.KEY_FILE]
+        instance = self._instance
+        key_file = load(self._instance.config)[schema.KEY_FILE]
         if key_file is None:
             raise StartError(f"{instance.config} names no swarm.key-file; add it, or remove swarm.wait-for-policy")
         if secret is not None and secret != signing_secret(Path(key_file)):
@@ -274,7 +278,8 @@ class _Setup:
 
     def _prepare(self, secret: bytes | None) -> bool:
         """Write the files, and take over from an earlier daemon. Returns whether systemd runs the server."""
-        instance, dialogue = self._instance, self._dialogue
+        instance = self._instance
+        dialogue = self._dialogue
         nearby = interface_towards(self._options.server) if self._is_join else None
         link, *_ = self._links = self._choose_links(nearby)
         earlier = find_predecessor(instance, self._links)
@@ -349,7 +354,8 @@ class _Setup:
 
     def _local_settings(self, link: Link, earlier: Predecessor, nearby: str | None) -> dict[str, object]:
         """Return the configuration file's values by key: defaults, then the earlier file's, then the flags."""
-        instance, options = self._instance, self._options
+        instance = self._instance
+        options = self._options
         values: dict[str, object] = {
             schema.CLIENT_INTERFACES.key: [link.interface.name],
             schema.AUTO_INTERFACES.key: True,
@@ -440,7 +446,8 @@ class _Setup:
 
     def _add_own_network(self, link: Link) -> None:
         """Give the interface's network a subnet if the policy has none, so that the server answers relays there."""
-        daemon, ranges = self._instance.daemon, [x for x in self._options.range or () if x.first in link.network]
+        daemon = self._instance.daemon
+        ranges = [x for x in self._options.range or () if x.first in link.network]
         if not summary.lacks_subnet(daemon.ask(commands.STATUS), link):
             if ranges and self._is_join:
                 self._dialogue.warn(f"--range was not applied: the shared configuration has {link.network} already.")

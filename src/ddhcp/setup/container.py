@@ -147,7 +147,10 @@ class ContainerStart:
         return [name for name in self._instance.settings()[schema.CLIENT_INTERFACES] if get_interface(name) is None]
 
     def _adopt_volume(self) -> None:
-        """A volume of version 0.7, or one restored from another machine, does not tell which variables have changed."""
+        """Begin the record of applied variables on a volume without one: of version 0.7, or restored from a host.
+
+        The present values count as applied, so that they undo no edit. The exception is an interface that is gone.
+        """
         unknown = self._given.keys() & _NOT_FOR_LATER_INIT
         if self._missing_interfaces():
             unknown -= {"client_interface", "server_interface"}

@@ -15,8 +15,11 @@ from ..settings import dhcp, schema
 from ..settings.addresses import AddressRange
 
 DEFAULT_LEASE_TIME = "1h"
-ROUTERS, DNS_SERVERS, LEASE_TIME = option_key(OPT_ROUTER), option_key(OPT_DNS), dhcp.GLOBAL_LEASE_TIME.key
-_FIRST_HOST, _SPARED_AT_END = 100, 6  # in a /24: from .100 to .249
+ROUTERS = option_key(OPT_ROUTER)
+DNS_SERVERS = option_key(OPT_DNS)
+LEASE_TIME = dhcp.GLOBAL_LEASE_TIME.key
+_FIRST_HOST = 100  # the default range of a /24 begins at .100
+_SPARED_AT_END = 6  # and ends at .249
 
 
 def is_blank(policy: Mapping[str, str]) -> bool:

@@ -25,7 +25,9 @@ from ..daemon.links.routes import route_to
 IPV6_ONLY_ADVICE = "For DHCPv6 alone, set the server up by hand, as in the manual's how-to/shared-configuration.md"
 ANSWER_S = 1.0  # for a resolver
 
-_RTM_NEWADDR, _RTM_GETADDR, _NLM_F_DUMP = 20, 22, 0x300
+_RTM_NEWADDR = 20
+_RTM_GETADDR = 22
+_NLM_F_DUMP = 0x300
 _ADDRESS_INFO = struct.Struct("=BBBBi")  # ifaddrmsg: family, prefix length, flags, scope, index
 _IFA_F_PERMANENT = 0x80
 
@@ -56,7 +58,8 @@ def read_link(name: str) -> Link:
         raise StartError(f"{name} has no IPv4 network; give it a static address, such as 192.168.1.2/24{advice}")
     if not interface.is_up:
         raise StartError(f"{name} is down or has no carrier; connect it, and run: ip link set {name} up")
-    address, around = IPv4Interface(interface.ipv4), detect_network_defaults(interface)
+    address = IPv4Interface(interface.ipv4)
+    around = detect_network_defaults(interface)
     router = around.gateway if IPv4Address(around.gateway) in address.network else around.forwards and int(address)
     servers = [int(address)] if int(address) in around.answers_at else around.name_servers
     reachable = [each for each in map(IPv4Address, servers) if router or each in address.network]

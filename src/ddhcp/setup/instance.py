@@ -163,7 +163,7 @@ def process_of(daemon: Daemon) -> int:
 
 
 def store_of(pid: int) -> Path | None:
-    """No release reports the path of its store, so find the lock file that a daemon holds. Raises OSError."""
+    """Return a running daemon's lease store, found by its open lock file: no command reports it. Raises OSError."""
     for descriptor in Path(f"/proc/{pid}/fd").iterdir():
         with contextlib.suppress(FileNotFoundError):
             target = os.readlink(descriptor)
@@ -213,7 +213,10 @@ def write_file(path: Path, content: bytes) -> None:
 
 
 def rewrite_file(path: Path, content: bytes) -> None:
-    """The operator may have linked a file, or given it to another group. Replace only its content. Raises OSError."""
+    """Replace a file's content, and keep the link, owner and mode that the operator gave it. Raises OSError.
+
+    A file that is missing, or open to all users, is written as by :func:`write_file`.
+    """
     path = path.resolve()
     if path.exists() and not path.stat().st_mode & 0o007:
         write_like(path, path, content)

@@ -42,7 +42,8 @@ def with_interfaces_renamed(text: str, successors: Mapping[str, str]) -> str:
 
 def _with_value(text: str, key: str, value: str) -> str:
     place = tuple(key.split("."))
-    table, name = place[0], place[-1]
+    table = place[0]
+    name = place[-1]
     lines = text.split("\n")
     numbers = lines_of_keys(text)
     first_line = lines[numbers[table,] - 1] if (table,) in numbers else ""

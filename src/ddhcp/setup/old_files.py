@@ -42,7 +42,8 @@ class OldFiles:
         for path in paths:
             if not path.is_file() and not path.is_dir():  # a pipe could not be read twice
                 raise StartError(f"{path} is not a file; name the old server's configuration and leases")
-        self._options, self._instance = options, instance
+        self._options = options
+        self._instance = instance
         self.converted = next(filter(is_own_configuration, paths), None)
         self.paths = [each for each in paths if each != self.converted]
         self.is_elsewhere = bool(options.address)
@@ -53,7 +54,8 @@ class OldFiles:
 
     def convert(self) -> Object:
         """Write the instance's configuration, and return the importer's result. Raises :class:`StartError`."""
-        config, text = self._instance.config, None
+        config = self._instance.config
+        text = None
         if self.converted is not None:
             if load(self.converted)[schema.WAIT_FOR_POLICY]:
                 raise StartError(
@@ -86,7 +88,8 @@ class OldFiles:
             shutil.rmtree(self._instance.store.parent)
 
     def _import(self, *arguments: str) -> Object:
-        options, instance = self._options, self._instance
+        options = self._options
+        instance = self._instance
         flags = ["--json", f"--output={instance.config}", f"--store={instance.store}"]
         flags += [f"--client-interface={each}" for each in options.client_interface or ()]
         flags += [f"--address={each}" for each in options.address or ()]

@@ -24,11 +24,14 @@ def choose_policy(
     options: argparse.Namespace, dialogue: Dialogue, links: Sequence[Link], earlier: Predecessor
 ) -> tuple[str, bool]:
     """Return the policy as TOML, and whether the operator has named a domain to answer DNS queries for."""
-    is_new, by_network = first_policy.is_blank(earlier.policy), dict[object, Link]()
+    is_new = first_policy.is_blank(earlier.policy)
+    by_network = dict[object, Link]()
     for link in links:
         by_network.setdefault(link.network, link)
     served = [given_for(options, link) for link in by_network.values()]
-    servers, lease_time, domain = options.dns, options.lease_time, options.domain
+    servers = options.dns
+    lease_time = options.lease_time
+    domain = options.domain
     if is_new:
         leased = leased_span(earlier.store) if earlier.store else ()
         served = [completed(each, by_network[each.network], leased, dialogue) for each in served]

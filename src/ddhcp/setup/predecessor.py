@@ -61,12 +61,13 @@ def find_predecessor(instance: Instance, links: Sequence[Link]) -> Predecessor:
         found.policy |= document.read(instance.unfinished.read_text(), str(instance.unfinished)).values
     for daemon in (instance.daemon, Daemon(SYSTEM_DIRECTORY / SOCKET_NAME)):
         status = _status(daemon)
-        if status is not None and (daemon.path == instance.daemon.path or not _interfaces(status).isdisjoint(names)):
-            if (
-                daemon.path != instance.daemon.path
-                and _interfaces(status) - set(names)
-                and not instance.config.exists()
-            ):
+        if status is None:
+            continue
+        is_own = daemon.path == instance.daemon.path
+        served = _interfaces(status)
+        if is_own or served.intersection(names):
+            would_drop_interfaces = not is_own and served.difference(names) and not instance.config.exists()
+            if would_drop_interfaces:
                 raise StartError("the running ddhcp serves several interfaces; name each with -c")
             _read_daemon(daemon, found)
             break

@@ -80,7 +80,10 @@ class Rotation:
         return Key.derive(signing_secret(self._key_file)) if former is None else former[0]
 
     def _refuse_replaced(self, key: Key) -> None:
-        """An old command from the shell's history would give a leaked key and its dashboard token their power back."""
+        """Refuse a key that an earlier rotation has replaced.
+
+        An old command from the shell's history would otherwise make a leaked key and its dashboard token valid again.
+        """
         if key.key_id.hex() in self._replaced_ids() and key != self._established_key():
             raise StartError(
                 f"key {key.key_id.hex()} was replaced earlier, so nothing was changed; use the token that "

@@ -57,7 +57,6 @@ def collect(instance: Instance, settings: Settings, link: Link, status: replies.
     subnets = instance.daemon.ask(commands.SUBNETS)["subnets"] if status["health"] != FAILING else []
     peers = instance.daemon.ask(commands.PEERS)["peers"]
     own = next((subnet for subnet in subnets if subnet["network"] == str(link.network)), None)
-    flags = {" --answer-dns": settings[names.LISTEN], " --tls": settings[schema.HTTP_CERT_FILE]}
     return {
         "serving": status["health"] != FAILING,
         "problems": [problem["text"] for problem in status["problems"] if problem["level"] == FAILING],
@@ -80,9 +79,17 @@ def collect(instance: Instance, settings: Settings, link: Link, status: replies.
         ],
         "alerts": destination_labels(settings[schema.ALERT_URL_FILE]),
         "join_token": token,
-        "join_command": f"ddhcp join {link.address.ip} {token}"
-        + "".join(flag for flag, is_on in flags.items() if is_on),
+        "join_command": _join_command(settings, link, token),
     }
+
+
+def _join_command(settings: Settings, link: Link, token: str) -> str:
+    words = ["ddhcp join", str(link.address.ip), token]
+    if settings[names.LISTEN]:
+        words.append("--answer-dns")
+    if settings[schema.HTTP_CERT_FILE]:
+        words.append("--tls")
+    return " ".join(words)
 
 
 def _dashboard(instance: Instance, settings: Settings, link: Link) -> str | None:

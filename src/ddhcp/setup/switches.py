@@ -21,7 +21,8 @@ from .host import Link
 from .instance import Instance, rewrite_file, write_file
 
 CERTIFICATE_DAYS = 3650  # nobody is reminded to renew a self-signed certificate
-_CERTIFICATE, _PRIVATE_KEY = "crt", "crt-key"
+_CERTIFICATE = "crt"
+_PRIVATE_KEY = "crt-key"
 
 
 def dashboard_settings(instance: Instance, link: Link) -> dict[str, object]:
@@ -55,6 +56,11 @@ def wanted_settings(
         values = {key: given[key] or usual for key, usual in dashboard_settings(instance, link).items()}
     if answers_dns and not current[names.LISTEN]:
         values |= dns_settings(link)
+    return values | _certificate_settings(options, instance, current)
+
+
+def _certificate_settings(options: argparse.Namespace, instance: Instance, current: Settings) -> dict[str, object]:
+    """Return the values that ``--tls``, ``--tls-cert`` and ``--tls-key`` change."""
     if options.tls_key and not options.tls_cert:
         raise StartError("--tls-key needs --tls-cert")
     if options.tls_cert:  # not resolved, since a renewal may replace a symbolic link
@@ -63,9 +69,9 @@ def wanted_settings(
     elif options.tls and current[schema.HTTP_CERT_FILE] is None:
         files = [str(instance.file(each)) for each in (_CERTIFICATE, _PRIVATE_KEY)]
     else:
-        return values
+        return {}
     pairs = zip((schema.HTTP_CERT_FILE, schema.HTTP_KEY_FILE), files, strict=True)
-    return values | {setting.key: file for setting, file in pairs if current[setting] != file}
+    return {setting.key: file for setting, file in pairs if current[setting] != file}
 
 
 def provide_certificate(instance: Instance, link: Link, values: dict[str, object]) -> None:

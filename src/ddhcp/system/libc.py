@@ -10,7 +10,8 @@ import os
 from collections.abc import Callable
 
 _library = ctypes.CDLL(None, use_errno=True)
-_PR_SET_PDEATHSIG, _PR_SET_NAME = 1, 15
+_PR_SET_PDEATHSIG = 1
+_PR_SET_NAME = 15
 
 
 def function(name: str, *types: type[ctypes._SimpleCData]) -> Callable[..., int]:  # type: ignore[type-arg]

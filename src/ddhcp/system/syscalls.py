@@ -12,7 +12,8 @@ import signal
 from . import libc
 
 # The same on all architectures except Alpha and MIPS, for which no such Python builds exist.
-_PIDFD_SEND_SIGNAL, _PIDFD_OPEN = 424, 434
+_PIDFD_SEND_SIGNAL = 424
+_PIDFD_OPEN = 434
 _MFD_CLOEXEC = 1
 
 

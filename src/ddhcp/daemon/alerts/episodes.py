@@ -70,12 +70,28 @@ class Episodes:
 
     def observe(self, problems: Iterable[Problem], delay_s: float, now: float, unix_time: float) -> Changes:
         """Compare the current findings, worst first, with the earlier ones."""
-        present: dict[Key, Alert] = {}
-        for each in problems:
-            text = f"{each.text} {each.example}".rstrip() if FINDINGS[each.name].names_clients else each.text
-            for subject in each.subjects or ("",):
-                present.setdefault((each.name, subject), Alert(each.name, subject, each.level, text, unix_time))
+        present = _as_alerts(problems, unix_time)
         changes = Changes()
+        self._note_absent(present, changes, delay_s, now, unix_time)
+        names = {name for name, _ in (*self._episodes, *present) if not FINDINGS[name].is_quiet}
+        for alert in present.values():
+            definition = FINDINGS[alert.name]
+            episode = self._episodes.setdefault(alert.key, _Episode(alert, now))
+            has_worsened = _continue(episode, alert, now)
+            if has_worsened or (not episode.has_begun and episode.present_s >= delay_s):
+                episode.has_begun = True
+                episode.is_sent = False
+                changes.all.append(episode.alert)
+            needs_message = not definition.is_quiet and names.isdisjoint(definition.follows)
+            if episode.has_begun and not episode.is_sent and needs_message:
+                episode.is_sent = True
+                changes.to_send.append(episode.alert)
+        return changes
+
+    def _note_absent(
+        self, present: dict[Key, Alert], changes: Changes, delay_s: float, now: float, unix_time: float
+    ) -> None:
+        """Note when each finding disappeared, and end those that have stayed away for the delay."""
         # A partner that was missing before the disk failed has not returned just because nothing reports it.
         unknown = UNKNOWN_WHILE_MUTED if ("store-failing", "") in present else ()
         for episode in [each for key, each in self._episodes.items() if key not in present and key[0] not in unknown]:
@@ -84,19 +100,6 @@ class Episodes:
                 episode.alert = replace(episode.alert, lasted_s=max(0.0, unix_time - episode.alert.since))
             if now >= max(episode.gone_at + delay_s, episode.kept_until):
                 self._end(episode, changes)
-        names = {name for name, _ in (*self._episodes, *present) if not FINDINGS[name].is_quiet}
-        for alert in present.values():
-            definition = FINDINGS[alert.name]
-            episode = self._episodes.setdefault(alert.key, _Episode(alert, now))
-            has_worsened = _continue(episode, alert, now)
-            if has_worsened or (not episode.has_begun and episode.present_s >= delay_s):
-                episode.has_begun, episode.is_sent = True, False
-                changes.all.append(episode.alert)
-            needs_message = not definition.is_quiet and names.isdisjoint(definition.follows)
-            if episode.has_begun and not episode.is_sent and needs_message:
-                episode.is_sent = True
-                changes.to_send.append(episode.alert)
-        return changes
 
     def _end(self, episode: _Episode, changes: Changes) -> None:
         del self._episodes[episode.alert.key]
@@ -107,12 +110,27 @@ class Episodes:
             changes.to_send.append(ended)
 
 
+def _as_alerts(problems: Iterable[Problem], unix_time: float) -> dict[Key, Alert]:
+    """Make one alert for each subject of each finding."""
+    present: dict[Key, Alert] = {}
+    for each in problems:
+        text = f"{each.text} {each.example}".rstrip() if FINDINGS[each.name].names_clients else each.text
+        for subject in each.subjects or ("",):
+            present.setdefault((each.name, subject), Alert(each.name, subject, each.level, text, unix_time))
+    return present
+
+
 def _continue(episode: _Episode, alert: Alert, now: float) -> bool:
-    """Note that a finding is present. Returns whether a reported warning has become failing, which it then stays."""
+    """Note that a finding is still present. Returns whether a reported warning has become failing.
+
+    Once reported as failing, a finding keeps that level until it ends.
+    """
     before = episode.alert
     if episode.gone_at is None:
         episode.present_s += now - episode.seen_at
-    episode.seen_at, episode.gone_at, episode.kept_until = now, None, 0.0
+    episode.seen_at = now
+    episode.gone_at = None
+    episode.kept_until = 0.0
     level = FAILING if episode.has_begun and before.level == FAILING else alert.level
     episode.alert = replace(alert, since=before.since, level=level)
     return episode.has_begun and level != before.level

@@ -155,7 +155,10 @@ class NewDevices:
             self._save(self._path, now)
 
     def _read_leases(self, now: float) -> None:
-        """Take one step through the lease table. A device with a long lease causes no row for months."""
+        """Note the devices of the next batch of leases.
+
+        A device with a long lease may not renew for months, and would otherwise be forgotten meanwhile.
+        """
         if self._is_on:
             self._unread = self._unread or [(copies, at) for at in (FIRST_SLOT, 0) for copies in (True, False)]
             copies, at = self._unread.pop()
@@ -187,7 +190,10 @@ class NewDevices:
         return any(each.message == "DISCOVER" or each.reason == "other-server-chosen" for each in recent)
 
     def _is_reserved(self, device: str, lease: StoredLease, hosts: HostFinder) -> bool:
-        """The reservation of an extender's MAC address matches all devices behind it, but makes none of them known."""
+        """Return whether a reservation is meant for this device, which then needs no notice.
+
+        A reservation for a Wi-Fi extender's MAC address also matches the devices behind the extender. They stay new.
+        """
         host = hosts.of_lease(lease)
         table = self._node.config.policy.hosts
         is_by_identifier = host is not None and mac_of(lease) not in host.hardware_addresses
@@ -244,7 +250,10 @@ class NewDevices:
         return min(DEVICES_PER_PAGE, DEVICES_PER_DATAGRAM * math.ceil(PAGE_WITHIN_S / round_trip_s))
 
     def _page(self, after: str, size: int, waiting: set[str]) -> DevicePage:
-        """Leave out the waiting devices, or the partner might report that they are no news."""
+        """Return the next known devices for a partner to copy, in the order of their identifiers.
+
+        Devices that await their notice are left out. The partner might call them known, which would cancel the notice.
+        """
         sightings = self._known.sightings
         devices = heapq.nsmallest(size, (x for x in sightings if x > after and x not in waiting))
         return DevicePage(after, [KnownDevice(each, age(sightings[each].last_at, time.time())) for each in devices])

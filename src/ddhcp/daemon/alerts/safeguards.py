@@ -47,7 +47,10 @@ def _mail_context(**unused: object) -> ssl.SSLContext:
 
 
 def _check_redirect(session: requests.Session, request: Any, response: requests.Response) -> None:
-    """Refuse to drop the message, after which any page would pass for its delivery, and to drop TLS."""
+    """Refuse a redirect that leaves HTTPS, or that drops the message.
+
+    After a 301 or 302, a POST is repeated as a GET without its body. Any login page would then count as a delivery.
+    """
     drops_tls = response.url.startswith("https:") and not request.url.startswith("https:")
     drops_message = response.status_code not in _KEEP_THE_BODY and not _is_lookup(response.request)
     if drops_tls or drops_message:

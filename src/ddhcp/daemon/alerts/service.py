@@ -74,12 +74,13 @@ class Alerts:
 
     def configure(self, settings: Settings) -> None:
         """Apply the settings, and read the URLs again."""
-        self._delay_s, self._url_file = settings[schema.ALERT_DELAY], settings[schema.ALERT_URL_FILE]
+        self._delay_s = settings[schema.ALERT_DELAY]
+        self._url_file = settings[schema.ALERT_URL_FILE]
         self._look_at = self._clock() if schema.wants_alerts(settings) else math.inf
         self._read_urls()
 
     def _read_urls(self) -> None:
-        """An unusable file is a finding, since it must not keep a DHCP server from starting."""
+        """Read the URL file. An unusable file is only a finding, since it must not keep a DHCP server from starting."""
         try:
             self._destinations = [] if self._url_file is None else read_destinations(self._url_file)
         except StartError as error:
@@ -88,7 +89,8 @@ class Alerts:
             return
         standing = [each for each in self._episodes.standing(is_sent=True) if each.name != "alerts-failing"]
         self._outboxes = {x.digest: self._outboxes.get(x.digest) or Outbox(standing) for x in self._destinations}
-        self._file_error, self._is_unsaved = "", True
+        self._file_error = ""
+        self._is_unsaved = True
 
     @property
     def urls(self) -> list[str]:
@@ -128,7 +130,10 @@ class Alerts:
         self._save()
 
     def _partners_down(self, now: float) -> Iterator[Problem]:
-        """The status stops warning of a partner once it is declared down, which must not pass for its return."""
+        """Return a finding for each partner that has been declared down.
+
+        The status no longer warns of such a partner. Without this finding, a message would announce its return.
+        """
         for peer in self._node.inspect.known_peers(now):
             if peer.is_partner and peer.state == "down":
                 text = f"{label(peer)} is down. {FINDINGS['peer-missing'].remedy}"
@@ -241,5 +246,6 @@ class Alerts:
             self._is_unsaved |= error is not None  # a failing disk is a finding of its own, and must not stop alerts
 
         running = self._run_in_thread(partial(saved_state.save, self._path, state))
-        self._is_saving, self._is_unsaved = True, False
+        self._is_saving = True
+        self._is_unsaved = False
         running.then(done)

@@ -50,7 +50,7 @@ def _addresses_of(name: str) -> list[str]:
 def _own_or_successors(host: str, port: int) -> list[str]:
     """Return ``host`` if this machine has that address, and otherwise the addresses that have taken its place.
 
-    Until version 0.7, ``ddhcp init`` wrote the address of the day, with ``SUGGESTED_PORT``. Its successors are the
+    Until version 0.7, ``ddhcp init`` wrote the interface's address, with ``SUGGESTED_PORT``. Its successors are the
     machine's IPv4 addresses in the same network, which the same hosts can reach. Other ports have no successors,
     because a resolver on this machine may need them there.
     """
