@@ -85,7 +85,10 @@ class ClaimSync(Component):
         """Send the next request for the peers' block claims if it is due. The server link must be up."""
         if now < self._request_at:
             return
-        if self._requests >= self._requests_needed():
+        replies, heard = self._count_replies()
+        if 0 < replies < heard:  # without any reply, all peers have just started
+            self._incomplete_after = self._requests
+        if self._requests >= self._requests_needed(replies, heard):
             self._request_at = math.inf
             return
         # Version 0.1 joins only the classic group, and at startup the peers' versions are unknown.
@@ -95,12 +98,14 @@ class ClaimSync(Component):
         self._note_requester(self._context.address, now)
         self._count_request(now)
 
-    def _requests_needed(self) -> int:
-        """Return how many requests this round needs. A peer that is heard but has not replied shows packet loss."""
+    def _count_replies(self) -> tuple[int, int]:
+        """Return how many peers have replied in this round, and how many were heard at all."""
         heard = [peer for peer in self._peers if economises(peer) and peer.heard_at >= self._began_at]
-        replies = sum(peer.claims_at >= self._began_at or peer.has_left for peer in heard)
-        if 0 < replies < len(heard):  # without any, all have just started
-            self._incomplete_after = self._requests
+        return sum(peer.claims_at >= self._began_at or peer.has_left for peer in heard), len(heard)
+
+    def _requests_needed(self, replies: int, heard: int) -> int:
+        """Return how many requests this round needs. A peer that is heard but has not replied shows packet loss."""
+        if 0 < replies < heard:
             return MAX_REQUESTS
         if self._incomplete_after > 1:  # with such loss, further peers may not have been heard at all
             return min(MAX_REQUESTS, self._incomplete_after + REQUESTS_PER_ROUND)
