@@ -1,8 +1,8 @@
 """Keep a distributed directory of client addresses, so that a roaming client is found without a multicast.
 
-A hash of a client's MAC selects two nodes as its registrars. A lease is registered when it is granted, again at its
-first renewal in case of loss, and when a registrar starts. A query about an unknown client implicitly registers the
-querying node as its server.
+A hash of a client's MAC selects two nodes as its registrars. A lease is registered when it is granted, and when a
+registrar starts. On a lossy link it is registered again at its first renewal. A query about an unknown client
+implicitly registers the querying node as its server.
 """
 
 from __future__ import annotations
@@ -26,12 +26,17 @@ from ..state.limits import remember
 from ..state.peers import Peers
 
 REGISTRARS: Final = 2  # per client
-REGISTRATIONS: Final = 2  # how often a lease is registered with each
+REGISTRATIONS: Final = 2  # how often a lease is registered with each, on a lossy link
 INFORMED_AFTER: Final = 0.6  # fraction of the lease time after which a new registrar knows all its clients
 LOSSY: Final = 20  # a link is lossy if it drops more than one refresh in this many
 REFILL_GAP_S: Final = 0.02  # between the batches of leases that are registered with peers that have started
 REFILL_BATCH: Final = 64
 MAX_REGISTERED: Final = 65536  # entries per table, about 10 MB; the oldest are evicted
+
+
+def _is_lossy(peer: Peer) -> bool:
+    """Return whether a peer's announcements are often lost. A change of their interval looks like one loss."""
+    return (peer.refreshes_lost - 1) * LOSSY > peer.refreshes
 
 
 class ClientDirectory(Component):
@@ -43,8 +48,6 @@ class ClientDirectory(Component):
         # By scope and MAC: a client's address, and the first node that queried an unknown client.
         self._registry: OrderedDict[tuple[ScopeNumber, bytes], Address] = OrderedDict()
         self._first_requesters: OrderedDict[tuple[ScopeNumber, bytes], NodeIdentity] = OrderedDict()
-        # By MAC: the registrar that already knows from a query that this node serves the client.
-        self._informed: OrderedDict[bytes, NodeIdentity] = OrderedDict()
         # By leased address and a registrar's incarnation: the generation that was registered there, and how often.
         self._sent: OrderedDict[tuple[Address, bytes], tuple[int, int]] = OrderedDict()
         self._started: set[NodeIdentity] = set()  # nodes with an empty directory, for the next pass over the own blocks
@@ -69,8 +72,7 @@ class ClientDirectory(Component):
     def to_query(self, registrars: Sequence[NodeIdentity], now: float) -> list[Peer]:
         """Choose the client directory nodes to query: one that has been up long enough, or all on a lossy link."""
         peers = [peer for address in registrars if (peer := self._peers.get(address)) is not None]
-        # A change of the refresh interval looks like one loss.
-        if any((peer.refreshes_lost - 1) * LOSSY > peer.refreshes for peer in peers):
+        if any(_is_lossy(peer) for peer in peers):
             return peers
         joined_at = {peer.address: peer.joined_at for peer in peers} | {self._context.address: self._context.link_up_at}
         informed_at = now - INFORMED_AFTER * self._context.longest_lease_s
@@ -88,10 +90,6 @@ class ClientDirectory(Component):
         server = self._first_requesters.get((scope, chaddr), requester)
         remember(self._first_requesters, (scope, chaddr), server, MAX_REGISTERED)
         return server
-
-    def note_informed(self, chaddr: bytes, registrar: NodeIdentity) -> None:
-        """Record that a query has shown a client directory node that this node serves a client."""
-        remember(self._informed, chaddr, registrar, MAX_REGISTERED)
 
     def replan(self) -> None:
         """Re-index the client directory after the scopes have changed."""
@@ -144,17 +142,15 @@ class ClientDirectory(Component):
 
     def _register_lease(self, lease: Lease, now: float) -> None:
         generation = self._leases.generation(lease.address)
-        informed = self._informed.pop(lease.chaddr, b"")
         for registrar in self.of(lease.chaddr, now):
             peer = self._peers.get(registrar)
             key = (lease.address, b"" if peer is None else peer.incarnation)
             sent_generation, count = self._sent.get(key, (generation, 0))
             if sent_generation != generation or lease.since == now:
                 count = 0
-            if count < REGISTRATIONS:
+            if count < (REGISTRATIONS if peer is not None and _is_lossy(peer) else 1):
                 remember(self._sent, key, (generation, count + 1), REGISTRARS * MAX_REGISTERED)
-                if registrar != informed:
-                    self._send(lease, registrar)
+                self._send(lease, registrar)
 
     def _send(self, lease: Lease, registrar: NodeIdentity) -> None:
         if registrar == self._context.address:

@@ -230,8 +230,6 @@ class Lookup(Component):
             query.queried = tuple(address for address in query.queried if address != peer.address)
             if query.queried or query.was_multicast:
                 return  # wait for the other peers
-            if not query.was_redirected:
-                self._directory.note_informed(message.chaddr, peer.address)
             self._resolve(query, None)
         elif peer.address == query.queried[0]:  # a negative reply counts only from the owner
             self._resolve(query, None)
