@@ -140,4 +140,7 @@ class ClaimTakeover(Component):
             self._announcer.announce(taken, now)
             if self._may_be_contested or self._context.has_partner:  # a mesh is spared the repetition at a reboot
                 self._announcer.refresh_soon(now)
+            else:
+                for block in taken:  # the former owner's last claim may cross this announcement
+                    self._announcer.note_objection(block, now)
             self._may_be_contested = False

@@ -317,9 +317,13 @@ class Announcer(Component):
             return False
         if since_s > 2 * block.objection_wait_s + full_timeout_s(self._context):
             block.objection_wait_s = 0.0  # a new dispute
+        self.note_objection(block, now)
+        return True
+
+    def note_objection(self, block: Block, now: float) -> None:
+        """Record an announcement that contradicts another node's claim of a block, and delay the next one."""
         block.objected_at = now
         block.objection_wait_s = min(MAX_OBJECTION_AFTER_S, 2 * block.objection_wait_s or FIRST_OBJECTION_AFTER_S)
-        return True
 
     # --- server link ------------------------------------------------------------------------------
 

@@ -74,7 +74,7 @@ class Channels(Component):
         channel = self._channels.get(peer.address)
         if channel is None:
             channel = self._channels[peer.address] = Channel(self._peers.pin(peer.address), self._next_base, now)
-            self._schedule(channel, now)
+            self._schedule(channel, self._soon(peer, now))
         return channel
 
     def has_room(self) -> bool:
@@ -129,7 +129,13 @@ class Channels(Component):
         return channel.update(index)
 
     def _soon(self, peer: Peer, now: float) -> float:
-        return now + GATHER_S if economises(peer) else now
+        """Return when to send what no client waits for.
+
+        Two members often react to one event. If one goes first, the other's request travels with its answer.
+        """
+        if not economises(peer):
+            return now
+        return now + (GATHER_S if self._context.address < peer.address else 2 * GATHER_S)
 
     def send_now(self, peer: Peer, index: BlockIndex, address: Address, now: float) -> None:
         """Queue a lease record for the next wake-up, so that a batch of requests shares packets."""
