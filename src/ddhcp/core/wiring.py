@@ -149,7 +149,7 @@ class Components(State):
         self.peer_log = PeerLog(self)
         self.foreign_servers = ForeignServers(self, learning)
         self.rivals = Rivals(self, discovery, learning, self.foreign_servers)
-        activity = self.activity = PeerActivity(self, partners, sync, self.peer_log)
+        activity = self.activity = PeerActivity(self, partners, sync, self.peer_log, self.usage)
 
         # ownership: block claims
         arbitration = self.arbitration = ClaimArbitration(

@@ -157,6 +157,11 @@ class AddressUsage(Component):
             for message in self._messages(list(self._sent.items()), is_full=True):
                 self._context.send_extension(newcomer.address, message)
 
+    def on_return(self, peer: Peer) -> None:
+        """Repeat the counts for a peer that was cut off while they changed."""
+        if not peer.has_left and self._sent_at > peer.heard_at:
+            self.tell(peer)
+
     def deadline(self) -> float:
         """Return when :meth:`run` must next report address usage to peers, infinity if never."""
         context = self._context

@@ -13,6 +13,7 @@ from ..pool import Pool
 from ..state.claim_lifetime import longest_period_s, longest_silence_s
 from ..state.component import Component, State
 from ..state.peers import Peers
+from .address_usage import AddressUsage
 from .claim_sync import ClaimSync
 from .peer_log import PeerLog
 
@@ -20,8 +21,11 @@ from .peer_log import PeerLog
 class PeerActivity(Component):
     """Updates the peer table from received messages and block claims."""
 
-    def __init__(self, state: State, partners: Partners, sync: ClaimSync, peer_log: PeerLog) -> None:
+    def __init__(
+        self, state: State, partners: Partners, sync: ClaimSync, peer_log: PeerLog, usage: AddressUsage
+    ) -> None:
         super().__init__(state)
+        self._usage = usage
         self._partners = partners
         self._sync = sync
         self._peer_log = peer_log
@@ -33,6 +37,7 @@ class PeerActivity(Component):
         known = self._peers.get(source)
         if known is not None and not known.partner_address and not Peers.is_alive(known, received_at):
             self._replica_sets.review_incomplete()  # it was passed over while it was silent
+            self._usage.on_return(known)
         if known is not None and known.is_down:
             self._partners.on_return(known)
         peer = self._peers.note_message(source, node_id, received_at)
