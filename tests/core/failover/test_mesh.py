@@ -12,6 +12,7 @@ from ddhcp.core import events as e
 from ddhcp.sim.disk import Disk
 from ddhcp.swarm import LookupMessage
 from ddhcp.swarm.sync import Sync
+from support.api_host import Host
 from support.virtual_mesh import MESH, VirtualMesh
 
 QUICK = replace(MESH, lease_time_s=30, peer_down_after_s=40, tentative_timeout_s=3, needless_timeout_s=200)
@@ -80,6 +81,50 @@ def test_the_address_of_a_device_that_has_roamed_to_an_island_is_not_reused(befo
     mesh.arrive(*[1] * 8)
     mesh.live(10)
     assert len(set(mesh.held().values())) == 9
+
+
+@pytest.mark.parametrize("walks_after_s", [0, TAKEN_OVER_S])
+@pytest.mark.parametrize("needless_timeout_s", [20, 3600])
+def test_an_island_does_not_reuse_the_address_of_a_device_that_has_left_it(
+    walks_after_s: int, needless_timeout_s: int
+) -> None:
+    mesh = settled(3, [0], replace(QUICK, needless_timeout_s=needless_timeout_s))
+    mesh.split(0)
+    mesh.live(walks_after_s)
+    walkers = [mesh.devices[0], *mesh.arrive(0, 0, 0)]
+    mesh.live(10)
+    for device in walkers:
+        device.node = 1
+    mesh.live(2 * TAKEN_OVER_S)
+    mesh.arrive(*[0] * 12)
+    mesh.live(10)
+    assert len(set(mesh.held().values())) == 16
+
+
+@pytest.mark.parametrize("walkers", [0, 1])
+def test_a_diskless_node_that_starts_on_an_island_keeps_off_the_addresses_of_the_mainland(walkers: int) -> None:
+    config = replace(QUICK, pool=Pool(0x0A000000, 24, 4), block_timeout_s=20, lone_start_s=20)
+    mesh = settled(3, [1, 2] * 40, config)
+    mesh.split(0)
+    mesh.reboot(0, 2, has_disk=False)
+    mesh.live(30)
+    for number in range(walkers):
+        mesh.devices[number].node = 0
+    mesh.live(20)
+    mesh.arrive(*[0] * 24)
+    mesh.live(10)
+    assert len(set(mesh.held().values())) == 104
+
+
+def test_all_nodes_count_the_leases_that_were_granted_during_a_split() -> None:
+    mesh = settled(5, list(range(5)), QUICK)
+    mesh.split(0, 1)
+    mesh.live(TAKEN_OVER_S)
+    mesh.arrive(*range(5))
+    mesh.live(20)
+    mesh.split()
+    mesh.live(90)
+    assert [Host(mesh, node).status()["addresses"]["used"] for node in range(5)] == [10] * 5
 
 
 @pytest.mark.parametrize("silent_s", [TAKEN_OVER_S, RELEASED_S])

@@ -12,10 +12,11 @@ from typing import Final
 from ...primitives.identifiers import LOW_HALF, BlockIndex, NodeIdentity
 from ..compat.capabilities import stores_replicas
 from ..state.component import Component, State
-from ..state.hash_ring import RING, RING_BITS, HashRing
+from ..state.hash_ring import RING, RING_BITS, HashRing, points
 from ..state.peers import Peers
 
 REPLICAS_QUERIED: Final = 4  # replicas asked per attempt when an owner does not reply
+NEAREST_PER_POINT: Final = 32  # blocks; together enough for a thousand clients
 _SPREAD: Final = 0x9E3779B1  # multiplier for Fibonacci hashing
 
 
@@ -121,6 +122,19 @@ class Placement(Component):
         ring = HashRing([*unmet, *[peer.address for peer in self._peers if peer.has_share]])
         first = ring.before(self._place(index), 1, self._among_sharers(index, lambda address: True))
         return any(node in unmet for node in first)
+
+    def nearest_blocks(self) -> list[BlockIndex]:
+        """Return the home prefix's blocks that follow this node's points on the ring, the nearest first.
+
+        They are the most likely to be in its share, whichever other nodes there are.
+        """
+        step = 1 << self._shift
+        places = [
+            (-point % step + ahead * step, point)
+            for point in points(self._context.address)
+            for ahead in range(NEAREST_PER_POINT)
+        ]
+        return [BlockIndex((point + distance) % RING // step) for distance, point in sorted(places)]
 
     def between(self, first: BlockIndex, last: int) -> list[range]:
         """Return the home prefix's blocks from ``first`` to ``last`` that the hash ring assigns to this node."""

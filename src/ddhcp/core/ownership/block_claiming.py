@@ -97,6 +97,7 @@ class BlockClaimer(Component):
         """Begin claiming address block ``index``, which a client needs, if it is free."""
         is_free = self._table.state(index) is BlockState.FREE and not self._arbitration.is_off_limits(index, now)
         if is_free and all(self._may_claim(scope, now) for scope in self._leases.plan.scopes_in(index) or [HOME_SCOPE]):
+            self._silences.note_wanted(index, now)
             self._claim_free([index], now)
 
     def reclaim(self, index: BlockIndex, now: float) -> None:
@@ -230,6 +231,8 @@ class BlockClaimer(Component):
             yield from table.free.sample(random.Random(0), MAX_CANDIDATES, blocks)
             return
         yield from reversed(self._former)
+        if self._silences.may_be_cut_off:
+            yield from self._placement.nearest_blocks()
         share = [part for each in blocks for part in self._placement.between(BlockIndex(each[0]), each[-1])]
         yield from filter(self._is_new, table.free.sample(rng, count, share))
         drawn = table.free.sample(rng, count, blocks)  # at random, so that nodes seldom collide

@@ -259,6 +259,8 @@ class OwnBlocks(Component):
         """Mark an own address block as free and delete its records."""
         self._table.apply(block.index, BlockEvent.WE_RELEASE)
         self._disown(block)
+        if (replicas := self._replica_sets.get(block.index)) is not None:
+            self._silences.note_release(replicas, now)
         self._replica_sets.drop(block.index)
         self._persisted_claims.forget(block.index, now, is_free=True)  # or a restart would revive a former owner's
 

@@ -33,7 +33,12 @@ from .subnet_leases import TRUSTED
 
 SILENT_SHARE: Final = -1e300
 CLAIMED_NOW: Final = math.inf
+MAINLAND: Final = NodeIdentity(b"\xff" * 16)  # stands for the nodes of a mesh that this node has never heard
 TOLD_FOR_S: Final = 86400.0  # for which a starting node is told of a silent one
+
+
+def _lost_members(replicas: ReplicaSet) -> list[NodeIdentity]:
+    return [member.node for member in replicas.members.values() if member.lost_at is not None]
 
 
 class Silences:
@@ -49,9 +54,17 @@ class Silences:
         self._other_sizes = other_sizes
         self._lost_claims: OrderedDict[BlockIndex, tuple[NodeIdentity, float]] = OrderedDict()  # whose, and when
 
+    @property
+    def may_be_cut_off(self) -> bool:
+        """Whether this node has started on a mesh and heard nobody, so that it knows neither claims nor its share."""
+        config = self._context.config
+        return not self._peers and config.lone_start_s >= config.block_timeout_s
+
     def of_node(self, node: NodeIdentity, now: float) -> float:
         """Return since when a node is silent, or ``TRUSTED`` if it answers or was retired."""
         if node in (SELF, UNKNOWN_ADDRESS, self._context.address) or node in self._peers.retired:
+            return TRUSTED
+        if node == MAINLAND and not self.may_be_cut_off:
             return TRUSTED
         peer = self._peers.get(node)
         if peer is None:
@@ -68,6 +81,18 @@ class Silences:
         """Remember the owner of a block whose claim is about to expire or to be taken over."""
         if block.state is BlockState.CLAIMED and self._unheard_owner(block.index) == SELF:
             remember(self._lost_claims, block.index, (block.owner_address, now), MAX_FREED)
+
+    def note_wanted(self, index: BlockIndex, now: float) -> None:
+        """Note a free block whose address a client has brought to an island: the mainland may lease the others."""
+        if self.may_be_cut_off:
+            remember(self._lost_claims, index, (MAINLAND, now), MAX_FREED)
+
+    def note_release(self, replicas: ReplicaSet, now: float) -> None:
+        """Before this node gives up a block, remember a silent member, which may have taken the block over."""
+        silent = [node for node in _lost_members(replicas) if self.of_node(node, now) != TRUSTED]
+        if silent and self._unheard_owner(replicas.index) == SELF:
+            latest = max(silent, key=self._heard_at)
+            remember(self._lost_claims, replicas.index, (latest, now), MAX_FREED)
 
     def _unheard_owner(self, index: BlockIndex) -> NodeIdentity:
         """Return the former owner of a block that has said nothing since it lost its claim, or else ``SELF``."""
@@ -102,10 +127,8 @@ class Silences:
             suspects += [node for node in former if not replicas.has_live(node)]
         ended = self._leases.at(address)
         if ended is not None and ended.state is LeaseState.EXPIRED:
-            # Its client may still be renewing where it was last, or at a member that has not agreed to the end.
-            began_at = LONG_AGO if ended.since is None else ended.since
-            lost = [x for x in replicas.members.values() if x.lost_at is not None and x.lost_at >= began_at]
-            suspects += [ended.place, *[member.node for member in lost]]
+            # Its client may still be renewing where it was last, or may have walked to a member beyond the split.
+            suspects += [ended.place, *_lost_members(replicas)]
         return max([self.of_node(node, now) for node in suspects], default=TRUSTED)
 
     def review(self, replicas: ReplicaSet, now: float) -> None:
@@ -113,7 +136,7 @@ class Silences:
         index = replicas.index
         addresses = list(self._leases.doubts_in(index))
         is_calm = self._peers.are_all_reachable_partners() and replicas.has_live(replicas.founder)
-        if not is_calm or self._other_sizes.is_claimed(index):
+        if not is_calm or self.may_be_cut_off or self._other_sizes.is_claimed(index):
             addresses += self._leases.unbound_at(index, SELF)
         for address in addresses:
             self.review_address(address, replicas, now)
