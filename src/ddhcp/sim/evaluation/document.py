@@ -39,6 +39,7 @@ _EVENTS = (  # scenario, figure, title
     ("lease", "packets", "packets for a lease"),
     ("lease", "bytes", "bytes for a lease"),
     ("lease-b5", "bytes", "... with `-b 5`"),
+    ("later-lease-b5", "bytes", "... with `-b 5`, in a block that has its replicas"),
     ("reboot", "multicasts", "multicasts for a reboot"),
     ("reboot", "bytes", "bytes for a reboot"),
     ("death", "multicasts", "multicasts for a death"),
@@ -105,7 +106,8 @@ No packet is lost. Only the smallest mesh runs with all seeds.
 ## Where ddhcp's bytes go
 
 These are means for the smallest mesh and loss. Classic nodes neither replicate leases (SYNC) nor keep a directory of
-roaming devices (LOOKUP, LOCATE, FOUND).
+roaming devices (LOOKUP, LOCATE, FOUND). Two copies of a lease and their acknowledgements take about 900 bytes.
+A block's first lease costs more, because three nodes form its replica set and compare their records.
 
 {by_type}
 

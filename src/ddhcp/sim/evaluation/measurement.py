@@ -54,7 +54,7 @@ class Grid:
             names = ["life-cycle", "renewals", "reboot"]
             seeds = self.seeds[:1]
             if nodes == smallest:
-                names += ["lease", "lease-b5", "wave", "island"]
+                names += ["lease", "lease-b5", "later-lease-b5", "wave", "island"]
                 seeds = self.seeds
             if nodes == medium:
                 names += ["renewals-b5", "death", "common-boot"]

@@ -18,6 +18,7 @@ SCENARIOS: dict[str, Callable[[Run], dict[str, float]]] = {
     "renewals-b5": partial(single_events.renewals, block_bits=DEFAULT_BLOCK_BITS, pool_prefix_len=16),
     "lease": single_events.lease,
     "lease-b5": partial(single_events.lease, block_bits=DEFAULT_BLOCK_BITS, pool_prefix_len=16),
+    "later-lease-b5": partial(single_events.later_lease, block_bits=DEFAULT_BLOCK_BITS, pool_prefix_len=16),
     "reboot": single_events.reboot,
     "death": single_events.death,
     "wave": single_events.reboot_wave,

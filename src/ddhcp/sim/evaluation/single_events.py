@@ -49,6 +49,25 @@ def lease(run: Run, **changes: object) -> dict[str, float]:
     return service_figures(mesh) | mesh.take_traffic().figures(per=max(1, mesh.allocations))
 
 
+def later_lease(run: Run, **changes: object) -> dict[str, float]:
+    """Return the traffic per lease when as many devices again arrive, above that of the first devices' renewals."""
+    undisturbed = _settled(replace(run, trace=None), **changes)
+    undisturbed.run_for(ARRIVAL_S + SETTLE_S)
+    mesh = _settled(run, **changes)
+    count = len(mesh.clients)
+    _let_newcomers_arrive(mesh, count)
+    traffic = mesh.take_traffic()
+    traffic.subtract(undisturbed.take_traffic())
+    return traffic.figures(per=max(1, count))
+
+
+def _let_newcomers_arrive(mesh: Mesh, count: int) -> None:
+    numbers = range(len(mesh.clients), len(mesh.clients) + count)
+    newcomers = [mesh.add_client(number, mesh.stream(f"client {number}"), ORDERLY) for number in numbers]
+    mesh.let_arrive(newcomers, ARRIVAL_S)
+    mesh.run_for(ARRIVAL_S + SETTLE_S)
+
+
 def _reboot(mesh: Mesh, node: int) -> None:
     mesh.note(f"n{node} stops")
     mesh.stop(node)
@@ -95,10 +114,7 @@ def island(run: Run) -> dict[str, float]:
     mesh = _settled(run, pool_prefix_len=17)
     mesh.split(range(max(1, run.nodes // 4)), TIMER_S + ARRIVAL_S + SETTLE_S)
     mesh.run_for(TIMER_S)
-    numbers = range(len(mesh.clients), len(mesh.clients) + NEWCOMERS)
-    newcomers = [mesh.add_client(number, mesh.stream(f"client {number}"), ORDERLY) for number in numbers]
-    mesh.let_arrive(newcomers, ARRIVAL_S)
-    mesh.run_for(ARRIVAL_S + SETTLE_S)
+    _let_newcomers_arrive(mesh, NEWCOMERS)
     mesh.take_traffic()
     mesh.run_for(mesh.setup.lease_s)
     return service_figures(mesh) | mesh.take_traffic().figures()
