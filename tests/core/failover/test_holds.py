@@ -374,7 +374,7 @@ def test_the_advice_to_end_the_waits_names_every_lost_server():
     lan.kill(1)
     lan.start(0)
     perform(lan, 0, "retire join kill survivor-down restart")
-    assert "missing from attic, cellar" in takeover_text(lan.nodes[NEW].inspect.redundancy(lan.now))
+    assert "missing from these stores: attic, cellar" in takeover_text(lan.nodes[NEW].inspect.redundancy(lan.now))
 
 
 def test_the_advice_to_end_the_waits_counts_the_former_store_of_a_server_that_is_lost_again():

@@ -6,6 +6,7 @@ from dataclasses import replace
 
 import pytest
 
+from ddhcp.core.replication.lease_sync import GATHER_S
 from support.short_leases import CLAIM_LIFETIME_S, CONFIG, NODES, fill, serve, suspend_and_resume
 from support.virtual_swarm import VirtualSwarm
 
@@ -21,9 +22,9 @@ def interrupted_merge(seed):
 
     # Only the replica's member list reaches the new owner, and only the founder hears the merged one.
     swarm.cut = lambda sender, receiver: sender == founder and receiver not in stale
-    swarm.run_for(0.0025)
+    swarm.run_for(2 * GATHER_S + 0.0025)
     swarm.cut = lambda sender, receiver: receiver != founder and (sender in stale) is not (receiver in stale)
-    swarm.run_for(0.001)
+    swarm.run_for(2 * GATHER_S + 0.01)
     swarm.cut = lambda sender, receiver: (sender in stale) is not (receiver in stale)
     return swarm
 

@@ -93,8 +93,11 @@ def test_a_new_client_is_offered_an_address_at_once_for_two_peer_packets():
 # -- registration --------------------------------------------------------------------------------
 
 
-def test_registrars_are_notified_at_the_grant_and_the_first_renewal():
+@pytest.mark.parametrize(("lost", "expected"), [(0, [2, 2, 2, 2]), (10, [2, 4, 4, 4])])
+def test_registrars_are_notified_at_the_grant_and_on_a_lossy_link_at_the_first_renewal(lost, expected):
     swarm = settled(6)
+    for peer in swarm.nodes[0]._peers:
+        peer.refreshes, peer.refreshes_lost = 40, lost
     client = client_of(swarm, 0)
     address = lease(swarm, 0, client)
     told = [sent(swarm, "direct.send_lookup")]
@@ -102,7 +105,7 @@ def test_registrars_are_notified_at_the_grant_and_the_first_renewal():
         swarm.run_for(LEASE_S / 2)
         renew(swarm, 0, client, address)
         told.append(sent(swarm, "direct.send_lookup"))
-    assert told == [1, 3, 3, 3], "one registrar learned of the client from the lookup"
+    assert told == expected
     for number in registrars(swarm, client):
         assert swarm.nodes[number]._components.directory.address_of(0, chaddr(client)) == address
 
