@@ -263,5 +263,5 @@ def default_store_path(server_interface: str, pool: Pool | None = None) -> Path:
 
 
 def store_name(settings: Settings) -> str:
-    """Return what the default lease database is named after."""
+    """Return the name for the default lease database: the server interface's, or "registry" with etcd."""
     return "registry" if settings[schema.REGISTRY_ENDPOINTS] else settings[schema.SERVER_INTERFACE]

@@ -85,7 +85,7 @@ def _errors_of(steps: Iterable[Callable[[], object]]) -> list[str]:
 
 
 def _stored_shared(local: Settings, service: Service | None) -> tuple[RecordMap, list[Problem]]:
-    """Return the shared configuration that the daemon would load, or why it cannot be read."""
+    """Return the shared configuration that the daemon would load; if it is unreadable, an empty one and a warning."""
     path = str(service_store(service.name)) if service is not None else local[schema.STORE_PATH]
     if path == "memory" or not is_sharing_enabled(local):
         return EMPTY, []

@@ -1,6 +1,7 @@
-"""Find what is valid in a configuration but harms clients, for ``--check-config``, a reload and the preview of an edit.
+"""Warn about a configuration that is valid but harms clients: for ``--check-config``, reloads and previews of edits.
 
-The answers come from a node that is built for the purpose and never started, so they are those of ``ddhcpctl check``.
+A temporary node, which never gets sockets, says what clients would be told. So the warnings agree with the findings of
+``ddhcpctl check``.
 """
 
 from __future__ import annotations
@@ -44,16 +45,16 @@ Servers = Mapping[str, Sequence[str]]  # the IP addresses of each server, by its
 
 @dataclass(frozen=True, slots=True)
 class Site:
-    """Where a configuration would run."""
+    """The machine and network on which a configuration would run."""
 
     clients: Sequence[Interface]  # the ready ones of ``client-interfaces``
-    links: Sequence[ClientLink]  # of those, and of the interfaces that ``auto-interfaces`` would add
-    links6: Sequence[ClientLink6] = ()  # of the same, and of ``ipv6-only-interfaces``
-    servers: Servers = field(default_factory=dict)  # all that there are; empty if some are unknown
+    links: Sequence[ClientLink]  # of ``clients``, and of the interfaces that ``auto-interfaces`` would add
+    links6: Sequence[ClientLink6] = ()  # of the interfaces in ``links``, and of ``ipv6-only-interfaces``
+    servers: Servers = field(default_factory=dict)  # all servers; empty if some are unknown
 
 
 def site_of(settings: Settings, clients: Sequence[Interface]) -> Site:
-    """Look at this machine's interfaces, and at the router and DNS servers that it would pass on."""
+    """Describe this machine's interfaces, with the router and DNS servers that it would give to clients by default."""
     served = list(clients)
     if settings[schema.AUTO_INTERFACES]:
         subnets = AddressSet([(int(each[0]), int(each[-1])) for each in networks4(settings)])
@@ -70,7 +71,7 @@ def site_of(settings: Settings, clients: Sequence[Interface]) -> Site:
 
 
 def trial_node(config: NodeConfig, site: Site) -> Node:
-    """Build a node that can say what it would tell clients."""
+    """Build a temporary node that knows the site's links, and so can say what clients would be told."""
     node = Node(config, random.Random(0))
     for link in site.links:
         node.handle(ClientLinkUp(link), 0.0)
@@ -194,7 +195,7 @@ def _added(
 
 
 def _opened_subnets(before: Policy, after: Policy) -> Iterator[str]:
-    """Warn about a subnet that was reservations-only, and has no range to return to."""
+    """Warn if a subnet stops being reservations-only without having a range, so that all its addresses get leased."""
     closed = {each.network for each in before.subnets if not each.is_dynamic}
     for subnet in after.subnets:
         is_opened = subnet.is_dynamic and subnet.network in closed
@@ -203,7 +204,7 @@ def _opened_subnets(before: Policy, after: Policy) -> Iterator[str]:
 
 
 def _lines(effective: Effective, hosts: Sequence[Entry], servers: Servers) -> list[str]:
-    """Format the warnings with the names of their entries, which unlike positions stay the same in an edit."""
+    """Return a configuration's warnings as text. Entries are cited by name, since an edit shifts their positions."""
     placed = (Entry(each.values, (dhcp.RESERVATION.name, at)) for at, each in enumerate(hosts))
     settings = effective.settings.with_entries(dhcp.RESERVATION, placed)
     config = effective.config
@@ -218,7 +219,7 @@ def _lines(effective: Effective, hosts: Sequence[Entry], servers: Servers) -> li
 
 
 def by_name(settings: Settings, problems: Iterable[Problem]) -> Iterator[Problem]:
-    """Name the shared entries that problems are about, as they have no place in the server's own file."""
+    """Prefix each problem about a shared entry with the entry's name, since it has no line in the server's own file."""
     return _named(settings, problems, lambda entry: entry.is_shared)
 
 
@@ -232,6 +233,6 @@ def _named(settings: Settings, problems: Iterable[Problem], wanted: Callable[[En
 
 
 def abridged(warnings: Sequence[str]) -> list[str]:
-    """Limit the warnings about one change."""
+    """Keep the first ``MAX_WARNINGS`` warnings, and count the rest."""
     more = len(warnings) - MAX_WARNINGS
     return [*warnings[:MAX_WARNINGS], *([f"{more} more warnings are not shown"] if more > 0 else [])]

@@ -209,7 +209,10 @@ def node_config(
 
 
 def for_mesh(config: NodeConfig) -> NodeConfig:
-    """Make a node listen as long as ddhcpd would: batman-adv has a carrier long before it has routes."""
+    """Make a node that starts alone listen for peers as long as ddhcpd would.
+
+    A batman-adv interface has a carrier long before it has routes, so early silence does not mean that no peer runs.
+    """
     return replace(config, lone_start_s=config.block_timeout_s)
 
 

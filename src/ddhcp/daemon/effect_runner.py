@@ -1,4 +1,7 @@
-"""Feed events to the core and execute its effects (I/O actions), persisting each lease before its ACK is sent."""
+"""Feed events to the core and execute its effects, persisting each lease before its ACK is sent.
+
+The core does no I/O. It returns effects instead: requests to send a datagram, store a row, log or call the hook.
+"""
 
 from __future__ import annotations
 

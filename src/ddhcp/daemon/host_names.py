@@ -19,7 +19,11 @@ _NO_SUBNET = ScopeNumber(-2)
 
 
 class _Subnets:
-    """Numbers the subnets of a policy. A method of the finder would make a cycle that keeps former policies alive."""
+    """Maps an address to the number of its subnet in a policy.
+
+    This is a class of its own because a method of ``HostFinder`` would make a reference cycle, which would keep former
+    policies in memory.
+    """
 
     def __init__(self, policy: Policy) -> None:
         self._slots = policy.slots
@@ -49,7 +53,7 @@ class HostFinder:
             self._ipv6 = reservation_index(policy)
 
     def of(self, sent: Message, address: int, port: Mapping[int, bytes] | None = None) -> Reservation | None:
-        """Return the reservation of the client that has ``address``, and has named itself as in ``sent``."""
+        """Return the reservation of the client that has ``address``. ``sent``: a message with its identifiers."""
         return (self._ipv4 if address < _FIRST_IPV6 else self._ipv6).of(sent, self._scope_at(address), port)
 
     def of_lease(self, lease: StoredLease) -> Reservation | None:
@@ -91,7 +95,8 @@ class HostNames:
         binding = lease.binding6
         if (host := self._by_address6.get(binding.address)) is not None and not binding.is_prefix:
             is_listed = binding.duid in host.duids or binding.mac in host.hardware_addresses
-            if is_listed or not binding.mac or host.ports or host.hostnames:  # else it had the address before the host
+            # otherwise the lease is another client's, from before the reservation
+            if is_listed or not binding.mac or host.ports or host.hostnames:
                 return host.hostname
         host = hosts.of_lease(lease)
         return host.hostname if host is not None else b""

@@ -124,7 +124,7 @@ class Loop:
         self._optional.start()
 
     def _restore(self, stored: StoreContents, now: float) -> None:
-        """Start an empty node. The next rescan gives it the server link."""
+        """Load the stored state into an empty node. The next rescan of the interfaces gives it the server link."""
         self._parts.peers.stored = stored.node
         self._links.announce_clients(now)
         self._effect_runner.feed_guarded(stored.start_event(), now)
@@ -134,9 +134,10 @@ class Loop:
                 self._optional.routes.note(row)
 
     def _rebuild(self, now: float) -> None:
-        """Restart a broken node from the store, once the earlier events' rows are in it and their replies have left.
+        """After an internal error in the node, reset the node and restore it from the store.
 
-        With a failing disk that means waiting: the writer retries its rows, and would change the store afterwards.
+        First the rows of earlier events must be committed, and their replies sent. With a failing disk that means
+        waiting: the writer retries its rows, and would otherwise change the store after it was read.
         """
         if not self._committer.is_clean or now < self._rebuild_at:
             return
@@ -213,7 +214,7 @@ class Loop:
         return max(boot_time(), self._rebuild_at) if can_rebuild else None
 
     def _wake_at(self, now: float) -> float:
-        """Return when the node is to be woken. A failure to tell must not stop the other timers."""
+        """Return when the node is to be woken. If the node raises an exception, back off: other timers must go on."""
         try:
             return max(self._guarded.deadline(now), self._backoff_until)
         except Exception as error:

@@ -126,9 +126,10 @@ class OptionalParts:
         self._api.health.tokens = access.tokens
 
     def open_names(self, config: NamesConfig | None, store: Path | None) -> None:
-        """Publish the clients' host names; without ``config``, as soon as a change of the settings asks for it.
+        """Start publishing the clients' host names. Without ``config``, only remember ``store`` for a later start.
 
-        Their state is persisted beside the lease store at ``store``. Raises :class:`~ddhcp.console.errors.StartError`.
+        The names' state is persisted beside the lease store at ``store``. Raises
+        :class:`~ddhcp.console.errors.StartError`.
         """
         self._names_store = store
         if config is None:
@@ -185,7 +186,7 @@ class OptionalParts:
             self._new_devices.configure(settings)
         elif path is not None and not is_wanted:
             with contextlib.suppress(OSError):
-                path.unlink()  # nothing would let its entries expire
+                path.unlink()  # with notices off, nothing would expire the devices in the file
 
     def _open_request_queue(self) -> RequestQueue:
         if self.request_queue is None:

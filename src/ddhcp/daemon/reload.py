@@ -53,7 +53,8 @@ class Reloader:
     """Computes the change between the active settings and those that ``read()`` returns.
 
     ``make_config``, ``make_hook`` and ``make_handler`` build components from settings, or raise StartError.
-    ``require_startable`` raises it too. ``warnings()``: those that the last result of ``make_config`` adds.
+    ``require_startable`` raises StartError if a restart with the settings would fail. ``warnings()`` returns the
+    warnings that the last result of ``make_config`` has and the active configuration has not.
     """
 
     def __init__(
@@ -89,7 +90,7 @@ class Reloader:
         has_other_log = any(key in _LOG_KEYS and key != schema.LOG_LEVEL.key for key in applied)
         needs_restart = [setting.key for setting in changed if not setting.reloadable]
         needs_restart += [entries.name for entries in tables if not entries.reloadable]
-        if needs_restart:  # or their faults would show only at the next start, perhaps after a power cut
+        if needs_restart:  # otherwise an error would show only at the next start, perhaps after a power cut
             self._require_startable(new)
         return Change(
             settings,

@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 
 UNKNOWN = bytes(16)
 ETHERNET_SIZE = 6
-# The keys of a reservation that the API reads and sets as they are, by their names there.
+# The settings of a reservation that the API passes through unchanged, by their field names in the API.
 HOST_FIELDS: Final[Mapping[str, Setting[Any]]] = {
     setting.name.replace("-", "_"): setting
     for setting in (dhcp.BOOT_FILE, dhcp.NEXT_SERVER, dhcp.SERVER_NAME, dhcp.HOST_CLASSES, dhcp.OWN_OPTIONS)
@@ -43,7 +43,7 @@ def address_text(address: bytes) -> str | None:
 
 
 def leased_text(inspect: Inspection, address: Address) -> str:
-    """Format an IPv4 address, or the IPv6 address or prefix of a slot."""
+    """Format a leased address. A number from ``FIRST_SLOT`` on is a slot: it stands for an IPv6 address or prefix."""
     return dotted(address) if address < FIRST_SLOT else str(inspect.slots.prefix_at(address))
 
 

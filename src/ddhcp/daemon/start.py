@@ -55,7 +55,11 @@ _DEFAULT_PID_FILE = "ddhcp.pid"
 
 
 def start(arguments: Sequence[str]) -> int:
-    """Run the daemon; returns the exit status. Raises one of ``START_FAILURES`` while it has a terminal to tell."""
+    """Run the daemon, and return the exit status.
+
+    Raises one of ``START_FAILURES`` if the start fails in the foreground. After forking, the error is handed to the
+    parent process instead.
+    """
     background: Daemonizer | None = None
     try:
         invocation = parse(arguments)
@@ -326,7 +330,11 @@ def _make_parts(
 
 
 def _server_interface(settings: Settings) -> str:
-    """With named peers the default is the first client interface, unless the usual default exists."""
+    """Return the name of the server interface.
+
+    If `swarm.peers` is set, no server interface is given and the default one does not exist, use the first client
+    interface.
+    """
     name = settings[schema.SERVER_INTERFACE]
     clients = settings[schema.CLIENT_INTERFACES]
     is_open = settings[schema.PEERS] and not settings.is_given(schema.SERVER_INTERFACE)

@@ -1,4 +1,4 @@
-"""What ``ddhcp`` says about its own command line. Nothing here loads the settings or the core."""
+"""The help, version and "unknown command" texts of ``ddhcp``. For speed, nothing here loads the settings or core."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ Most networks need only init and join. These flags run a server by hand:
 
 `ddhcpctl status` shows a running server, and `ddhcpctl -h` how to manage it."""
 
-# Commands that people expect, with what does their job.
+# Commands that people try, each with the command that really does the job.
 _ELSEWHERE = {
     "restore": "ddhcp init --from FILE",
     "import": "ddhcp-import",

@@ -92,7 +92,7 @@ def build_api(node: Node, host: Host, recent: RecentEvents, clock: Callable[[], 
     host_names = CurrentHostNames(node)
     cluster = ClusterDispatcher(node, host.feed_event, host_names, host.shared_config)
     health = Health(node, host, recent, cluster, clock)
-    # The health depends on the partners' reports, and is part of this server's own.
+    # Health needs the partners' reports, and this server's own report needs health. Callbacks break that cycle.
     cluster.evidence.problems = health.complaints
     cluster.evidence.settings = health.compared_settings
     cluster.alert_urls.urls = health.alert_urls
@@ -100,7 +100,7 @@ def build_api(node: Node, host: Host, recent: RecentEvents, clock: Callable[[], 
 
 
 class Parts:
-    """The parts of one daemon, which the loop drives. ``stored``: the store's contents, until the node has them."""
+    """The parts of one daemon, which the loop drives. ``stored``: the store's contents, until the node is restored."""
 
     def __init__(
         self,
@@ -221,7 +221,7 @@ class Parts:
         self.selector.unregister(descriptor)
 
     def _on_memo(self, memo: f.HeardMemo, now: float) -> None:
-        self.timed.survey_soon()  # a transfer must not lose time with each of its messages
+        self.timed.survey_soon()  # a memo (a management message) may change a part's deadline, so check them soon
         if not self.name_exchange.receive(memo, now) and not self._groups.receive(memo, now):
             self.cluster.receive(memo, now)
 

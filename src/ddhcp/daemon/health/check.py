@@ -1,4 +1,8 @@
-"""The ``check`` command: test now whether each server would serve each subnet, and what clients are told."""
+"""The ``check`` command: test now whether each server would serve each subnet, and what clients are told.
+
+Each server runs a trial: it sends DHCP requests on its client links, and probes the routers and DNS servers that it
+gives to clients. Its report then tells which messages have reached it. ``cluster/evidence.py`` gathers both.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +28,7 @@ if TYPE_CHECKING:
     from ...control_protocol import replies
 
 CHECKED, NO_ANSWER, ABSENT, NOT_ASKED = SERVER_STATES = ("checked", "no-answer", "absent", "not-asked")
-# A peer's are from before the trial.
+# This server judges these findings itself, since a peer's versions of them date from before the trial.
 _JUDGED_HERE: Final = ("subnet-unserved", "subnet-not-redundant", "settings-differ")
 _WHERE_DNS: Final = "in `dns-servers`, for all subnets or in a subnet's own options: ddhcpctl config edit"
 
@@ -32,7 +36,7 @@ Reports = Mapping[NodeIdentity, Dated]
 
 
 class Check:
-    """Runs a trial on this node and its peers. ``problems()``: this node's health problems."""
+    """Runs a trial on this node and its peers. ``problems()`` returns this node's own health problems."""
 
     def __init__(
         self, node: Node, evidence: Evidence, redundancy: SubnetRedundancy, problems: Callable[[], list[Problem]],
@@ -46,7 +50,7 @@ class Check:
         self._running: Deferred[replies.Check] | None = None
 
     def run(self) -> Deferred[replies.Check]:
-        """Return the answer to ``check``. Callers at the same time share one."""
+        """Return the answer to ``check``. While a check runs, further callers get the answer of that check."""
         running = self._running
         if running is None:
             running = self._running = self._start()
@@ -100,7 +104,7 @@ class Check:
         ]
         found += _silent_routers(trials)
         found += self._resolvers_on_one_server(trials, reports, judged)
-        # Without the report of every peer, a reply may be a peer's.
+        # Look for foreign servers only if every peer has reported its addresses. Otherwise a peer could look foreign.
         if all(peer.address in reports for peer in self._node.inspect.peers(now) if peer.state != "stopped"):
             found += _foreign_servers(self._node, reports, self._known_servers(now), self._name)
         if unchecked := [self._name(peer) for peer, state in states.items() if state == NO_ANSWER]:
@@ -119,7 +123,10 @@ class Check:
         }
 
     def _known_servers(self, now: float) -> list[str]:
-        """Return the foreign servers that are accepted or in the status already, as reports identify servers."""
+        """Return the foreign servers that need no new finding: those in `accepted-servers` or already in the status.
+
+        DUIDs lose their colons, to match the spelling in reports.
+        """
         accepted = map(server_text, self._node.config.policy.accepted_servers)
         reported = (each.server for each in self._node.service.foreign_servers(now))
         return [each.replace(":", "") for each in (*accepted, *reported)]
@@ -205,7 +212,10 @@ def _silent_routers(trials: Mapping[NodeIdentity, Trial]) -> Iterator[Problem]:
 
 
 def _failing_resolvers(trials: Mapping[NodeIdentity, Trial]) -> Iterator[Problem]:
-    """Report the DNS servers that work for no server. One that works for some may just be out of the others' reach."""
+    """Report the DNS servers that fail for every DHCP server that asked them.
+
+    A DNS server that works for some is not reported: the others may merely have no route to it.
+    """
     asked = [each for trial in trials.values() for each in trial.resolvers]
     working = {each.address for each in asked if not each.fault}
     faults = {each.address: each.fault for each in asked if each.address not in working}

@@ -1,4 +1,7 @@
-"""What the status says about the shared configuration. Loads none of the code that edits it."""
+"""What the status says about the shared configuration: the settings that all servers replicate to each other.
+
+This module imports none of the code that edits the configuration.
+"""
 
 from __future__ import annotations
 
@@ -66,6 +69,6 @@ def config_problems(manager: ConfigManager) -> list[Problem]:
 
 
 def rotation_problems(rotation: KeyRotation) -> list[Problem]:
-    """Warn while the former key is still accepted."""
+    """Warn while a key rotation is unfinished, so that the former key is still accepted."""
     text = "The former key is still accepted. Once every server has the new key, run: ddhcp rotate-key --finish"
     return [finding("rotation-unfinished", text)] if rotation.is_unfinished else []

@@ -7,7 +7,7 @@ from typing import Final
 
 from ...core.state.decision_log import MAX_NAME_BYTES
 
-# Chat services differ in their escapes, and make links of dotted names. So all but words is left out.
+# Chat services differ in their escapes, and turn dotted names into links. So only the words of a name are kept.
 _WORD: Final = re.compile(r"[^\W_]+(?:[-_'’][^\W_]+)*")
 
 

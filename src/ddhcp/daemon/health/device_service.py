@@ -1,6 +1,7 @@
-"""The one answer to "Do my devices get addresses?", for the status, the dashboard, probes, metrics and alerts.
+"""Answer "Do my devices get addresses?" once, for the status, the dashboard, probes, metrics and alerts.
 
-It follows from the impact of the findings, and from when the core of each server can serve a new client.
+The answer has two inputs: the impact that each finding declares (see ``findings.py``), and the time until each server
+can serve a new client. Known devices (which have a lease) and new devices are judged separately.
 """
 
 from __future__ import annotations
@@ -94,7 +95,10 @@ def _answer(known: str, new: str, level: str, text: str, waits: Mapping[str, flo
 
 
 def _shortest_waits(node: Node, subnets: Sequence[Judgement], now: float) -> dict[str, float]:
-    """Return the pools in which neither this server nor a partner serves new clients, and when the first one will."""
+    """Return the pools in which neither this server nor a partner can serve a new client now.
+
+    Each pool maps to the seconds until the first of these servers can.
+    """
     own = node.subnets.supply.waits(now)
     found = {}
     for each in subnets:

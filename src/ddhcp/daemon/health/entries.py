@@ -1,4 +1,7 @@
-"""Group the findings of one cause into one entry for people."""
+"""Group findings by their cause, so that an operator reads one entry for each fault.
+
+Example: while the server link is down, "leases-unreplicated" is listed inside the entry of "server-link-down".
+"""
 
 from __future__ import annotations
 
@@ -13,7 +16,7 @@ if TYPE_CHECKING:
 
 
 def entries(found: Sequence[Problem]) -> list[replies.Attention]:
-    """Return the status's "attention" list: the worst first, and among equals those that a command mends."""
+    """Return the status's "attention" list: failing entries first; within a level, those with a command first."""
     groups: dict[Problem, list[Problem]] = {}
     for each in found:
         cause = _first_cause(each, found)
@@ -42,7 +45,7 @@ def _entry(cause: Problem, consequences: list[Problem]) -> replies.Attention:
         text = each.as_json()["text"]
         if all(remedy in remedies for remedy in each.remedies):
             details.append({"title": FINDINGS[each.name].title, "text": text})
-        else:  # a command is never offered without the condition in its text
+        else:  # a command is offered only with its finding's text, which says when the command is safe
             texts.append(text)
             remedies |= dict.fromkeys(each.remedies)
     if definition.lacks_remedy and not remedies:

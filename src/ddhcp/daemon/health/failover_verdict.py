@@ -18,7 +18,7 @@ _NOT_REDUNDANT: Final = "Not redundant"
 
 
 class FailoverVerdict:
-    """Sums up the subnets. ``lacking``: how many have fewer servers than intended, whatever the cause."""
+    """Sums up the redundancy of all subnets. ``lacking``: how many subnets have fewer servers than intended."""
 
     def __init__(self, judged: Iterable[Judgement], settings: Settings) -> None:
         self._used = [each for each in judged if each.state != UNUSED]
@@ -47,7 +47,7 @@ class FailoverVerdict:
         return "" if is_ready else "This server is starting, stopping or failing."
 
     def _grade(self, view: RedundancyView) -> tuple[str | None, str, str]:
-        """Return level, headline and text. Only evidence for every subnet makes the headline "Redundant"."""
+        """Return level, headline and text. The headline is "Redundant" only if no subnet is unproven."""
         if not self._used:
             return None, "Nothing to lease", "No subnet has a range or a reserved address."
         if view.unreplicated:

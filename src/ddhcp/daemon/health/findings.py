@@ -1,4 +1,4 @@
-"""The catalogue of findings: all that the status and ``check`` can report, with severity, impact and remedy.
+"""The catalogue of findings: the named faults and risks that the status and ``check`` can report.
 
 Names are a stable interface: add to them, never change them. Metrics and alerts follow this list, and the tables in
 docs/how-to/metrics.md are generated from it.
@@ -16,14 +16,14 @@ FAILING: Final = "failing"
 
 
 class Impact(StrEnum):
-    """What a finding means for devices. The sentence about devices and the severity of a rule derive from this."""
+    """What a finding means for devices. It decides the status's first sentence and a Prometheus rule's severity."""
 
     NONE = "none"
-    FAILOVER = "failover"  # none yet, but another failure may have one
-    NEW_DEVICES = "new-devices"  # fewer addresses are left for them; the core says whether any is
+    FAILOVER = "failover"  # no harm yet, but another failure may harm devices
+    NEW_DEVICES = "new-devices"  # fewer addresses are left for new devices; the core knows whether any is left
     WRONG_ANSWERS = "wrong-answers"  # some devices may get an address or settings that do not work
-    SOME_DEVICES = "some-devices"  # they may get no address
-    THIS_SERVER = "this-server"  # it leaves some devices to its partners; all of them if the finding is failing
+    SOME_DEVICES = "some-devices"  # some devices may get no address
+    THIS_SERVER = "this-server"  # this server does not serve some devices; at the level "failing", it serves none
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,12 +36,12 @@ class Finding:
     remedy: str
     impact: Impact
     level: str = WARNING
-    failing_if: str = ""  # when an occurrence is failing although ``level`` is not
-    follows: tuple[str, ...] = ()  # findings that explain this one, which then joins their entry and message
-    is_quiet: bool = False  # it ends by itself or may be intended, so it needs no message
+    failing_if: str = ""  # the condition under which an occurrence has the level "failing" instead of ``level``
+    follows: tuple[str, ...] = ()  # possible causes; while one is reported, this finding joins its entry and alert
+    is_quiet: bool = False  # the finding ends by itself or may be intended, so it needs no alert
     page: str = ""  # where the manual says more
-    lacks_remedy: bool = False  # the text of an occurrence may have none, so its entry adds ``remedy``
-    names_clients: bool = False  # its message has the occurrence's ``example`` too
+    lacks_remedy: bool = False  # an occurrence's text may lack advice, so the status entry appends ``remedy``
+    names_clients: bool = False  # the alert includes the occurrence's ``example``, which names clients
 
 
 _LOST_CONTACT: Final = ("peer-missing", "peer-partitioned", "server-link-down")

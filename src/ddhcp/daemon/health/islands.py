@@ -1,7 +1,7 @@
 """Report that a mesh node reaches only a small part of its mesh.
 
-A dead node and one beyond a split are equally silent. Every mesh has a few dead nodes, so only the smaller side of a
-split warns, and a node that stays silent stops counting.
+A node cannot tell a dead peer from a peer beyond a network split: both are silent. Every mesh has a few dead nodes, so
+only the smaller side of a split warns. A peer that has been silent for a week no longer counts.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ COUNTED_FOR_S: Final = 7 * 86400.0
 
 
 def island_problems(peers: Sequence[PeerView], view: RedundancyView) -> Iterator[Problem]:
-    """Yield a warning if half of the nodes or more are silent. A node that reaches none reports "no-peers" instead."""
+    """Yield a warning if half of the mesh or more is silent. A node that reaches no peer reports "no-peers" instead."""
     partners = {peer.address for peer in view.peers if peer.is_partner}
     recent = [x for x in peers if x.is_ours and x.address not in partners and x.heard_ago_s < COUNTED_FOR_S]
     reached = [peer for peer in recent if peer.state == "up"]

@@ -1,4 +1,7 @@
-"""Describe the settings that are expected on all partners, without their secrets, and report where they differ."""
+"""Compare the settings that should be equal on all partners, and report the differences.
+
+Each server describes its settings in a report to its partners. Secrets appear there only as "on", a count or a digest.
+"""
 
 from __future__ import annotations
 
@@ -33,12 +36,15 @@ _REMEDIES: Final = {
 }
 _OVERRIDE_REMEDY: Final = "Shared changes have no effect there; remove the value from that server's file, and reload"
 
-Tokens = Mapping[Setting[object], Collection[str]]  # those in force, by the setting that names their file
-Described = Sequence[tuple[str, LocalSetting]]  # one setting, with the name of each server
+Tokens = Mapping[Setting[object], Collection[str]]  # the HTTP tokens in force, by the setting that names their file
+Described = Sequence[tuple[str, LocalSetting]]  # one setting on several servers, as (server name, its value)
 
 
 def describe(manager: ConfigManager, keys: KeyRing | None, tokens: Tokens, *, has_urls: bool) -> list[LocalSetting]:
-    """Return what this server's partners compare. What is left out, such as TLS without a dashboard, may differ."""
+    """Describe this server's settings for comparison with its partners'.
+
+    A setting that is left out, such as TLS on a server without a dashboard, may differ without a finding.
+    """
     settings = manager.effective.settings
     found = []
     for setting in scopes.EXPECTED:
@@ -71,7 +77,10 @@ def _time_text(value: object) -> str:
 
 
 def _digest(tokens: Collection[str], keys: KeyRing | None) -> tuple[str, str]:
-    """Return a digest and the ID of its key. Without a key there is none, since anybody could test guesses with it."""
+    """Return a keyed digest of the tokens, and the ID of the swarm key that was used.
+
+    Without a swarm key both are empty, since anybody could test guessed tokens against an unkeyed digest.
+    """
     if keys is None:
         return "", ""
     text = "\n".join(sorted(tokens))
@@ -80,7 +89,7 @@ def _digest(tokens: Collection[str], keys: KeyRing | None) -> tuple[str, str]:
 
 
 def _settings_in(report: Report) -> list[LocalSetting]:
-    """Version 0.6 tells only its lead time."""
+    """Return the settings in a server's report. A server of version 0.6 reports only its lead time."""
     if report.settings or not report.lead_time_s:
         return report.settings
     return [LocalSetting(failover.LEAD_TIME.key, _time_text(report.lead_time_s))]
@@ -92,7 +101,10 @@ def values_in(report: Report) -> dict[str, str]:
 
 
 def setting_problems(node: Node, evidence: Evidence, now: float) -> list[Problem]:
-    """Compare this server with its partners. A missing partner's last report counts: its failure mends nothing."""
+    """Report the settings that differ between this server and its partners.
+
+    A missing partner is compared by its last report, since its failure has not removed the difference.
+    """
     peers = node.inspect.known_peers(now) if evidence.latest else ()
     partners = [peer.address for peer in peers if peer.is_partner and peer.address in evidence.latest]
     if not partners:

@@ -1,6 +1,6 @@
-"""What a server reports while it is muted: it cannot write to its disk, and so sends nothing to its partners.
+"""Limit what a muted server reports. A server is muted while it cannot write to its disk.
 
-The partners then seem unreachable, whether or not they and the link are sound.
+A muted server sends nothing to its partners. They then seem unreachable, even if they and the link are sound.
 """
 
 from __future__ import annotations

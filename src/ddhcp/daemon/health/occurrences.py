@@ -1,4 +1,4 @@
-"""The occurrence of a finding, and the helpers that word its text."""
+"""Build a ``Problem``: one occurrence of a finding that ``findings.py`` defines. Also the helpers for its text."""
 
 from __future__ import annotations
 
@@ -17,12 +17,13 @@ MAX_NAMED = 4  # subnets, peers or clients in one message
 
 @dataclass(frozen=True, slots=True)
 class Problem:
-    """An occurrence of a finding. ``name`` is that of the catalogue; ``text`` gives the cause and remedy.
+    """An occurrence of a finding. ``name``: the finding's name in the catalogue. ``text``: the cause and remedy.
 
     ``example`` names clients, so it is left out of the ``summary``, which is shown without a token. ``subjects``: the
     servers, interfaces or subnets concerned; alerts follow each separately. ``remedies`` and ``subnets``: the commands
-    and networks that the text names. ``server``: the peer that has the problem, in a check.
-    ``causes``: further findings whose entry it joins, although it has a message of its own.
+    and networks that the text names. ``server``: in a check, the peer that has the problem. ``causes``: further
+    findings under which the status lists this problem. Unlike ``Finding.follows``, they do not merge its alert into
+    theirs.
     """
 
     name: str
@@ -62,9 +63,9 @@ def finding(
     impact: Impact | None = None,
     causes: tuple[str, ...] = (),
 ) -> Problem:
-    """Report an occurrence of a finding in the catalogue. ``is_failing``: its ``failing_if`` applies.
+    """Return an occurrence of the finding ``name``. ``is_failing``: the finding's ``failing_if`` condition holds.
 
-    ``impact`` replaces that of the catalogue where the occurrence tells more.
+    ``impact`` overrides the catalogue's impact, for a caller that knows better how devices are affected.
     """
     return Problem(
         name,
@@ -85,7 +86,7 @@ def counted(number: int, singular: str, plural: str = "") -> str:
 
 
 def listed(names: Sequence[str], total: int = 0) -> str:
-    """Join the first few of ``total`` names, and count the others."""
+    """Join the first few names, and count the rest: "a, b, c, d and 3 more". ``total``: if ``names`` is only a part."""
     more = max(total, len(names)) - MAX_NAMED
     return ", ".join(names[:MAX_NAMED]) + (f" and {more:,} more" if more > 0 else "")
 

@@ -1,4 +1,8 @@
-"""Report the failover state: each peer's state, what it means for clients, when it ends, and the command that helps."""
+"""Report the failover state: each peer's phase, what clients notice, when the phase ends, and which command helps.
+
+After a failure, a server withholds the addresses on which leases unknown to it may run. That period is a wait (see
+``waits.py``). A takeover gives a running server the addresses of a server that is down.
+"""
 
 from __future__ import annotations
 
@@ -79,7 +83,7 @@ def wait_s(view: RedundancyView) -> float:
 
 
 def partners_waits(view: RedundancyView) -> str | None:
-    """Say on which running partners a wait runs, and for how long; None if on none."""
+    """Say which running partners withhold addresses, and for how long; None if no partner does."""
     if not (waiting := [peer for peer in view.peers if peer.withholds_s]):
         return None
     left = time_left(max(peer.withholds_s for peer in waiting))
@@ -87,7 +91,10 @@ def partners_waits(view: RedundancyView) -> str | None:
 
 
 def takeover_needs(view: RedundancyView) -> list[str]:
-    """Return the names of the missing partners that may store leases of one that is down, and so delay its takeover."""
+    """Return the names of the unreachable partners, each of which delays a takeover.
+
+    Example: A is down and B is unreachable. B may store leases of A, so this server cannot take A's addresses yet.
+    """
     return [label(peer) for peer in view.peers if peer.is_partner and peer.state == "unreachable"]
 
 
@@ -113,7 +120,7 @@ def _meaning(peer: ReplicaPeerView, view: RedundancyView) -> str:
 
 
 def _at_end(peer: ReplicaPeerView, view: RedundancyView) -> str | None:
-    """Say what happens after ``peer.ends_s``, in words that "in 5m" can follow."""
+    """Say what happens after ``peer.ends_s``. The caller appends the time: "That server is declared down in 5m"."""
     if peer.ends_s is None:
         return None
     if peer.phase == DOWN.name:
@@ -126,9 +133,10 @@ def _at_end(peer: ReplicaPeerView, view: RedundancyView) -> str | None:
 
 
 def _remedy(peer: ReplicaPeerView, view: RedundancyView) -> Remedy | None:
-    """Return the command that gives clients more service, and is safe if the peer is off.
+    """Return ``peer-down`` for a missing peer if that command would give clients more service, else None.
 
-    ``end-wait`` is no such command: it is safe only if the operator knows which leases the peer has granted.
+    The command is safe if the peer is off. ``end-wait`` is never suggested here: it is safe only if the operator knows
+    which leases the peer has granted.
     """
     is_in_hand = peer.phase == DOWN.name or (peer.phase == STOPPED.name and not view.is_strict)
     if peer.is_running or is_in_hand or view.unconfirmed_s:

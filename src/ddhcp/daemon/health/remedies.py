@@ -14,9 +14,9 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Remedy:
-    """A command to run on this server, for the server ``node`` if it takes one. As text, it is the command line.
+    """A command to run on this server; ``str()`` gives its command line. ``node``: the server that it is about.
 
-    ``accepted``: for ``config-set``, the new value of `accepted-servers`, in which ``node`` is the last.
+    ``accepted``: for ``config-set``, the new value of `accepted-servers`, which ends with ``node``.
     """
 
     command: Command[Any]

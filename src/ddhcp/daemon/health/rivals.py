@@ -1,4 +1,8 @@
-"""The health problems of servers that are no peers: they lease from this node's ranges, or win its clients."""
+"""Report the DHCP servers that compete with this node without being its peers.
+
+A rival leases from this node's ranges, or tries to become a peer with the wrong key. A foreign server is any other DHCP
+server whose offers the clients on this node's links have taken.
+"""
 
 from __future__ import annotations
 
@@ -44,7 +48,7 @@ def rival_problems(node: Node, now: float) -> Iterator[Problem]:
 
 
 def acceptance(node: Node, server: str) -> Remedy:
-    """Return the command that accepts a foreign server, beside those that are accepted already."""
+    """Return the command that appends a foreign server to `accepted-servers`."""
     accepted = map(server_text, node.config.policy.accepted_servers)
     return Remedy(commands.CONFIG_SET, server, ",".join([*accepted, server]))
 

@@ -1,4 +1,4 @@
-"""What the status needs from the daemon's higher layers."""
+"""The interfaces through which the status reads the daemon's higher layers, which it must not import."""
 
 from __future__ import annotations
 
@@ -24,14 +24,14 @@ class Daemon(Protocol):
 
 
 class AlertSender(Protocol):
-    """The alerts, which are loaded only if they are configured."""
+    """The sender of alerts. It exists only if alerts are configured."""
 
     @property
     def urls(self) -> list[str]:
-        """Where messages go. These are secrets."""
+        """The URLs to which alerts are sent. They are secrets."""
 
     def problems(self) -> Iterable[Problem]:
-        """Report why messages do not arrive."""
+        """Report why alerts cannot be delivered."""
 
     def send_test(self) -> Deferred[dict[str, str]]:
         """Send a test message, and return an error or "" by destination."""

@@ -1,4 +1,4 @@
-"""The status of a node, with its health problems."""
+"""Assemble the answer to ``status``: a node's counts, and the problems that the other health modules find."""
 
 from __future__ import annotations
 
@@ -63,7 +63,7 @@ class Health:
         return Check(self._node, self._cluster.evidence, self.subnets, self._findings_for_check, self._clock)
 
     def complaints(self) -> list[Complaint]:
-        """Return the findings for another server's check."""
+        """Return this server's problems in the form that is sent to a peer that runs ``check``."""
         return [Complaint(x.name, x.level == FAILING, x.text, list(x.subnets)) for x in self._findings_for_check()]
 
     def _findings_for_check(self) -> list[Problem]:
@@ -71,11 +71,11 @@ class Health:
         return [*self.findings(), *(finding("directory-writable", text) for text in warnings)]
 
     def alert_urls(self) -> list[str]:
-        """Return where alerts go. These are secrets."""
+        """Return the URLs to which alerts are sent. They are secrets."""
         return [] if self.alerts is None else self.alerts.urls
 
     def compared_settings(self) -> list[LocalSetting]:
-        """Return the settings that partners compare."""
+        """Describe the settings that should be equal on all partners, for this server's report to them."""
         has_urls = bool(self.alert_urls())
         return describe(self._host.shared_config, self._node.config.keys, self.tokens(), has_urls=has_urls)
 

@@ -68,7 +68,7 @@ def ignored_clients(node: Node, recent: RecentEvents, now: float) -> Iterator[Pr
         )
     links = [link for relay, link in places if not relay]
     views = node.subnets.ipv6.views(now) if links else []
-    # Hosts also ask on links that are meant to have no DHCPv6, so it takes a subnet that nobody serves.
+    # Hosts also ask on links that are meant to have no DHCPv6. So warn only if some subnet has no server.
     idle = [str(view.subnet.network) for view in views if not view.servers]
     links = [link for link in links if not any(link in view.interfaces for view in views)]
     if idle and links:

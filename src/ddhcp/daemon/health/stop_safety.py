@@ -43,7 +43,8 @@ def _objections(node: Node, view: RedundancyView, served: Sequence[Judgement]) -
         yield f"There is no contact with {labels(missing)}."
     if behind := [peer for peer in view.peers if peer.state == "up" and peer.phase != NORMAL.name]:
         yield f"This server and {labels(behind)} are still recovering or synchronising leases."
-    # In a mesh each node has its own clients, so no evidence comes. Such a node is no stand-in for a lost partner.
+    # In a mesh each node has its own clients, so no other node is ever proven to reach ours. An unproven server is
+    # therefore enough, unless this server has partners and none of them is up.
     partners = [peer for peer in view.peers if peer.is_partner]
     needs_proof = bool(partners) and not any(peer.state == "up" for peer in partners)
     states = [PROVEN] if needs_proof else [PROVEN, UNPROVEN]
@@ -58,5 +59,5 @@ def _objections(node: Node, view: RedundancyView, served: Sequence[Judgement]) -
 
 
 def _without_other(served: Sequence[Judgement], *states: str) -> list[str]:
-    """Return the networks in which no server but this one, which comes first, is in one of these states."""
+    """Return the networks in which no other server is in one of ``states``. ``servers[0]`` is always this server."""
     return [each.subnet.network for each in served if not any(x.state in states for x in each.servers[1:])]

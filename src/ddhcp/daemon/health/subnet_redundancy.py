@@ -1,8 +1,11 @@
 """Judge each subnet's redundancy: which servers can serve it, and on what evidence.
 
-A server is proven where clients' messages, or the trial requests of ``check``, have reached it. It is unreached if a
-failover partner has got or sent messages that it should have got too. Other peers are not compared: in a mesh each
-node has clients of its own. A server that is reached is still unready while it lacks lease records or free addresses.
+The evidence is each server's report of the messages that it has heard: those of clients, and the trial requests that
+``check`` sends. In a subnet, a server is proven once such messages have reached it, and unproven until then. It is
+unreached if it has missed messages that a failover partner received or sent, and silent if its replies to a trial did
+not arrive. It is unready while it lacks lease records or free addresses.
+
+Only failover partners are compared with each other, since in a mesh each node has clients of its own.
 """
 
 from __future__ import annotations
@@ -28,8 +31,8 @@ if TYPE_CHECKING:
     from ...control_protocol import replies
 
 EVIDENCE_LASTS_S: Final = 86400.0
-SLACK_S: Final = 1.0  # by which the reports of one round may disagree about an instant
-SUBNETS_PER_S: Final = 500  # a judgement is reused for a second per so many subnets, which bounds its share of the CPU
+SLACK_S: Final = 1.0  # the tolerance when the times in different servers' reports are compared
+SUBNETS_PER_S: Final = 500  # judgements are cached for one second per this many subnets, to limit their CPU time
 
 REDUNDANT, UNPROVEN, SINGLE, NONE, UNUSED = STATES = ("redundant", "unproven", "single", "none", "unused")
 PROVEN = "proven"
@@ -45,10 +48,11 @@ BY_CHECK = "check"
 
 @dataclass(slots=True)
 class Server:
-    """What is known about one server in one subnet. ``at``: the time of the evidence. ``relay``: one that misses it.
+    """What is known about one server in one subnet.
 
-    ``is_settling``: it has been unready only for as long as a start or a new subnet explains.
-    ``pools_open_at``: for a partner, when it serves new clients again in the pools where it does not.
+    ``at``: the time of the evidence. ``relay``: a relay agent whose messages do not reach the server. ``is_settling``:
+    the server is unready, but so recently that a start or a new subnet explains it. ``pools_open_at``: for a partner,
+    the pools in which it cannot serve new clients yet, and the time when it can.
     """
 
     name: str
@@ -63,9 +67,11 @@ class Server:
 
 @dataclass(slots=True)
 class Judgement:
-    """The servers of a subnet. ``is_muted``: this server cannot write to its disk, and so asks no partner.
+    """One subnet, with the state of each of its servers. This server comes first in ``servers``.
 
-    ``unlisted``: how many further servers announce the subnet. ``has_partners``: this server has, unlike a mesh node.
+    ``is_muted``: this server cannot write to its disk, and so asks no partner for a report. ``has_partners``: this
+    server has failover partners, which a mesh node has not. ``unlisted``: how many servers did not fit into
+    ``servers``.
     """
 
     subnet: SubnetReach
@@ -101,7 +107,7 @@ class Judgement:
 
     @property
     def is_at_risk(self) -> bool:
-        """Whether a running partner has a lasting reason not to serve beside the only server."""
+        """Whether the subnet lacks a second ready server because of a lasting fault of a running server."""
         faulty = [x for x in self.servers if x.state in (UNREACHED, SILENT, NOT_SERVING, UNREADY) and not x.is_settling]
         return (self.state == SINGLE or self.is_withheld) and bool(faulty)
 
@@ -189,7 +195,10 @@ def _cause(server: Server, subnet: SubnetReach) -> str:
 
 
 class _Seen:
-    """One server's report on one subnet, in this node's time. Evidence that is too old counts as none."""
+    """One server's report on one subnet, with its ages converted to this node's clock.
+
+    Evidence older than ``EVIDENCE_LASTS_S`` gets the time ``-math.inf``, which means "never".
+    """
 
     def __init__(self, dated: Dated, report: SubnetReport, now: float) -> None:
         def instant(age: int) -> float:
@@ -211,19 +220,26 @@ class _Seen:
         self.heard_at = max((at for _, at, _ in self.paths), default=-math.inf)
 
     def heard_from(self, relay: str) -> float:
-        """Return when the clients that a partner hears on its link, or through ``relay``, last reached this server."""
+        """Return when this server last heard the clients that a partner hears through ``relay``.
+
+        Messages on this server's own link count too. If ``relay`` is "" (the partner's link), any path counts.
+        """
         if not relay:
             return self.heard_at
         return max((at for path, at, _ in self.paths if path in ("", relay)), default=-math.inf)
 
     def has_missed(self, relay: str, at: float) -> bool:
-        """Return whether this server was listening, but has got nothing since several messages began ``at``."""
+        """A partner has got several messages through ``relay`` since ``at``. Return whether this server missed them.
+
+        That is so if this server was listening then, and has heard nothing of those clients since.
+        """
         return self.since <= at + SLACK_S < self.until and self.heard_from(relay) < at - SLACK_S
 
     def has_missed_trial(self, other: _Seen) -> bool:
-        """Return whether this server was listening, but has got nothing since the trial of ``other`` began.
+        """Return whether this server was listening, but has heard nothing since the trial of ``other`` began.
 
-        The trials of one check begin together, so this server's own dates that instant by its own clock, without slack.
+        The trials of one check begin together. If this server ran a trial too, that trial's start gives the instant by
+        this server's own clock, so no slack is needed.
         """
         began_at = max(other.tried_at - SLACK_S, min(self.tried_at, other.tried_at))
         return self.since <= other.tried_at + SLACK_S < self.until and self.heard_at < began_at
@@ -235,7 +251,7 @@ def is_from(answer: Answer, identifiers: list[str]) -> bool:
 
 
 def _compared(name: str, own: _Seen, running: list[_Seen], gone: list[_Seen]) -> Server:
-    """Judge a server by its own report and those of its partners, of which some are ``gone`` by now."""
+    """Compare a server's ``own`` report with its partners'. ``gone``: the last reports of absent partners."""
     others = [*running, *gone]
     for other in others:
         is_off_link = own.hears_router and not other.hears_router and other.has_missed_trial(own)
@@ -286,7 +302,7 @@ def _possible_servers(
 
 
 class SubnetRedundancy:
-    """Judges the subnets of ``node`` by the latest ``evidence``."""
+    """Judges the subnets of ``node`` by the servers' latest reports, which ``evidence`` collects."""
 
     def __init__(self, node: Node, evidence: Evidence) -> None:
         self._node = node
@@ -303,7 +319,7 @@ class SubnetRedundancy:
         return self._latest
 
     def judge(self, reports: Mapping[NodeIdentity, Dated], now: float) -> dict[str, Judgement]:
-        """Judge each subnet by the reports of one round."""
+        """Judge each subnet by ``reports``, which the servers gave at about the same time."""
         node = self._node
         inspect = self._node.inspect
         partners, others = self._peers(now)
@@ -349,7 +365,10 @@ class SubnetRedundancy:
         return partners, others
 
     def _in_round(self, name: str, peer: NodeIdentity, seen: Mapping[NodeIdentity, _Seen], gone: list[_Seen]) -> Server:
-        """Judge this server or a partner by its report. An older version has none, but answers trial requests."""
+        """Judge this server or a partner by its report.
+
+        A partner of an older version sends no report, and is judged by its answers to trial requests.
+        """
         if self._node.inspect.is_muted:
             return Server(name, UNREADY if peer == NO_PEER else UNPROVEN)
         if peer in seen:
@@ -357,7 +376,10 @@ class SubnetRedundancy:
         return _by_answers(name, [self._node.inspect.client_address(peer)], seen.values())
 
     def _elsewhere(self, name: str, peer: NodeIdentity, network: str, now: float) -> Server:
-        """Judge a server that is no partner by the last check. It may have clients of its own, as in a mesh."""
+        """Judge a server that is no partner by its answers in the last ``check``.
+
+        Its report is not compared, since it may have clients of its own, as in a mesh.
+        """
         seen = _seen_in(network, self._evidence.checked, now)
         return _by_answers(name, seen[peer].identifiers if peer in seen else [], seen.values())
 

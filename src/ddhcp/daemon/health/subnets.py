@@ -69,13 +69,16 @@ def networks_of(node: Node, rooms: Sequence[Room]) -> list[str]:
 
 
 def cure_for(node: Node, rooms: Sequence[Room], redundancy: RedundancyView) -> str:
-    """Say what makes room in these pools."""
+    """Say what would free addresses in these full or nearly full pools."""
     subnets = {node.inspect.waits.subnet_of(scope) for room in rooms for scope in room.scopes}
     return ended_wait_text(redundancy, subnets) or "Enlarge the range or shorten the leases"
 
 
 def exhaustion(node: Node, redundancy: RedundancyView, now: float, *, ipv6: bool = False) -> Iterator[Problem]:
-    """Report the subnets and prefix pools of one family that are full, or nearly so. Those of a link count as one."""
+    """Report the subnets and prefix pools of one family that are full, or nearly so.
+
+    The pools of one link are added up, since a client there can get an address from any of them.
+    """
     one, several = ("address or prefix", "addresses or prefixes") if ipv6 else ("address", "addresses")
     rooms = room_of(node, now, ipv6=ipv6)
     if full := [each for each in rooms if not each.free]:

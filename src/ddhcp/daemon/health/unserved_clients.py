@@ -23,7 +23,7 @@ from .waits import WHEN_TO_END, can_be_ended, time_left
 
 _OWNER_SILENT = "the server that owns the address does not answer. Check that server and the server link"
 _RATE_LIMITED = "a rate limit drops the requests. Find the host that floods this server, or raise the [limits]"
-# Cause and cure, by the reason in the decision log.
+# The cause and remedy of a missing reply, by the reason in the decision log.
 _SILENCES = {
     "reservation-unavailable": "the reserved address is held by another client or withheld, and no range serves the "
     "client. Free that address, or reserve another",
@@ -81,7 +81,7 @@ def _unanswered(
     elif full := [each for each in rooms if not each.free]:
         subnets = networks_of(node, full)
         cause = f"no address is free in {listed(subnets)}. {cure_for(node, full, redundancy)}"
-        is_failing = False  # pool-full rates that, by the share of subnets that are full
+        is_failing = False  # the finding "pool-full" sets the level, by whether all subnets are full
     else:
         cause, remedies = _unusable(sum(each.free for each in rooms), redundancy)
     return finding(

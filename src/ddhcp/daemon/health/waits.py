@@ -1,4 +1,8 @@
-"""Say in words which addresses a wait withholds, why, for how long, and when the operator may end it."""
+"""Describe waits to the operator: which addresses are withheld, why, for how long, and when ``end-wait`` is safe.
+
+A wait is a period in which a server gives certain addresses to no new client, because leases that it does not know may
+still run on them. Example: a server that has lost its lease store waits until its former leases have expired.
+"""
 
 from __future__ import annotations
 
@@ -43,7 +47,10 @@ def _time(wait: WaitView) -> str:
 
 
 def describe_waits(waits: list[WaitView]) -> str:
-    """Describe waits for the same kind of addresses, the longest first. Each subnet is named with its longest wait."""
+    """Describe waits that withhold the same kind of addresses, and when ``end-wait`` is safe for them.
+
+    ``waits`` has the longest first. A subnet with several waits is named once, with its longest.
+    """
     reason = REASONS[waits[0].reason]
     times = {subnet: _time(wait) for wait in reversed(waits) for subnet in wait.subnets}
     subnets = {time: [x for x in sorted(times) if times[x] == time] for time in dict.fromkeys(map(_time, waits))}
@@ -52,7 +59,8 @@ def describe_waits(waits: list[WaitView]) -> str:
     where = " on every running server" if waits[0].others else ""
     if not reason.needless_if:
         return text
-    # The command ends all waits. Contact with a partner proves nothing if that partner's store is lost too.
+    # ``end-wait`` ends all waits, so its condition must cover every lost store. Contact with a partner proves nothing
+    # if that partner's store is lost too.
     lost = waits[0].lost if reason.addresses in (PARTNERS_FREE, ENDED) else ()
     condition = LISTS_ALL if "" in lost or len(lost) > 1 else reason.needless_if
     names = list(dict.fromkeys(name or "this server" for name in lost))
@@ -79,14 +87,17 @@ def why_withheld(inspect: Inspection, address: Address, now: float) -> list[str]
 
 
 def why_reserved_is_withheld(inspect: Inspection, address: Address, text: str, now: float) -> list[str]:
-    """Like :func:`why_withheld`, for the host of a reserved address or prefix. ``text`` names that."""
+    """Like :func:`why_withheld`, but for a reserved address or prefix, which the result calls ``text``."""
     because = why_withheld(inspect, address, now)
     verb = "may be" if inspect.waits.of_deciders(address, now) else "is"
     return [f"{text} {verb} withheld.", *because] if because else []
 
 
 def advice(inspect: Inspection, forecast: Forecast, names: Sequence[str], now: float) -> str:
-    """Put a forecast into words. ``names``: its addresses or prefixes; none for a new range."""
+    """Say what the operator must do to make withheld addresses available, and how long that takes.
+
+    ``names``: the addresses or prefixes that ``forecast`` is about; empty if it is about a new range.
+    """
     if inspect.is_muted:
         return MUTED
     peers = [peer for peer in inspect.known_peers(now) if peer.address in forecast.missing]
@@ -144,7 +155,7 @@ def wait_rows(view: RedundancyView) -> list[replies.RunningWait]:
 
 
 def can_be_ended(view: RedundancyView) -> bool:
-    """Return whether the operator may know that a running wait is needless."""
+    """Return whether any running wait has a condition under which the operator may safely run ``end-wait``."""
     return any(REASONS[wait.reason].needless_if for wait in view.waits)
 
 
@@ -153,7 +164,7 @@ def _for(view: RedundancyView, addresses: str) -> list[WaitView]:
 
 
 def ended_wait_text(view: RedundancyView, subnets: set[str]) -> str | None:
-    """Say for how long ended leases keep some subnets full, if a wait withholds any."""
+    """If a wait withholds expired and released addresses in ``subnets``, say for how long; else return None."""
     waits = [wait for wait in _for(view, ENDED) if not subnets.isdisjoint(wait.subnets)]
     return f"{SUBJECTS[ENDED]} there are withheld {_time(waits[0])}. {WHEN_TO_END}" if waits else None
 
@@ -191,7 +202,11 @@ def wait_problems(view: RedundancyView, needed: list[str]) -> Iterator[Problem]:
 
 
 def _wait_finding(name: str, text: str, view: RedundancyView, *kinds: str) -> Problem:
-    """Offer ``end-wait`` only if the text has its condition, which is that of each kind's longest wait."""
+    """Return the finding for the waits of ``kinds``.
+
+    It offers ``end-wait`` only if ``text`` says when that is safe. The text does so if the longest wait of some kind
+    has such a condition.
+    """
     groups = [waits for kind in kinds if (waits := _for(view, kind))]
     has_condition = any(REASONS[waits[0].reason].needless_if for waits in groups)
     subnets = sorted(subnet for waits in groups for wait in waits for subnet in wait.subnets)
