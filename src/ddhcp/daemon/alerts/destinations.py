@@ -26,22 +26,22 @@ _NTFY: Final = re.compile(r"ntfys?://[^/?]*(?P<path>[^?]*)\??(?P<query>.*)", re.
 
 @dataclass(frozen=True, slots=True)
 class Destination:
-    """A URL, and the ``label`` that stands for it in public."""
+    """A URL, and the ``label`` that replaces it in logs and findings, such as "URL 1 (ntfys)"."""
 
     label: str
     url: str = field(repr=False)
 
     @property
     def digest(self) -> str:
-        """What stands for the URL in the saved state."""
+        """A hash that replaces the URL in the saved state."""
         return hashlib.sha256(self.url.encode()).hexdigest()[:16]
 
 
 def pinned(url: str) -> str | None:
-    """Return the URL in a form that no Apprise misreads; None for an ntfy URL without a topic.
+    """Rewrite a URL so that no version of Apprise misreads it. Returns None for an ntfy URL without a topic.
 
-    In doubt, Apprise takes the host of an ntfy URL for a topic of the public service. Version 1.2 ignores the TLS mode
-    of ``mailto://``, and sends the password in the clear.
+    Apprise may take the host of an ntfy URL for a topic of the public service, so ``mode=private`` is added. Apprise
+    1.2 ignores the TLS mode of ``mailto://`` and sends the password in the clear, so such a URL becomes ``mailtos://``.
     """
     parts = _NTFY.fullmatch(url)
     if parts is None:

@@ -1,4 +1,8 @@
-"""Decide when a finding has begun or ended, and which of these changes deserve a message. No I/O."""
+"""Decide when a finding has begun or ended, and which of these changes deserve a message. No I/O.
+
+An episode follows one finding about one subject, from its first appearance to its end. Between its reported beginning
+and its end, the finding is "standing".
+"""
 
 from __future__ import annotations
 
@@ -10,7 +14,7 @@ from ..health.findings import FAILING, FINDINGS
 from ..health.muted import UNKNOWN_WHILE_MUTED
 from ..health.occurrences import Problem
 
-RELEARN_S: Final = 90.0  # after a restart, in which the evidence for a standing finding returns
+RELEARN_S: Final = 90.0  # after a restart, no standing finding ends for this long, as its evidence may return
 NEW_DEVICE: Final = "new-device"  # the name of the one alert that is no finding, and so never ends
 
 Key = tuple[str, str]  # a finding's name and subject
@@ -60,11 +64,13 @@ class Episodes:
         self._episodes: dict[Key, _Episode] = {}
 
     def standing(self, *, is_sent: bool) -> list[Alert]:
-        """Return the findings that have begun, with or without a message."""
+        """Return the findings that have begun and not ended: those that were sent in a message, or
+        those that were not.
+        """
         return [each.alert for each in self._episodes.values() if each.has_begun and each.is_sent == is_sent]
 
     def restore(self, alerts: Iterable[Alert], now: float, *, is_sent: bool) -> None:
-        """Take over what was :meth:`standing` before a restart."""
+        """Restore the findings that :meth:`standing` returned before a restart."""
         for each in alerts:
             self._episodes[each.key] = _Episode(each, now, has_begun=True, is_sent=is_sent, kept_until=now + RELEARN_S)
 
@@ -92,7 +98,7 @@ class Episodes:
         self, present: dict[Key, Alert], changes: Changes, delay_s: float, now: float, unix_time: float
     ) -> None:
         """Note when each finding disappeared, and end those that have stayed away for the delay."""
-        # A partner that was missing before the disk failed has not returned just because nothing reports it.
+        # While its disk fails, a server cannot judge its partners, and drops those findings. They have not ended.
         unknown = UNKNOWN_WHILE_MUTED if ("store-failing", "") in present else ()
         for episode in [each for key, each in self._episodes.items() if key not in present and key[0] not in unknown]:
             if episode.gone_at is None:

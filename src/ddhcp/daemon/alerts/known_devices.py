@@ -17,7 +17,7 @@ from ..runtime.files import read_text
 
 MAX_KNOWN: Final = 100_000  # the device that was seen longest ago is evicted
 KNOWN_FOR_S: Final = 90 * 86400.0  # after a device's last lease
-RESOLUTION_S: Final = 86400.0  # of that time, so that renewals do not rewrite the file
+RESOLUTION_S: Final = 86400.0  # of a device's last lease time; coarse, so that renewals do not rewrite the file
 
 
 class NewDevice(NamedTuple):
@@ -38,16 +38,17 @@ class Sighting(NamedTuple):
 
 
 class KnownDevices:
-    """The sightings by device, the least recent first.
+    """When each known device had a lease, the least recently seen first.
 
-    Changed sightings are appended to the file. ``must_rewrite``: that is not enough, as after a removal or a failure.
+    Changes are normally appended to the file. ``must_rewrite``: the whole file must be written, as after a removal or a
+    failed write.
     """
 
     def __init__(self, sightings: Mapping[str, Sighting]) -> None:
         self.sightings = OrderedDict(sightings)
         self.must_rewrite = False
         self._changed: OrderedDict[str, Sighting] = OrderedDict()  # since the last write
-        self._rows = 0  # that this process has put into the file; an earlier one may have left half a line
+        self._rows = 0  # written by this process; its first write replaces the file, which may end in half a line
 
     @property
     def is_unsaved(self) -> bool:

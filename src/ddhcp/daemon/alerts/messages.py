@@ -31,10 +31,10 @@ def trial_message(server: str) -> Message:
 
 
 def compose(server: str, alerts: Sequence[Alert], flapping: Collection[str], retired: Collection[str] = ()) -> Message:
-    """Put changes into one message, the worst first.
+    """Put the changes of findings into one message, the worst first.
 
-    ``flapping``: the findings whose next message has to wait. ``retired``: servers that are no longer missed, although
-    they have not returned.
+    ``flapping``: the findings that reach their hourly limit with this message. ``retired``: servers whose finding
+    "peer-missing" has ended because they were retired, not because they returned.
     """
     gone = [x for x in alerts if x.name == "peer-missing" and x.has_ended and x.subject in retired]
     groups: dict[tuple[str, bool], list[Alert]] = {}

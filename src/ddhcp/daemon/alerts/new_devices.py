@@ -1,11 +1,12 @@
-"""Decide which devices are new, and which server announces them.
+"""Decide which devices are new, and which server announces them to the operator.
 
 Every lease that this node stores, also as a replica, makes its device known. An unknown device is new only if this node
-has heard it ask for offers, which excludes imports, synchronisation and the renewals of a former server's clients.
+has heard it ask for offers. That excludes imported and synchronised leases, and renewals by a former server's clients.
 
-Partners hear the same devices. Each tells the others which devices it is about to announce, and which of theirs are no
-news. A server leaves a device to a partner with a lower identity only while that partner lists the device. So a dead or
-older partner, or one without alerts, loses no notice.
+Partners hear the same devices, but only one should announce each. So each server's report to its partners lists the
+devices that it is about to announce, and those on the partners' lists that it has long known. If two servers list a
+device, the one with the lower identity announces it. The other waits only while that partner lists the device, so no
+notice is lost if the partner is dead, of an older version, or without alerts.
 
 After each start, a server copies the devices that its partners know, one page with each report.
 """
@@ -46,9 +47,9 @@ from .service import Alerts
 
 MAX_WAITING: Final = 4096  # devices; further ones become known without a notice
 LOOK_AFTER_S: Final = 2.0  # a lease may be replicated before its client's messages are handled here
-GATHER_S: Final = 30.0  # without a further device; partners exchange their reports twice in this time
+GATHER_S: Final = 30.0  # of quiet before a notice is sent; partners exchange their reports twice in this time
 LONGEST_GATHERING_S: Final = 300.0
-NEWS_FOR_S: Final = 900.0  # a partner may still announce a device whose lease alone has arrived here
+NEWS_FOR_S: Final = 900.0  # a device first seen this recently is not called known, so that a partner can announce it
 SAVE_EVERY_S: Final = 600.0  # unless the waiting devices have changed
 DEVICES_PER_PAGE: Final = 2000
 DEVICES_PER_DATAGRAM: Final = 80  # roughly; each datagram takes a round trip
@@ -77,9 +78,9 @@ class NewDevices:
         sightings, waiting = ({}, []) if self._path is None else known_devices.load(self._path)
         self._known = KnownDevices(sightings)
         self._unjudged: dict[str, tuple[StoredLease, float]] = {}  # first leases with their time, by device
-        self._waiting = {each: clock() for each in waiting}  # since when
+        self._waiting = {each: clock() for each in waiting}  # the devices that await their notice, and since when
         self._saved_waiting = waiting
-        self._unread: list[tuple[bool, int]] = []  # of replicas or own leases, from this address on
+        self._unread: list[tuple[bool, int]] = []  # what is left to read: (of replicas, first address)
         self._subnets: Sequence[IPv4Network | IPv6Network] = ()
         self._by_message = False
         self._is_on = False
@@ -87,7 +88,8 @@ class NewDevices:
         self._look_at = clock()
         self._read_at = clock()
         self._save_at = clock()
-        self._wanted_after: OrderedDict[NodeIdentity, list[str]] = OrderedDict()  # by partner; empty once all is copied
+        # the copy's cursor by partner; empty when done
+        self._wanted_after: OrderedDict[NodeIdentity, list[str]] = OrderedDict()
         evidence.device_news = self._news
         evidence.on_device_news = self._copy
 
@@ -103,7 +105,7 @@ class NewDevices:
         self._is_on = is_on
 
     def on_row(self, effect: StoreEffect) -> None:
-        """Look at a row for the lease store."""
+        """Note the device of a lease that is being stored. An unknown device is queued, to be judged as new or not."""
         if self._is_on and isinstance(effect, SaveLease):
             now = self._clock()
             device = self._note(effect.lease, now)

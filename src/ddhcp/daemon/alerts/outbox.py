@@ -1,4 +1,4 @@
-"""What one destination has yet to be told, and when: retries, and the limit on flapping. No I/O."""
+"""Queue the alerts for one destination, and decide when to send them: retries, and an hourly limit. No I/O."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from .episodes import NEW_DEVICE, Alert, Key
 
 MAX_PER_HOUR: Final = 5  # messages about one finding; odd, so that a flapping one is last reported as present
 MAX_WAITING: Final = 4096  # changes; the oldest is dropped
-MAX_DEVICES: Final = 2000  # among them; further ones are dropped, so that a crowd displaces no finding
+MAX_DEVICES: Final = 2000  # of the waiting changes; further ones are dropped, so that new devices displace no finding
 FIRST_RETRY_S: Final = 10.0
 LONGEST_RETRY_S: Final = 600.0
 _HOUR_S: Final = 3600.0
@@ -57,5 +57,5 @@ class Outbox:
         for name in {each.name for each in alerts}:
             self._sent_at[name] = [*self._sent_at.get(name, ()), now][-MAX_PER_HOUR:]
         for each in alerts:
-            if self.waiting.get(each.key) is each:  # or it has changed again meanwhile
+            if self.waiting.get(each.key) is each:  # otherwise it has changed again meanwhile
                 del self.waiting[each.key]

@@ -1,4 +1,4 @@
-"""What the sending process demands of every service and version of Apprise: verified TLS, and no lossy redirect.
+"""Make the process that sends alerts verify TLS certificates, and refuse redirects that would lose the message.
 
 Apprise has no setting for either in version 1.2, so the defaults of the libraries below it are changed.
 """

@@ -1,4 +1,7 @@
-"""The file that lets a restart neither repeat nor lose a message. Without it, standing findings are sent again."""
+"""Save the alerts' state, so that a restart neither repeats nor loses a message.
+
+Without the file, every finding that is still present is sent again.
+"""
 
 from __future__ import annotations
 

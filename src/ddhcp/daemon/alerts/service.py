@@ -38,7 +38,7 @@ LOOK_EVERY_S: Final = 5.0
 class Alerts:
     """The alerts of one daemon. The state is saved beside the lease ``store``.
 
-    ``dashboard()``: the URL of its dashboard without a token, or "".
+    ``dashboard()`` returns the URL of the daemon's dashboard without a token, or "".
     """
 
     def __init__(
@@ -94,7 +94,7 @@ class Alerts:
 
     @property
     def urls(self) -> list[str]:
-        """Where messages go. These are secrets."""
+        """The URLs to which alerts are sent. They are secrets."""
         return [each.url for each in self._destinations]
 
     def problems(self) -> Iterator[Problem]:
@@ -130,9 +130,10 @@ class Alerts:
         self._save()
 
     def _partners_down(self, now: float) -> Iterator[Problem]:
-        """Return a finding for each partner that has been declared down.
+        """Return a "peer-missing" finding for each partner that has been declared down.
 
-        The status no longer warns of such a partner. Without this finding, a message would announce its return.
+        The status no longer warns of such a partner. Without this finding, the alert would end as if the partner had
+        returned.
         """
         for peer in self._node.inspect.known_peers(now):
             if peer.is_partner and peer.state == "down":
@@ -172,7 +173,11 @@ class Alerts:
             self._look_at = self._clock()
 
     def _retired(self, alerts: Sequence[Alert], now: float) -> set[str]:
-        """Return the subjects that are no peers since a retirement. A retired server's name goes when its wait ends."""
+        """Return the subjects of ``alerts`` that may be retired servers.
+
+        A retired server's name is forgotten in time. So if any server was retired, every subject that is no known peer
+        counts.
+        """
         inspect = self._node.inspect
         if not inspect.retired():
             return set()

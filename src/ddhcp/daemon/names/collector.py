@@ -1,4 +1,8 @@
-"""Keep the host name table up to date with the configuration, local leases and reports from peers."""
+"""Keep the host name table up to date with the configuration, local leases and reports from peers.
+
+A scan reads all local leases, since replicated ones change without notice. A presence query asks whether the holder of
+a name that several clients want is still on the network. A sweep forgets clients that left long ago.
+"""
 
 from __future__ import annotations
 
@@ -30,13 +34,13 @@ from .table import Name, NameTable, Refusal
 
 SCAN_INTERVAL_S = 3.0  # longer for a large table; replicas change without notice
 SCAN_AHEAD_S = 1.0  # an update includes a scan that would come due in the pause after that update
-IDLE_FACTOR = 50  # pause after a scan or a save, relative to its duration
+IDLE_FACTOR = 50  # after a scan or a save, pause this many times as long as it took
 MAX_QUEUED_RANKINGS = 4096  # messages; peers repeat them in every round
 MAX_QUERIES = 16  # about the presence of clients, per update
 QUERY_RETRY_S = 1.5  # while there is no recent result
-QUERY_INTERVAL_S = 30.0  # otherwise; another node's query may have led to a newer result
-UNANSWERED_QUERIES = 8  # after these, as when the peer is of an older version, only the longer interval applies
-FIRST_SWEEP_S = 3600.0  # for departed clients; by then the peers have reported their leases, and the clock is set
+QUERY_INTERVAL_S = 30.0  # once there is a recent result; another node's query may have led to a newer one
+UNANSWERED_QUERIES = 8  # after this many, as with an older peer, only ``QUERY_INTERVAL_S`` applies
+FIRST_SWEEP_S = 3600.0  # by then the peers have reported their leases, and the clock is set
 SWEEP_INTERVAL_S = 86400.0  # a sweep may rewrite the file of first-use times
 _NEVER_ASKED = (-math.inf, 0)
 ETC_HOSTS = Path("/etc/hosts")
@@ -116,7 +120,7 @@ class NameCollector:
         has_more = self._leases.has_changes
         while has_more:
             leases, has_more = self._on_loop(self._leases.take_changed)
-            self._begun_scan.clear()  # or its older leases would undo these changes
+            self._begun_scan.clear()  # its leases are older, and would undo these changes
             self._directory.update_local(leases)
         for address, lease in self._directory.take_changed().items():
             if lease is None or self.domains.is_retired(address):

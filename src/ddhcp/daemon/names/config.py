@@ -22,7 +22,7 @@ _NEEDS_DNSPYTHON = (
 
 
 class DdnsConfig(NamedTuple):
-    """Where and what dynamic DNS writes."""
+    """The settings of dynamic DNS: the name servers, the records' TTL, and which records to write."""
 
     servers: tuple[str, ...]
     ttl_s: int
@@ -31,7 +31,9 @@ class DdnsConfig(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class NamesConfig:
-    """Where host names are published, and the default domain. ``file``, ``listen`` and ``key`` take a restart."""
+    """Where host names are published, and the default domain. A change of ``file``, ``listen`` or ``key`` needs a
+    restart.
+    """
 
     domain: str | None = None
     file: Path | None = None

@@ -16,7 +16,7 @@ from .table import MAX_NAMES
 class Directory:
     """The leases of all nodes that have a host name, by address.
 
-    A reservation takes precedence over a local lease, and that over a peer's report.
+    For one address, a reservation takes precedence over a local lease, and a local lease over a peer's report.
     """
 
     def __init__(self) -> None:
@@ -35,7 +35,7 @@ class Directory:
         self._changed.update(self._reserved)
 
     def set_local(self, leases: dict[int, NamedLease], released: Iterable[int]) -> None:
-        """Replace the local leases in the host name directory with the result of a full scan."""
+        """Replace the local leases with the result of a full scan. Peers' reports about ``released`` are discarded."""
         self._changed.update(self._local.keys() - leases.keys())
         self._changed.update(address for address, lease in leases.items() if self._local.get(address) != lease)
         self._local = leases

@@ -1,4 +1,7 @@
-"""Send and receive host name messages on the event loop, and answer peers' requests."""
+"""Send and receive host name messages on the event loop, and answer peers' requests.
+
+These messages travel as memos: management datagrams that the core passes between peers.
+"""
 
 from __future__ import annotations
 
@@ -124,9 +127,11 @@ class NameExchange:
         ]
 
     def ask_presence(self, query: m.PresenceQuery, reporter: NodeIdentity, now: float) -> None:
-        """Find out whether a client is present; a result, if there is one yet, goes to ``on_message``.
+        """Find out whether a client is present. A result, if there is one yet, goes to ``on_message``.
 
-        ``reporter``: the peer that listed the lease, or b"".
+        The question goes to the peer at which the client last renewed. If this node does not store the lease, it goes
+        to ``reporter``, the peer that listed the lease (or b""). If that peer is not up, this node probes the client
+        itself.
         """
         is_stored = self.leases.stores(query.address)
         judge = self._node.inspect.place(query.address) if is_stored else reporter

@@ -110,7 +110,7 @@ class FirstUseTimes:
                 file.write(self.dump().encode())
             lines = len(self)
         elif self._unsaved:
-            self._needs_rewrite = True  # if the disk takes only a part
+            self._needs_rewrite = True  # stays set if the append fails halfway
             append_text(path, self._lines(self._unsaved), _MODE)
         self._lines_in_file = lines
         self._needs_rewrite = False

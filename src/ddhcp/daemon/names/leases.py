@@ -22,7 +22,9 @@ PAGE_SIZE = 500  # leases per turn of the event loop
 MAX_CHANGED = 100_000  # addresses; the next full scan finds any further changes
 SILENT_REPLICA_WAIT_S = 10.0  # after the start, for a replica to be heard
 COMPARISON_WAIT_S = 60.0  # after the start, for a replica that is up to compare its leases
-REPLICAS = MAX_SLOT + 1  # added to an address or slot in a cursor: own leases are done, replicas follow
+# A scan has four parts: own IPv4 leases, own IPv6 leases, and then the replicas of each. Its cursor is the next
+# address, or for IPv6 the next slot (a lease's number in the table). For replicas, this constant is added.
+REPLICAS = MAX_SLOT + 1
 PART_CURSORS = (FIRST_SLOT, REPLICAS, REPLICAS + FIRST_SLOT)  # where the parts after the own IPv4 leases begin
 FIRST_IPV6 = 1 << 32  # addresses of both families are integers here; no leased IPv6 address is lower
 DUID_PREFIX = b"\xff\0\0\0\0"  # type and IAID of a client identifier that holds a DUID (RFC 4361 6.1)
@@ -36,8 +38,8 @@ class NamedLease:
     """An active lease with a valid host name. Times are on the node's monotonic clock.
 
     ``is_configured``: the name comes from a reservation. ``client_id``: option 61, empty if it adds nothing to ``mac``.
-    ``fqdn_flags``: the flags of option 81, or -1. ``renewed_at``: minus infinity if unknown.
-    A DHCPv6 client has its DUID in ``client_id`` and, if its MAC is unknown, a group address that stands for it.
+    ``fqdn_flags``: the flags of option 81, or -1. ``renewed_at``: minus infinity if unknown. A DHCPv6 client has its
+    DUID in ``client_id``. If its MAC address is unknown, ``mac`` is a placeholder with the multicast bit set.
     """
 
     address: int
@@ -48,7 +50,7 @@ class NamedLease:
     fqdn_flags: int = -1
     renewed_at: float = -math.inf
     expires_at: float = math.inf
-    holder_mac: bytes = b""  # of a reservation: the MAC in its address's lease, which it need not list
+    holder_mac: bytes = b""  # for a reservation: the MAC in the lease of its address, which may differ from ``mac``
     rounding_s: float = field(default=0.0, compare=False)  # by which ``renewed_at`` may be too early
 
     @property
@@ -92,7 +94,7 @@ class Page:
 class LocalLeases:
     """The leases with host names that this node stores.
 
-    ``configured_name(lease)`` returns its reservation's host name.
+    ``configured_name(lease)`` returns the host name in the reservation of a lease's client, or b"".
     """
 
     def __init__(self, node: Node, configured_name: Callable[[StoredLease], bytes], clock: Callable[[], float]) -> None:
@@ -170,7 +172,9 @@ class LocalLeases:
         )
 
     def pages(self, cursor: int) -> list[Page]:
-        """Return the next page of leases. A small table comes whole, so that it takes one turn of the event loop."""
+        """Return the next page of leases. A small table is returned whole, so that its scan takes
+        one turn of the loop.
+        """
         pages = [self.page(cursor)]
         while pages[-1].cursor in PART_CURSORS and sum(len(each.leases) for each in pages) < PAGE_SIZE:
             pages.append(self.page(pages[-1].cursor))

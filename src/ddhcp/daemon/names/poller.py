@@ -1,4 +1,7 @@
-"""Fetch the leases with host names of every peer. Runs on the event loop."""
+"""Fetch every peer's leases that have host names. Runs on the event loop.
+
+A round asks each peer for all its pages of leases, and then sends it this node's winners of name conflicts.
+"""
 
 from __future__ import annotations
 
@@ -97,7 +100,7 @@ class PeerPoller:
             capacity = max(0, capacity - len(reply.leases))
             return reply.cursor
 
-        if not self._has_round_ended:  # an exception has cut it short
+        if not self._has_round_ended:  # an exception has cut the previous round short
             self._requests = Requests(self._round_trips)
         self._has_round_ended = False
         incomplete = self._requests.fetch_all(peers, request, accept, now)

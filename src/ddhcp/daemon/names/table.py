@@ -1,8 +1,8 @@
-"""Assign each host name to one address when several clients request it.
+"""Assign each host name to one client when several request it. Such a name is "contested".
 
 A reservation wins. Otherwise the client that used the name first wins, with its most recently renewed lease. Each node
-observes these times by itself, and sends its peers the times of its winners. Merging such times only ever improves a
-rank, so all nodes agree on the winner in the end, whatever their clocks say.
+observes these times by itself, and sends its peers the times of its winners (rankings). A node keeps the earliest first
+use and the latest renewal that it hears of, so all nodes agree on the winner in the end, whatever their clocks say.
 
 If the holder of a contested name no longer answers probes, it ranks last until it answers or renews. One node sends the
 probes and shares the result. Only IPv4 addresses are probed.
@@ -59,7 +59,7 @@ class _Candidate:
     first_seen_ms: int
     renewed_at_s: int
     observed_at_s: int  # the renewal by this node's clock alone, without what peers report
-    arrived_at: float  # in this table, on the node's clock
+    arrived_at: float  # when the lease entered this table, on the node's clock
     presence: Presence | None = None  # the latest probe's result
     is_refusal_reported: bool = False
 
@@ -280,7 +280,7 @@ class NameTable:
         return names
 
     def _refuse(self, name: str, holder: _Candidate, others: list[_Candidate]) -> None:
-        """Record a refusal for each client that asked for ``name``, once the holder is heard after that request."""
+        """Record a refusal for each of the ``others`` that asked for ``name`` before its holder was last heard."""
         for other in others:
             is_refused = holder.heard_at >= other.arrived_at and holder.first_seen_ms != other.first_seen_ms
             if is_refused and not other.is_absent and not other.is_refusal_reported:

@@ -1,4 +1,4 @@
-"""Claim address blocks in etcd when nodes share no multicast link."""
+"""Claim address blocks in etcd, the "registry", when nodes share no multicast link."""
 
 from .client import RegistryClient
 from .endpoint import EtcdError

@@ -48,11 +48,10 @@ class BlockClaims:
     def claim(
         self, first: Address, previous_owner: NodeIdentity, lease: int, own_leases: Container[int]
     ) -> tuple[bytes, NodeIdentity] | None:
-        """Claim an address block under the etcd ``lease`` if it is free, this node's or ``previous_owner``'s.
+        """Try to claim an address block under the etcd ``lease``. Returns the owner's id and address if it is taken.
 
-        Otherwise return its owner's id and address.
-
-        Only :meth:`held` confirms a claim.
+        The block must be free, this node's or ``previous_owner``'s. None does not prove success: only :meth:`held`
+        confirms a claim.
         """
         for _ in range(_ATTEMPTS):
             block = self._read(first)

@@ -25,8 +25,8 @@ DISCOVERY_RETRY_S: Final = 1.0
 class RegistryClient:
     """The event loop's handle on the etcd registry. ``fileno()`` becomes readable when there are results or an address.
 
-    ``address`` (16 bytes) is this node's. If it is not configured it is None until it has been read from
-    ``address_file`` or discovered; ``address_problem`` says why.
+    ``address``: this node's, in 16 bytes. Unless it is configured, it is None until it has been read from
+    ``address_file`` or discovered. Meanwhile ``address_problem`` says why.
     """
 
     def __init__(self, etcd: Etcd, pool: Pool, address: bytes | None, swarm: str, address_file: Path | None) -> None:

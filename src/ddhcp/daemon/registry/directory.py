@@ -65,4 +65,4 @@ class NodeDirectory:
         own = {listing.prefix + self._name: str(self._block_size) for listing in (self._current, self._legacy)}
         if not self._etcd.commit(map(KeyRange, own), self._legacy.revision, own, lease):
             raise EtcdError(f"another node registers as {self._name}; give each its own registry.address")
-        self.update()  # a node that registered at the same moment may not have seen this one either
+        self.update()  # check again for a node with another block size that registered at the same moment

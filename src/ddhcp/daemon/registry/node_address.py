@@ -41,7 +41,7 @@ def discover_address(etcd: Etcd, file: Path | None) -> bytes:
     address that no peer can reach.
     """
     etcd.get("ddhcp/")
-    if saved := saved_address(file):  # it came up during the request
+    if saved := saved_address(file):  # the saved address came up during the request
         return saved
     sources = [source for url in (*etcd.cluster.urls, *etcd.member_urls()) if (source := _source_towards(url))]
     if not sources:

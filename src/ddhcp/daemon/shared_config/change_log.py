@@ -91,7 +91,7 @@ def completed(shared: RecordMap) -> RecordMap:
     Nodes of version 0.3 keep no log, so their changes are added here. The oldest changes beyond the limit are dropped.
     """
     kept = _kept(shared)
-    since = kept[-1].version if kept else shared.version  # of earlier edits, only parts may be left
+    since = kept[-1].version if kept else shared.version  # edits before the log's oldest are partly overwritten
     unlogged = {
         _key(*edit): records
         for edit in shared.edits_since(since)
@@ -100,7 +100,7 @@ def completed(shared: RecordMap) -> RecordMap:
     derived = [describe(each[0], Origin(), {x.key: (x.previous, x.value) for x in each}) for each in unlogged.values()]
     newest_first = sorted((*kept, *derived), key=lambda record: record.rank, reverse=True)
     count = _fitting(newest_first)
-    # Every node derives the same tombstone, which outranks the record by its time.
+    # A tombstone is a record without a value. Every node derives the same one, and its later time makes it win.
     dropped = [x._replace(value=None, edited_at=x.edited_at + 1) for x in newest_first[count:] if x.key not in unlogged]
     updates = [*(record for record in newest_first[:count] if record.key in unlogged), *dropped]
     return shared.merged(updates) if updates else shared

@@ -46,7 +46,8 @@ class Document:
 def read(text: str, source: str, fits_node: Callable[[Values], bool] = lambda values: False) -> Document:
     """Parse and validate a configuration file. Raises ``SettingsError`` with line numbers.
 
-    A file that is invalid alone may build on the node's own settings, such as a class: ``fits_node`` decides.
+    A file may be invalid alone because it refers to the node's own settings, such as a class. It is then accepted if
+    ``fits_node(values)`` is true.
     """
     import tomllib  # on demand: a daemon without a file starts faster
 

@@ -36,7 +36,7 @@ def has_parts(key: str) -> bool:
 
 
 def split(changes: Changes) -> dict[str, str | None]:
-    """Turn changes of whole values into changes of the entries that hold their parts."""
+    """Split each changed value into two entries: ``KEY`` for its IPv4 part and ``ipv6 KEY`` for its IPv6 part."""
     found = dict(changes)
     for key, value in changes.items():
         if has_parts(key):
@@ -63,7 +63,8 @@ def _parts(key: str, value: Any) -> tuple[object, object]:
             six[name] = given
         else:
             _divide(name, given, four, six, is_list=name in _LIST_FIELDS)
-    # Without its IPv6 part, an older node would apply these in all subnets, or give the host a dynamic address there.
+    # ``subnets`` lists only IPv6 subnets. An older node does not see that limit, and would apply the class or
+    # reservation in all subnets. So the fields that have an effect move into the IPv6 part too.
     is_confined = dhcp.IN_SUBNETS.name in six.keys() - four.keys()
     if not key.startswith(_RESERVATION):
         moved = _EFFECTS & value.keys() if is_confined else frozenset()
@@ -84,7 +85,10 @@ def _divide(name: str, given: object, four: dict[str, Any], six: dict[str, Any],
 
 
 def join(parsed: Mapping[str, Any]) -> dict[str, Any]:
-    """Reverse :func:`split` for parsed values, leaving out an IPv6 part whose other part an older node removed."""
+    """Reverse :func:`split` for parsed values.
+
+    If an older node has removed an entry, its IPv6 part is left out too, unless that part is complete by itself.
+    """
     return _join(parsed, lambda four, six: four + six if isinstance(four, tuple) else four)
 
 

@@ -44,10 +44,10 @@ SUBNET_FIELDS: Mapping[str, tuple[str | None, int | None]] = {
 class HostEdit:
     """A reservation to add or update. Empty fields keep their value, unless ``replaces`` is set.
 
-    ``mac`` is the value of the key ``kind``, and so may be a DUID or a client identifier.
-    ``address`` replaces only that of its kind: IPv4, IPv6 or prefix.
-    ``subnet``: edit only the reservation there. ``values``: other keys of the table, which an empty value removes.
-    ``options``: options to set beside the others, which None removes.
+    ``mac`` identifies the device. It is a MAC address, DUID or client identifier, as ``kind`` says. ``address``
+    replaces only the reserved address of its own kind: IPv4, IPv6 or prefix. ``subnet``: edit only the device's
+    reservation in that subnet. ``values``: further keys of the reservation; an empty value removes its key.
+    ``options``: options to set beside the existing ones; None removes an option.
     """
 
     mac: bytes
@@ -306,9 +306,11 @@ def _with_values(fields: dict[str, Any], host: HostEdit) -> dict[str, Any]:
 
 
 def _confined(fields: dict[str, Any], host: HostEdit, *, was_served: bool) -> dict[str, Any]:
-    """Keep a reservation's key ``subnets`` in step with an edit.
+    """Return a reservation's TOML table with its key ``subnets`` adapted to an edit.
 
-    Without that key, a host's options follow it into other subnets, where its routers and boot server are wrong.
+    The key is added if the edit is for one subnet and the reservation would otherwise apply elsewhere, where its
+    routers and boot server are wrong. It is removed if the new address is outside those subnets. ``was_served``: the
+    reservation had options, classes or similar settings before the edit.
     """
     is_concerned = host.subnet is not None or dhcp.IN_SUBNETS.name in fields
     parsed = try_parse(RESERVATION, json.dumps(fields)) if is_concerned else None

@@ -162,7 +162,7 @@ def is_equivalent(key: str, first: str | None, second: str | None) -> bool:
 
 
 def is_basic(key: str, value: str | None) -> bool:
-    """Whether an entry sets or removes a reservation of addresses and host name only, which needs no swarm key."""
+    """Whether a change needs no swarm key: a label, or a reservation with only identifiers, addresses and host name."""
     if not key.removeprefix(IPV6).startswith(RESERVATION):
         return key.startswith(LABEL)
     basic = _BASIC_FIELDS6 if key.startswith(IPV6) else _BASIC_FIELDS

@@ -1,6 +1,7 @@
-"""Indexes the shared reservations by their claims: the client identifiers and the IPv4 address that each one names.
+"""Indexes the shared reservations by their "claims": the client identifiers and the IPv4 address that each names.
 
-Reservations that are not in force are included. A change updates only the index entries of the changed reservations.
+These have nothing to do with claims on address blocks. Reservations that are not in force are included. A change
+updates only the index entries of the changed reservations.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ from . import dual_stack
 from .entries import DENY, RESERVATION, try_parse
 from .records import EMPTY, IPV6, RecordMap, Values
 
-Claim = bytes | int | str  # an identifier of any kind, an IPv4 address, or a key without its number
+Claim = bytes | int | str  # an identifier of any kind, an IPv4 address, or a configuration key without its " #2"
 _BINARY: Final = (dhcp.HOST_MAC, dhcp.HOST_DUID, dhcp.HOST_CLIENT_ID, dhcp.HOST_CIRCUIT_ID, dhcp.HOST_REMOTE_ID)
 
 

@@ -36,7 +36,8 @@ def amended(current: Effective, before: HostIndex, after: HostIndex, local: OwnH
     """Return the configuration with the records of ``after``; None if it has to be built from all entries."""
     old, new = before.shared, after.shared
     changed = new.changed_since(old.digests)
-    if changed is None or current.is_outdated or current.rejected or current.stranded:  # a change can mend those
+    # a change can make rejected or stranded entries valid
+    if changed is None or current.is_outdated or current.rejected or current.stranded:
         return None
     keys = {key for key in changed if is_entry(key) and (key in old.values or key in new.values)}
     if not all(_stands_alone(key, index, local) for key in keys for index in (before, after)):

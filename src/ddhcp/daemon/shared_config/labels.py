@@ -95,7 +95,7 @@ def remember(shared: RecordMap, mac: bytes, name: str) -> Changes:
 def _unused(shared: RecordMap, keys: Iterable[str]) -> list[str]:
     """Return the keys of remembered names whose devices are neither reserved nor denied.
 
-    Reserved devices can be many, so built-in functions filter them out without a Python loop.
+    There can be many reserved devices, so built-in functions filter them out, without a Python loop.
     """
     without_entry = filterfalse(shared.values.__contains__, map(methodcaller("replace", LABEL, RESERVATION, 1), keys))
     macs = [key.removeprefix(RESERVATION) for key in without_entry]

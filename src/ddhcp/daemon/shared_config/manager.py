@@ -58,7 +58,7 @@ class _Outcome:
     edit: Edit
     effective: Effective | None = None  # None: nothing changed
     save_error: str = ""
-    prepared: NodeConfig | None = None  # that of ``effective``, as the node expects it
+    prepared: NodeConfig | None = None  # ``effective.config`` after ``Node.prepare``
 
 
 class ConfigManager:
@@ -109,7 +109,7 @@ class ConfigManager:
         return bool(self._queue)
 
     def hosts_of(self, shared: RecordMap) -> HostIndex:
-        """Return the index of the shared reservations, which is at hand for the current records. Safe in a thread."""
+        """Return the index of the reservations in ``shared``; cached for the current records. Safe in a thread."""
         return next((each for each in self._hosts if each.shared is shared), None) or HostIndex.of(shared)
 
     def inactive(self) -> Mapping[str, str]:
@@ -132,10 +132,10 @@ class ConfigManager:
         return not self._overlay(self.effective.local, shared).rejected
 
     def matching_digests(self, theirs: tuple[int, ...]) -> tuple[int, ...]:
-        """Return this node's digests, for comparison with a peer's.
+        """Return this node's digests of the records, for comparison with a peer's.
 
-        Without the swarm key, a peer of version 0.3 drops annotations. If nothing else differs, the digests without
-        annotations are returned, so that the two nodes count as equal.
+        Without the swarm key, a peer of version 0.3 drops annotations (the change log and labels). If nothing else
+        differs, the digests without annotations are returned, so that the two nodes count as equal.
         """
         shared = self.shared
         is_bare = theirs != shared.digests and not self.has_key and theirs == shared.bare_digests
@@ -177,10 +177,10 @@ class ConfigManager:
         dry_run: bool = False,
         may_be_inactive: Callable[[str], bool] = lambda key: False,
     ) -> Deferred[Edit]:
-        """Apply all of an operator's configuration changes or none.
+        """Apply all of an operator's configuration changes or none. The result may be a ValueError.
 
-        ``make`` runs in a thread, and then ``may_be_inactive``, which lets a restored entry be invalid on this node.
-        May end in ValueError.
+        ``make(records)`` returns the changes. ``may_be_inactive(key)`` tells whether an entry, such as one from a
+        backup, may be invalid on this node. Both run in a thread, in that order.
         """
         if not self.is_enabled:
             return settled(NotEditable(_OPTED_OUT))

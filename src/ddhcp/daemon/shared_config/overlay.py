@@ -61,9 +61,10 @@ class Effective:
 
 
 def standing_alone(local: Settings, build: Build) -> Effective:
-    """Build a node's own settings without the reservations that are invalid there. Raises :class:`StartError`.
+    """Build the configuration from a node's own settings alone. Raises :class:`StartError`.
 
-    All other settings must be valid by themselves, so that nothing a peer removes can keep this node from starting.
+    Reservations that are invalid without the shared entries are left out, and listed in ``stranded``. All other
+    settings must be valid by themselves, so that nothing a peer removes can keep this node from starting.
     """
     settings = local
     stranded = list[Problem]()
@@ -151,7 +152,7 @@ class _Merge:
     """One attempt at merging parsed shared configuration entries into the local settings."""
 
     def __init__(self, local: Settings, shared: RecordMap, parsed: Mapping[str, Any], gaps: int) -> None:
-        self._gaps = gaps  # at least as many as the reservations that ``local`` leaves out, whose places stay unused
+        self._gaps = gaps  # at least the number of reservations left out of ``local``, whose places must stay unused
         self._local = local
         self._parts = parsed
         self._parsed = parsed = dual_stack.join(parsed)

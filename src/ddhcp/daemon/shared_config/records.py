@@ -21,9 +21,9 @@ from ...primitives.digests import blake2b
 from ...settings.toml_limits import SHARED, separators_in
 from .stored_keys import from_stored, to_stored
 
-MAX_ENTRIES: Final = 32_768  # that an edit may leave; concurrent edits elsewhere are merged beyond this
-MAX_SIZES: Final = {"bytes": 8 << 20, "values": SHARED.values}  # of all entries, likewise
-MAX_TOMBSTONES: Final = 32_768  # a node that missed more removals brings the oldest entries back
+MAX_ENTRIES: Final = 32_768  # an edit may not exceed this, but concurrent edits on other nodes are still merged
+MAX_SIZES: Final = {"bytes": 8 << 20, "values": SHARED.values}  # of all entries together; limits edits only, too
+MAX_TOMBSTONES: Final = 32_768  # records of removals; a node that missed more brings the oldest entries back
 MAX_RECORDS: Final = 2 * MAX_ENTRIES + MAX_TOMBSTONES
 # How far a record's version may be ahead of Unix time. The limit moves with the clock, so no record can win forever. It
 # leaves room for a node that starts in 1970, and stays below the 2^32 by which version 0.3 lets a version leap.
@@ -56,7 +56,7 @@ def is_entry(key: str) -> bool:
 
 
 def operators_value(key: str, value: str | None) -> str | None:
-    """Return a record's value if it is an entry or a label, which operators edit, and else None."""
+    """Return a record's value if operators edit it (an entry or a label); None for the rest, such as the change log."""
     return value if is_entry(key) or (key.startswith(LABEL) and value and value.startswith("{")) else None
 
 
@@ -145,9 +145,11 @@ class _Index:
 
 @dataclass(frozen=True)
 class RecordMap:
-    """All shared configuration records by key, with one digest per bucket of keys for anti-entropy.
+    """All shared configuration records by key.
 
-    ``steps``: the digests before each of the latest merges and the keys that it changed, newest first.
+    The keys are hashed into buckets, each with a digest. By comparing digests, two nodes find the records in which they
+    may differ. ``steps``: for each of the latest merges, newest first, the digests before it and the keys that it
+    changed.
     """
 
     records: Mapping[str, Record]
@@ -200,7 +202,9 @@ class RecordMap:
         return self._index.edits[-1][0] if self._index.edits else 0
 
     def edits_since(self, version: int) -> Iterator[tuple[int, str]]:
-        """Yield the version and author of each edit from ``version`` on of which an entry is left."""
+        """Yield the version and author of each edit from ``version`` on, unless later edits have
+        replaced it entirely.
+        """
         edits = self._index.edits
         at = bisect_left(edits, (version,))
         while at < len(edits):

@@ -97,7 +97,7 @@ class ConfigFile:
                     rest = rest[file.write(rest) :]
                 os.fsync(descriptor)
             except OSError:
-                file.truncate(self._size)  # or a change that was refused would be in force after a restart
+                file.truncate(self._size)  # otherwise the refused change would be in force after a restart
                 raise
         self._size += len(data)
         self._appended += len(keys)

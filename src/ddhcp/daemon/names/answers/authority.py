@@ -13,7 +13,7 @@ from .zones import Authority
 
 
 def served_networks(node: Node, own: ServerName) -> list[IPv4Network | IPv6Network]:
-    """Return the subnets and the client link networks of a node. Runs on the event loop."""
+    """Return the node's subnets, and the networks of its client links. Runs on the event loop."""
     on_links = (node.subnets.network_at(Address(int(address))) for address in own.addresses if address.version == 4)
     in_ipv4 = dict.fromkeys([*node.subnets.networks(), *filter(None, on_links)])
     in_ipv6 = (IPv6Network((each.network.first, each.network.length)) for each in node.config.policy.subnets6)
@@ -25,7 +25,8 @@ def authority(
 ) -> Authority:
     """Build a node's zones, with a name for each server in each domain.
 
-    That name points to the server's addresses within the domain. If there are none, it points to all its addresses.
+    A server's name in a domain points to its addresses within that domain. If it has none there, the name points to all
+    its addresses.
     """
     hosts = []
     for server in (own, *peers.values()):

@@ -1,4 +1,4 @@
-"""Find the addresses for which ``names.listen`` stands at present, since the machine may be renumbered."""
+"""Resolve ``names.listen`` to the machine's present addresses, which change when the machine is renumbered."""
 
 from __future__ import annotations
 
@@ -11,10 +11,10 @@ from ...links.interfaces import get_interface, host_addresses, interface_with_ad
 
 
 class Listening(NamedTuple):
-    """Hosts with their ports.
+    """The listen addresses, each as (host, port).
 
     ``named``: those that the setting asks for, even if no interface has the address yet. ``present``: those at which
-    queries can arrive now. ``faults``: why nothing is answered for some values of the setting.
+    queries can arrive now. ``faults``: a reason for each value of the setting that has no present address.
     """
 
     named: list[tuple[str, int]]
@@ -50,9 +50,9 @@ def _addresses_of(name: str) -> list[str]:
 def _own_or_successors(host: str, port: int) -> list[str]:
     """Return ``host`` if this machine has that address, and otherwise the addresses that have taken its place.
 
-    Until version 0.7, ``ddhcp init`` wrote the interface's address, with ``SUGGESTED_PORT``. Its successors are the
-    machine's IPv4 addresses in the same network, which the same hosts can reach. Other ports have no successors,
-    because a resolver on this machine may need them there.
+    Until version 0.7, ``ddhcp init`` wrote the interface's address of that day, with ``SUGGESTED_PORT``. If the machine
+    has been renumbered since, its IPv4 addresses in the same network are used, as the same hosts can reach them. With
+    any other port nothing is substituted, because a resolver on this machine may need that port.
     """
     address = ip_address(host)
     if address.is_unspecified or address.is_loopback or interface_with_address(address.packed):

@@ -17,11 +17,11 @@ from ....console.errors import StartError
 from ....settings.names import SUGGESTED_PORT, join_address
 from .udp import MAX_QUERY_BYTES, UdpQueries
 
-MAX_CONNECTIONS = 64  # the one that has been idle longest makes room
+MAX_CONNECTIONS = 64  # a new connection beyond this closes the one that has been idle longest
 IDLE_TIMEOUT_S = 10.0  # without a complete query (RFC 7766 6.2.3)
 MAX_QUERIES_PER_S = 1000  # from one address, so that one host cannot crowd out the others
 MAX_SOURCES = 4096  # addresses per second
-CPU_SHARE = 0.25  # of one core; the kernel drops the datagrams that do not fit
+CPU_SHARE = 0.25  # of one core; beyond that the thread pauses, and the kernel drops excess datagrams
 CPU_BURST_S = 0.1
 _TIMEOUT_CHECK_S = 1.0  # while there are TCP connections
 _IP_FREEBIND = 15  # ip(7)

@@ -39,10 +39,10 @@ class DnsAnswers:
         self._node = node
         self._exchange = exchange
         self._on_loop = on_loop
-        self._peer_names: dict[bytes, ServerName] = {}  # the event loop replaces this and the next as a whole
+        self._peer_names: dict[bytes, ServerName] = {}  # the event loop replaces this and ``_networks`` as a whole
         self._networks: list[IPv4Network | IPv6Network] = []
         self._requests: dict[bytes, tuple[int, float]] = {}  # by peer: how many were sent, and when the last
-        self._sources: object = None  # of the current zones
+        self._sources: object = None  # the inputs from which the current zones were built
         self.survey_at = math.inf
         self._follow_interfaces()
         self._own = exchange.server_name()

@@ -100,7 +100,7 @@ def read_query(message: bytes) -> Query:
 
 def _read_question(message: bytes, query: Query) -> int:
     """Apply the only question to ``query``. Returns where it ends."""
-    query.name, at = _read_labels(message.lower(), HEADER.size)  # no length is a capital letter
+    query.name, at = _read_labels(message.lower(), HEADER.size)  # lower() cannot alter a length byte (at most 63)
     if message[at]:
         raise _Malformed("the first name has nothing to point to")
     query.rdtype, query.rdclass = _QUESTION.unpack_from(message, at + 1)

@@ -73,7 +73,8 @@ class DnsClient:
     def require_primary(self, name: dns.name.Name) -> None:
         """Raise :class:`NoZone` unless the server accepts updates of ``name``.
 
-        Only then does a missing record prove anything: a resolver's built-in empty zone (RFC 6303) has none at all.
+        Call this before concluding from a lookup that a record is gone. A resolver's built-in empty zone (RFC 6303)
+        would report every record as missing.
         """
         zone = self._zone_of(name)
         if zone not in self._writable:

@@ -23,7 +23,7 @@ BATCH_SIZE = 200  # registrations per connection and journal commit
 MAX_RECONNECT_S = 10.0
 MAX_RETRY_S = 60.0
 MAX_CONFLICT_RETRY_S = 600.0
-MIN_VERIFY_INTERVAL_S = 60.0  # repairs a restored zone, or a removal by a node beyond a partition
+MIN_VERIFY_INTERVAL_S = 60.0  # checks repair a restored zone, or a removal by a node beyond a partition
 VERIFIED_PER_S = 5  # on average: more names are verified less often
 NO_ZONE_ATTEMPTS = 10  # about five minutes, after which a removal from a missing zone counts as done
 
@@ -59,8 +59,8 @@ class _Retry:
 class Reconciler:
     """Tracks pending DNS updates. One thread calls :meth:`step`; any may call :meth:`publish` and read ``status``.
 
-    ``on_conflict(name, registration)`` is called once when a name turns out to be taken. ``is_dynamic(address)``: it
-    has no reservation.
+    ``on_conflict(name, registration)`` is called once when a name turns out to be taken. ``is_dynamic(address)`` tells
+    whether the address has no reservation.
     """
 
     def __init__(
@@ -153,7 +153,10 @@ class Reconciler:
         return self._desired.get(registration.address) == registration
 
     def _write_ahead(self) -> None:
-        """Journal new client names even during a DNS outage: a peer may register them and then fail."""
+        """Journal new client names, even during a DNS outage.
+
+        A peer may register a name and then fail. This node must then know that it has to remove the name later.
+        """
         capacity = max(0, MAX_REGISTRATIONS - len(self._journalled))
         if added := [each for each in self._pending if each not in self._journalled][:capacity]:
             self._journal.write(added, ())
@@ -172,7 +175,8 @@ class Reconciler:
         """
         reach = reach_of(registration.address)
         others = [each for each in self._by_name.get(registration.fqdn, ()) if reach_of(each.address) != reach]
-        others.sort(key=lambda each: (each.client_id == registration.client_id, each))  # another DHCID tells more
+        # prefer a sibling with a different DHCID
+        others.sort(key=lambda each: (each.client_id == registration.client_id, each))
         desired = next(filter(self._is_desired, others), None)
         if desired or self._is_desired(registration):
             return desired

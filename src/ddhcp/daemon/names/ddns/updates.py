@@ -3,8 +3,9 @@
 Each step reads first and writes only a difference, so several nodes can maintain the same record without changing the
 zone's serial. Every write carries prerequisites, so a change between read and write cannot damage another's record.
 
-A name has one DHCID. RFC 4703 5.2 expects a dual-stack host to send its DUID in DHCPv4 too, which most do not. So each
-family accepts the DHCID of its ``sibling``, the same host's registration in the other, and leaves the name to it.
+A name has only one DHCID. RFC 4703 5.2 expects a dual-stack host to send its DUID in DHCPv4 too, which most do not, so
+its two registrations have different DHCIDs. Each therefore accepts the DHCID of the other, called its ``sibling``. When
+one is removed, the name passes to the sibling.
 """
 
 from __future__ import annotations
