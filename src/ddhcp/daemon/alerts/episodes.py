@@ -51,7 +51,7 @@ class _Episode:
 
 @dataclass(slots=True)
 class Changes:
-    """All findings that have begun, become failing or ended, and those to send in a message."""
+    """The findings that have begun, become failing or ended (``all``), and those that need a message."""
 
     all: list[Alert] = field(default_factory=list)
     to_send: list[Alert] = field(default_factory=list)
@@ -64,9 +64,7 @@ class Episodes:
         self._episodes: dict[Key, _Episode] = {}
 
     def standing(self, *, is_sent: bool) -> list[Alert]:
-        """Return the findings that have begun and not ended: those that were sent in a message, or
-        those that were not.
-        """
+        """Return the findings that have begun and not ended: either those that were sent in a message, or the rest."""
         return [each.alert for each in self._episodes.values() if each.has_begun and each.is_sent == is_sent]
 
     def restore(self, alerts: Iterable[Alert], now: float, *, is_sent: bool) -> None:

@@ -1,4 +1,4 @@
-"""Name the clients of all nodes whose address a change of the shared configuration takes away."""
+"""Find the clients, on all nodes, that would lose their address through a change of the shared configuration."""
 
 from __future__ import annotations
 
@@ -46,10 +46,10 @@ def no_losses() -> replies.Losses:
 
 
 class AffectedClients:
-    """Has the core judge each running lease under the configurations ``before`` and ``after`` a change.
+    """Asks the core whether each running lease could be renewed ``before`` and ``after`` a change.
 
-    The loop reads one page of leases and a thread judges it, in turns. So clients are served meanwhile, and no two
-    threads use this object at once.
+    The event loop reads one page of leases, then a thread judges that page, and so on. So clients are served meanwhile,
+    and no two threads use this object at once.
     """
 
     def __init__(
@@ -97,7 +97,7 @@ class AffectedClients:
                 self._add(lost)
 
     def _with_moved(self) -> replies.Losses:
-        if self._has_leases:  # else the trials need not be built
+        if self._has_leases:  # without leases, there is no need to build the trials
             for lost in self._lost.moved():
                 self._add(lost)
         return self._losses

@@ -1,4 +1,4 @@
-"""A configuration as a node would apply it, for judging an edit."""
+"""Show how a configuration would work on this node, so that the effects of an edit can be predicted."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from ..shared_config.overlay import Effective
 
 
 class AppliedConfig:
-    """One configuration on the links of ``node``. Made in the main loop, and then safe in a thread."""
+    """One configuration, combined with the links of ``node``. Build it in the main loop; then a thread may use it."""
 
     def __init__(self, effective: Effective, node: Node) -> None:
         self.effective = effective
@@ -23,7 +23,7 @@ class AppliedConfig:
 
     @cached_property
     def trial(self) -> RenewalTrial:
-        """The core's rules under this configuration."""
+        """The core's rules under this configuration, which tell whether a lease could be renewed."""
         settings = self.effective.settings
         policy = self.policy
         if settings[schema.WAIT_FOR_POLICY] and settings[schema.NETWORK_SETTING] is None and not policy.ranges:

@@ -101,7 +101,8 @@ class ClientCommands:
     ) -> tuple[Changes, list[str]]:
         """Return the changes that reserve ``hosts`` with the ``given`` labels, and the configuration key of each.
 
-        A node without the swarm key refuses a reservation that has a label, so such a swarm keeps labels apart.
+        A node without the swarm key refuses a reservation that contains a label. So unless every node must have the
+        key, labels are stored in records of their own.
         """
         keys = self._node.config.keys
         is_strict = keys is not None and not keys.is_mixed
@@ -182,7 +183,7 @@ class ClientCommands:
         )
 
     def deny(self, arguments: Arguments) -> Deferred[replies.Change]:
-        """Add a device to the shared deny list. That list has MAC addresses only, so a reservation denies others."""
+        """Add a device to the shared deny list. A device without a MAC address gets a reservation with ``deny``."""
         mac, kind = device_argument(arguments)
         if kind != dhcp.HOST_MAC.name:
             host = edits.HostEdit(mac, None, "", kind=kind, values={"deny": True})
@@ -256,7 +257,11 @@ def _not_reserved(device: bytes, subnet: edits.Network | None) -> RequestError:
 
 
 def _has_client_id(client: Client, digits: str) -> bool:
-    """The usual identifier, which repeats hardware type and address, counts as none: older nodes do not report it."""
+    """Return whether a client has the client identifier ``digits``, which is hexadecimal, or "" for none.
+
+    Older nodes do not report the usual identifier, which only repeats hardware type and address. So that identifier is
+    treated as equal to none.
+    """
     reported = client.client_id.hex()
     if bool(digits) == bool(reported):
         return digits == reported

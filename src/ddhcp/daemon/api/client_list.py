@@ -33,7 +33,10 @@ MAX_NAMED: Final = 200  # unresponsive nodes listed by name
 
 
 class ClientList:
-    """Paginates the clients of all nodes in address order or, with ``ipv6``, their DHCPv6 leases in slot order."""
+    """Paginates the clients of all nodes in address order or, with ``ipv6``, their DHCPv6 leases in slot order.
+
+    A slot is the number under which the lease table keeps an IPv6 address or prefix.
+    """
 
     def __init__(
         self, node: Node, pool: Pool, leases: LeaseList, cluster: ClusterDispatcher, *, ipv6: bool = False
@@ -60,10 +63,10 @@ class ClientList:
     ) -> replies.Leases:
         """Return up to ``limit`` clients from address ``first``, the next cursor and the nodes that did not reply.
 
-        ``count_only``: return only the number of clients, in all and by state, which is ten times faster.
-        ``about``: return only the clients of the page that have this identifier or host name, which is as fast.
-            For IPv6 it may also be a DUID, or an address or prefix that the lease contains.
-        ``up_to``: return the DHCPv6 leases up to this address, and the number of the others as ``left_out``.
+        ``count_only``: return only the number of clients, in all and by state, which is ten times faster. ``about``:
+        return only those clients of the page that have this identifier or host name; for IPv6 also this DUID, or an
+        address or prefix within their lease. ``up_to``: return only the DHCPv6 leases up to this address, and the
+        number of the others as ``left_out``.
         """
         chosen, following = self._merged(first, limit, now)
         shown = list(chosen)
@@ -90,7 +93,10 @@ class ClientList:
         return [self._fullest(each) for each in chosen.values() if _state(each) == "leased"], following
 
     def _fullest(self, client: StoredLease | ReportedLease) -> StoredLease:
-        """Prefer a replica to a peer's report, which has the reserved host name in place of the client's own."""
+        """Return a client's lease, from the local replica if possible.
+
+        A peer's report has the reserved host name in place of the name that the client sent.
+        """
         lease = self._lease(client)
         if isinstance(client, ReportedLease):
             replica = self._node.inspect.record(lease.address)

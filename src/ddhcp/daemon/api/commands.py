@@ -397,9 +397,9 @@ class Api:
         return next((each for each in devices if self._node.inspect.lease_of(each)), devices[0] if devices else None)
 
     def _reservations(self, arguments: Arguments) -> replies.Reservations:
-        """Return a page of reservations and addresses excluded by the operator.
+        """Return a page of the reservations and denied devices, and the addresses that the operator has excluded.
 
-        ``about``: an address, MAC address or name; reservations that are in force and of other hosts are left out.
+        ``about``: an address, MAC address or name. Of the reservations in force, only that host's are then listed.
         """
         skip = arguments["skip"]
         about = arguments["about"]

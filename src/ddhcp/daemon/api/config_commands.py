@@ -79,9 +79,10 @@ class ConfigCommands:
         """Apply a configuration edit and report which nodes confirmed it. Honours ``dry_run`` and ``base_version``.
 
         The argument ``by`` names the user for the change log. The transports set it, whatever a client has sent.
-        ``counts_clients``: also report how many leases lose their address, which takes a query to all nodes.
-        A dry run always does, and so does a request with ``affected``. ``is_document``: the edit is a file or an
-        earlier version, which keeps its structure, and is not refused for one useless reservation.
+
+        ``counts_clients``: also report how many leases lose their address, which takes a query to all nodes. A dry run
+        and a request with ``affected`` always report that. ``is_document``: the edit comes from a file or an earlier
+        version. Its ranges are then not moved into subnets, and a useless reservation in it is only a warning.
         """
         dry_run = arguments["dry_run"]
         origin = Origin(str(arguments.get("by") or ""), str(arguments.get("command") or ""))
@@ -123,13 +124,13 @@ class ConfigCommands:
         return edited.map_error(_as_request_error).chain(report)
 
     def _review(self, edit: Edit, objections: list[RequestError], *, dry_run: bool) -> Deferred[list[str]]:
-        """Find what an edit makes worse for clients, and what of it has no effect."""
+        """Return warnings about what an edit makes worse for clients, and about its parts that have no effect."""
         from ..config_review import abridged, edit_warnings  # lazy, for less memory
 
         if edit.configurations is None:
             return settled([])
         (before, after), servers = edit.configurations, self._servers()
-        # After the edit, each server reports this with its confirmation.
+        # Only a dry run needs this: after a real edit, each server reports overrides with its confirmation.
         overridden = sorted(after.overridden.keys() & edit.changes.keys()) if dry_run else []
         found = [*map(str, objections), *(f"{x} is not in force here: {after.overridden[x]}" for x in overridden)]
         return self.manager.runtime.background(

@@ -1,6 +1,7 @@
-"""Say what of an edit cannot take effect yet, and what a missing partner may do without knowing the edit.
+"""Warn of the parts of an edit that cannot take effect yet, and of what a missing partner may do meanwhile.
 
-The warning follows from two configurations, so it is the same for every way to edit, and for a preview.
+Example: a newly reserved address is still leased to another client, so its host has to wait. The warning is derived by
+comparing two configurations, so it is the same for every way to edit, and for a preview.
 """
 
 from __future__ import annotations
@@ -37,7 +38,7 @@ MAX_FORECASTS: Final = 2000  # new reservations of one edit; each takes time in 
 class Effects:
     """The parts of an edit that may depend on other servers."""
 
-    reserved: Mapping[Address, Reservation]  # the addresses that get a host, or another one
+    reserved: Mapping[Address, Reservation]  # the addresses that are newly reserved, or for another host
     ends_reservation: bool
     changes_prefix_length: bool
     raises_times: bool
@@ -45,7 +46,7 @@ class Effects:
 
 
 def effects_of(before: AppliedConfig, after: AppliedConfig) -> Effects:
-    """Compare two configurations. Safe in a thread."""
+    """Compare the configurations before and after an edit. Safe in a thread."""
     addresses = sorted(after.policy.hosts.edited_addresses(before.policy.hosts))
     old = _hosts(before.policy, addresses)
     new = _hosts(after.policy, addresses)
@@ -70,7 +71,7 @@ def effects_of(before: AppliedConfig, after: AppliedConfig) -> Effects:
 
 
 def _hosts(policy: Policy, addresses: list[Address]) -> Mapping[Address, Reservation]:
-    """Return the hosts of these IPv4 addresses, and of all slots."""
+    """Return the reservations of these IPv4 addresses, and those of all IPv6 addresses and prefixes (by slot)."""
     by_address = policy.hosts.by_address
     found = {address: by_address[address] for address in addresses if address in by_address}
     return found if policy.slots is None else found | policy.slots.reserved
@@ -94,7 +95,7 @@ def _terms(applied: AppliedConfig) -> dict[object, int]:
 
 
 def _outlasts(host: Reservation, former: Reservation | None, address: Address, applied: AppliedConfig) -> bool:
-    """Return whether a host in a range gets a lease time beyond its former one and that of its subnet."""
+    """Return whether a reservation inside a range gets a longer lease time than it had, and than its subnet has."""
     lease_s = host.profile.lease_time_s
     if not lease_s or (scope := applied.plan.scope_at(address)) is None or not applied.plan.is_in_ranges(address):
         return False
@@ -117,7 +118,8 @@ def _changes_prefix_length(before: Policy, after: Policy) -> bool:
 def edit_warning(node: Node, effects: Effects, silent: Container[str | None], now: float) -> str:
     """Return the field ``warning`` of an edit's reply; empty if the whole edit takes effect at once.
 
-    ``silent``: the addresses of the servers that have not confirmed it. Failure detection takes longer than that.
+    ``silent``: the addresses of the servers that have not confirmed the edit. They may have failed although they still
+    count as up, since failure detection takes longer than the confirmation.
     """
     partners = [peer for peer in node.inspect.known_peers(now) if peer.is_partner]
     absent = [peer for peer in partners if peer.state != "up"]
@@ -150,7 +152,7 @@ def release_warning(node: Node, address: Address, now: float) -> str:
 
 
 def _reservations(node: Node, reserved: Mapping[Address, Reservation], now: float) -> Iterator[str]:
-    """Describe the reservations that wait: first those that need ``release``, then the others."""
+    """Describe the reservations whose hosts must wait for their address: first those that need ``release``."""
     inspect = node.inspect
     examined = islice(reserved.items(), MAX_FORECASTS)
     delayed = {x: found for x, host in examined if (found := inspect.forecast.of_reservation(x, host, now))}

@@ -1,4 +1,4 @@
-"""What every edit of the shared configuration passes through, whether a command, a form, a file or Kea's API made it.
+"""The checks and adjustments for every edit of the shared configuration: by command, form, file or Kea's API.
 
 The rules look only at new values, so whatever is stored can be written back. All functions are safe in a thread.
 """
@@ -28,7 +28,11 @@ _SUBNET: Final = f"{dhcp.SUBNET.name} "
 
 
 def as_reserved(address: IPv6Address, followed: Sequence[Prefix]) -> IPv6Address:
-    """Return an address as a reservation has it: in a followed prefix, which may change, just its suffix."""
+    """Return an address in the form in which it is reserved.
+
+    ``followed``: the prefixes that subnets take from their interface, and that may change. An address in one of them is
+    reserved by its suffix alone.
+    """
     is_followed = any(int(address) in each for each in followed)
     return IPv6Address(int(address) & ANY_LINK.last) if is_followed else address
 
@@ -45,7 +49,10 @@ def with_suffixes(node: Node, changes: Changes) -> Changes:
 
 
 def with_ranges_in_subnets(current: Values, changes: Changes) -> Changes:
-    """Give new global ranges to the subnets whose own ranges would otherwise take precedence."""
+    """Move each new global range into the subnet that contains it, if that subnet has ranges of its own.
+
+    The subnet's own ranges take precedence, so the edit would otherwise have no effect.
+    """
     found = dict(changes)
     keys = [key for key in (dhcp.RANGES.key, IPV6 + dhcp.RANGES.key) if key in changes]
     for key in keys:
@@ -72,7 +79,7 @@ def _subnets_with_ranges(current: Values) -> Iterator[tuple[str, IPv4Network | I
 
 
 def require_known_to(peers: Sequence[PeerView], current: Values, changes: Changes) -> None:
-    """Refuse what the older release of a peer cannot apply."""
+    """Raise :class:`RequestError` for a change that a peer of an older version cannot apply."""
     _require_shared_failover(peers, current, changes)
     older = [peer.name or peer.node_id.hex() for peer in peers if rejects_unused_ranges(peer.software)]
     for key in changes if older else ():
@@ -90,7 +97,7 @@ def _has_unused_ranges(key: str, values: Changes) -> bool:
 
 
 def _require_shared_failover(peers: Sequence[PeerView], current: Values, changes: Changes) -> None:
-    """Refuse a failover setting that a peer would ignore: it would take over sooner than the others allow for."""
+    """Refuse a failover setting that an older peer would ignore: that peer might then take over too early."""
     for key in (each.key for each in failover.SETTINGS):
         if changes.get(key) is None or is_equivalent(key, changes[key], current.get(key)):
             continue

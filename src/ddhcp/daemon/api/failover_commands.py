@@ -1,4 +1,8 @@
-"""The commands by which an operator tells a node what it cannot know: ``peer-down``, ``retire`` and ``end-wait``."""
+"""The commands by which an operator tells a node what it cannot find out itself.
+
+``peer-down``: a silent peer is really off. ``retire``: a peer will never return. ``end-wait``: no unknown lease runs on
+the addresses that the node withholds.
+"""
 
 from __future__ import annotations
 

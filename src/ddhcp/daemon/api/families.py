@@ -1,4 +1,7 @@
-"""Read the arguments that concern either address family, and keep slots out of the answers."""
+"""Read the arguments that may be IPv4 or IPv6.
+
+The lease table keeps an IPv6 address or prefix under a number, its slot. The API takes and shows real addresses.
+"""
 
 from __future__ import annotations
 

@@ -25,7 +25,7 @@ _FIRST_SUFFIX: Final = 0x1000  # of IPv6 addresses; people give lower ones to st
 
 
 class FreeAddresses:
-    """Finds addresses that no lease, reservation, server or router has. Static hosts are unknown."""
+    """Finds addresses that no lease, reservation, server or router has. It cannot know of statically set hosts."""
 
     def __init__(self, node: Node, settings: Settings, clients: ClientList, evidence: Evidence) -> None:
         self._node = node
@@ -55,7 +55,11 @@ class FreeAddresses:
                     yield dotted(address)
 
     def _spans(self, network: IPv4Network) -> Iterator[Span]:
-        """The ranges come first, also unused ones, since they have no static hosts. Those favour a network's ends."""
+        """Yield the spans to search, the safest first. Each is searched from its end.
+
+        Ranges come first, even unused ones, since they contain no static hosts. The network's last quarter comes last,
+        since static hosts tend to be at a network's ends.
+        """
         subnets = [each for each in self._settings.all_of(dhcp.SUBNET) if each.get(dhcp.SUBNET_NETWORK) == network]
         ranges = [*(x for each in subnets for x in each.get(dhcp.SUBNET_RANGES)), *self._settings[dhcp.RANGES]]
         first = int(network.network_address) + 1

@@ -83,7 +83,10 @@ def label_argument(arguments: Arguments) -> str | None:
 
 
 def device_argument(arguments: Arguments) -> tuple[bytes, str]:
-    """Read the argument ``mac``, which may also be a DUID or client identifier. Also returns its key in a table."""
+    """Read the argument ``mac``, which may also be a DUID or client identifier.
+
+    Returns the identifier, and the key that holds such an identifier in a reservation.
+    """
     given = string_argument(arguments, "mac", MAX_SUBJECT)
     if client_id := client_ids.read_client_id(given):
         return client_id, dhcp.HOST_CLIENT_ID.name

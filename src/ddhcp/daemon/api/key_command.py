@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 
 def rotate_key(node: Node, rotation: KeyRotation, step: str, now: float) -> Deferred[KeyRotated]:
-    """Take a step. "begin" and "discard" concern this server alone, the others all servers."""
+    """Take one step of a key rotation. "begin" and "discard" concern only this server, the others all servers."""
     peers: list[NodeIdentity] = []
 
     def report(replies: dict[NodeIdentity, KeyReply]) -> KeyRotated:

@@ -64,7 +64,11 @@ class LeaseList:
         return self._rows(found, is_replica=copies), following
 
     def _searcher(self, text: str) -> Callable[[StoredLease], bool]:
-        """A search reads every lease in the loop, so it builds only the part of each row that describes the client."""
+        """Return a test of whether a lease matches the search ``text``.
+
+        A search reads every lease on the event loop, so the test builds only the part of a row that describes the
+        client.
+        """
         from ...control_protocol.client_search import matcher, with_vendor  # lazy, for less memory
 
         matches = matcher(text)

@@ -32,7 +32,7 @@ def check_option(code: int, value: bytes) -> None:
 
 
 class OptionCommands:
-    """Executes those commands, and remembers where each option was set."""
+    """Shows, sets and removes options, and remembers where each option was set."""
 
     def __init__(self, node: Node, feed: Callable[[e.Event], None], clock: Callable[[], float]) -> None:
         self._node = node

@@ -25,7 +25,7 @@ Reports = Mapping[NodeIdentity, Dated]
 def partner_setup(
     node: Node, cluster: ClusterDispatcher, clock: Callable[[], float], *, with_alert_urls: bool
 ) -> Deferred[replies.PartnerSetup]:
-    """Ask the running servers, partners first: a server that has just joined may have none yet."""
+    """Execute ``partner-setup``. Partners are asked first, then other servers: a new server may have no partner."""
 
     def fetch_urls(reports: Reports) -> Deferred[replies.PartnerSetup]:
         values = {peer: values_in(each.report) for peer, each in reports.items()}
@@ -53,7 +53,7 @@ def partner_setup(
 
 
 def _missing(node: Node, cluster: ClusterDispatcher, answered: Reports, now: float) -> list[str]:
-    """Return the partners that this server or another misses, each by a word that ``retire`` accepts here."""
+    """Return the partners that this server or another misses, by a name or address that ``retire`` accepts here."""
     known = node.inspect.known_peers(now)
     missing = {identity: each.name for identity, each in cluster.evidence.absentees().items()}
     missing |= {x.address: x.name for x in known if x.is_partner and x.state != "up" and not x.is_running}

@@ -86,7 +86,7 @@ class ReservationList:
         return list(map(str, only if network is None else (network,)))
 
     def as_reserved(self, address: IPv6Address) -> IPv6Address:
-        """Return an address as a reservation has it: in a followed prefix, which may change, just its suffix."""
+        """Return an address in the form in which it is reserved: see :func:`.edit_rules.as_reserved`."""
         return as_reserved(address, self._node.config.policy.followed_prefixes())
 
     def is_subnet(self, network: Network) -> bool:
@@ -112,7 +112,7 @@ class ReservationList:
         return page
 
     def label_of_lease(self, row: client_ids.Row) -> str | None:
-        """Return the label of a lease's device. One that is given by identifier precedes that of its MAC address."""
+        """Return the label of a lease's device. A label for its client identifier wins over one for its MAC address."""
         is_by_id = self._node.config.policy.hosts.special and "client_id" in row
         hosts = self._identified(*client_ids.identifiers_of(row)[:2]) if is_by_id else ()
         own = next(filter(None, map(label_in, hosts)), None)
@@ -126,7 +126,7 @@ class ReservationList:
         return log
 
     def _device_of(self, change: replies.ChangedEntry) -> str | None:
-        """Prefer the name by which the operator knows the device today. A removed reservation still tells its own."""
+        """Name the device of a logged change: by its present name if it has one, else by the name in the log."""
         key = change["key"].removeprefix(IPV6)
         if not key.startswith((RESERVATION, DENY, LABEL)):
             return None

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 class Upload:
     """A command's document. It is parsed during the edit, off the event loop.
 
-    ``if_empty``: why it must have an entry; "" if it need not.
+    ``if_empty``: the error message for a document without entries; "" if such a document is allowed.
     """
 
     def __init__(self, arguments: Arguments, if_empty: str) -> None:
@@ -28,7 +28,10 @@ class Upload:
         self._parsed: document.Document | None = None
 
     def read(self, fits: Callable[[Values], bool]) -> Values:
-        """Return the entries. ``fits``: whether they are valid with what is kept. Raises :class:`RequestError`."""
+        """Return the document's entries. Raises :class:`RequestError`.
+
+        ``fits(entries)`` tells whether entries that are invalid alone are valid with the settings that the edit keeps.
+        """
         try:
             self._parsed = document.read(self._toml, self._source, fits)
         except SettingsError as error:

@@ -40,7 +40,11 @@ class _Connection:
         self.is_deferred = False
 
     def receive(self, data: bytes) -> None:
-        """Keep a part of the request. That of a refused one is dropped: a client reads only after it has sent all."""
+        """Add ``data`` to the request.
+
+        Once the request is refused for its size, further data is read and dropped: a client reads the refusal only
+        after it has sent everything.
+        """
         if len(self.received) + len(data) > _UPLOAD_BYTES:
             self.until = self._upload_until
         if self.refusal is None:
@@ -61,7 +65,7 @@ class _Connection:
         return parse_request(data)
 
     def set_answer(self, answer: bytes) -> None:
-        """Keep the answer to send, or a refusal if others fill the budget."""
+        """Keep the answer to send. If other answers have used up the memory budget, send a refusal instead."""
         REQUESTS.release(self)
         try:
             ANSWERS.hold(self, len(answer))

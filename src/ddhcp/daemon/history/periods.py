@@ -1,4 +1,7 @@
-"""Combines what several nodes recorded about the same leases into one row per period."""
+"""Combines what several nodes recorded about the same leases into one row per period.
+
+A period is the time for which one device held one address without a break.
+"""
 
 from __future__ import annotations
 
@@ -40,7 +43,11 @@ def _continues(first: HistoryRow, second: HistoryRow) -> bool:
 
 
 def _joined(first: Period, second: Period) -> Period:
-    """A recorded end counts if no node heard of the lease afterwards. Of estimates, the latest does."""
+    """Join two overlapping periods.
+
+    If the newer row has a recorded end (``ended_at == heard_at``), that end counts. Otherwise the ends are estimates,
+    and the later one counts.
+    """
     older, newer = sorted((first.row, second.row), key=lambda row: (int(row.heard_at), row.ended_at == row.heard_at))
     ends = [newer.ended_at] if newer.ended_at == newer.heard_at else [older.ended_at, newer.ended_at]
     ended_at = None if None in ends else max(end or 0.0 for end in ends)

@@ -95,7 +95,7 @@ class History:
         return Period(row, hostname_text(row.node) or self._name(reporter), is_first_hand=not row.node)
 
     def _close_ended(self, periods: list[Period]) -> Deferred[list[Period]]:
-        """End the periods whose end no node has recorded at their last renewal, if their lease is over."""
+        """Close the periods whose end no node has recorded: if the lease is over, it ends at its last renewal."""
 
         def close(position: int, results: tuple[list[Period], bool]) -> list[Period]:
             if results[1]:

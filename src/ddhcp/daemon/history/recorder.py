@@ -28,7 +28,7 @@ WRITE_INTERVAL_S: Final = 600.0  # minimum interval between history writes for a
 PRUNE_INTERVAL_S: Final = 3600.0
 MAX_CACHED_WRITES: Final = 65536  # cached last writes; a miss costs one extra write
 LEASES_PER_STEP: Final = 500  # recorded in one iteration of the event loop when the history is turned on
-COPY_LASTS_S: Final = 60.0  # a copied period that has not ended, until this node's own entries continue it
+COPY_LASTS_S: Final = 60.0  # a copied period without an end lasts this long, unless this node's own entries continue it
 _CIRCUIT_ID, _REMOTE_ID = 1, 2  # RFC 3046 2.0
 
 
@@ -48,7 +48,7 @@ class HistoryRecorder:
         self.retention_s = 0
         self._written: dict[Address, tuple[bytes, float]] = {}  # address -> holder and time of the last write
         self._prune_at = math.inf
-        self._unrecorded: list[tuple[bool, int]] = []  # of replicas or own leases, from this address on
+        self._unrecorded: list[tuple[bool, int]] = []  # what is left to record: (of replicas, first address)
 
     def start(self, retention_s: int, now: float, *, has_history: bool) -> None:
         """Set the retention time after the store is loaded. ``has_history``: it has rows."""

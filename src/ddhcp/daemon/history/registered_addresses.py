@@ -1,7 +1,8 @@
 """Pass the addresses that hosts register (RFC 9686) to the history, and keep them in a file beside the lease store.
 
-A host may not repeat a registration for weeks. But it is promised nothing, so the file is written after the reply.
-Each change appends a line, and the last line about an address counts. One with a lifetime of 0 ends the registration.
+They are saved because a host may not repeat a registration for weeks. Unlike an ACK, the reply promises the host
+nothing, so the file is written after the reply. Each change appends a line, and the last line about an address counts.
+A line with a lifetime of 0 ends the registration.
 """
 
 from __future__ import annotations
@@ -36,7 +37,11 @@ SPARE_LINES: Final = 1024  # the file is rewritten when it has so many more than
 
 
 class RegisteredAddresses:
-    """``store``: the path of the lease store, if any. ``record`` adds to the history. ``background`` uses a thread."""
+    """Saves and restores the registered addresses.
+
+    ``store``: the path of the lease store, if any. ``record`` adds a row to the history. ``background`` runs a function
+    in a thread.
+    """
 
     def __init__(
         self, node: Node, store: Path | None, record: Callable[[StoredLease], None],

@@ -26,8 +26,8 @@ READ_ACCESS_HINT = "set a token with --http-read-token-file, or allow anonymous 
 class Caller:
     """What the credentials of an HTTP request permit. ``name`` is that of its token, if it has a valid one.
 
-    ``has_write_token``: in either scheme, unlike ``may_change``. ``person``: who the request claims to come from.
-    ``address``: where it does come from.
+    ``may_change``: it has a write token as Bearer. ``has_write_token``: it has one as Bearer or Basic. ``person``: who
+    the request claims to come from. ``address``: its source IP address.
     """
 
     name: str | None
@@ -44,7 +44,7 @@ class Caller:
 
     @property
     def signature(self) -> str:
-        """Who makes a change, for the change log. Only the token is proven, so it is always named."""
+        """Who makes a change, for the change log. The person is only a claim, so the token is always mentioned."""
         token = f"token {self.name}" if self.is_named else "unnamed token"
         if self.person and self.person != self.name:
             return f"{self.person} ({token})"

@@ -1,4 +1,4 @@
-"""Count the body of each request and of its response towards the daemon's budgets."""
+"""Limit the memory that HTTP bodies take: count each request and response towards the daemon's memory budgets."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ _VALUES_PER_ROW = 12  # of a CSV file, once it is read
 
 
 def within_budgets(app: ASGIApp) -> ASGIApp:
-    """Wrap an application that answers :class:`OverBudget`. The request's ``CALLER`` must be set."""
+    """Wrap an application, which must handle :class:`OverBudget`. The request's ``CALLER`` must be set."""
 
     async def budgeted(scope: Scope, receive: Receive, send: Send) -> None:
         exchange = _Exchange(scope, receive, send)
@@ -60,7 +60,7 @@ class _Exchange:
                 has_more = message.get("more_body", False)
             body = bytes(received)
         finally:
-            received.clear()  # an exception keeps this frame
+            received.clear()  # an exception's traceback would keep the buffer alive
         self._budget.hold(self, len(body) + VALUE_BYTES * self._count_values(body))
         return {"type": "http.request", "body": body}
 
@@ -86,7 +86,8 @@ class _Exchange:
         try:
             ANSWERS.hold(self, int(Headers(raw=message["headers"]).get("content-length", 0)))
         except OverBudget as refusal:
-            # A change has been made by now, and is reported as such. Kea's changes have short answers.
+            # A change has been made by now, so its answer is sent anyway. Kea's commands are all POSTs, but only its
+            # reading ones have answers large enough to be refused.
             self._is_refused = self._scope["method"] in SAFE_METHODS or self._scope["path"] in kea.PATHS
             if self._is_refused:
                 response = error_response(503, "busy", str(refusal), {"retry-after": "1"})

@@ -82,7 +82,7 @@ def _without_port(host: str) -> str:
 
 
 def _reject_host(headers: Headers) -> Response:
-    """Give the cure, and reveal nothing about the server: a foreign site may read this response."""
+    """Refuse an unknown host name. Say how to allow it, but nothing about the server: a foreign site may read this."""
     if "text/html" in headers.get("accept", ""):
         return HTMLResponse(_UNKNOWN_NAME.format(name=html.escape(_without_port(headers.get("host", "")))), 421)
     text = "unknown host name; use the IP address, or allow the name with http.names or --http-name"
@@ -151,7 +151,7 @@ class RequestGuard:
         CALLER.set(replace(caller, person=_person(headers, caller.person), address=(scope.get("client") or ("",))[0]))
         if method in SAFE_METHODS:
             return None if path in PUBLIC or caller.may_read else self._reject_reading(headers)
-        if _is_for_kea(scope):  # where the command decides whether it needs more
+        if _is_for_kea(scope):  # kea/endpoint.py checks whether the command needs a write token
             return None if caller.may_read else self._reject_reading(headers)
         if self._access.writers is None:
             return error_response(

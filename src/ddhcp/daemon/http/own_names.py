@@ -19,8 +19,8 @@ _MAX_READ: Final = 65536  # characters; a hosts file may go on with a long block
 class OwnNames:
     """The ``configured`` names, those of the ``certificate``, and the machine's or server's name in a local domain.
 
-    ``settings`` returns those in force, which are replaced rather than changed, so the HTTP thread may read them.
-    No DNS query is made: a DHCP server often starts before its resolver.
+    ``settings()`` returns the settings in force. They are replaced rather than changed, so the HTTP thread may read
+    them. No DNS query is made: a DHCP server often starts before its resolver.
     """
 
     def __init__(

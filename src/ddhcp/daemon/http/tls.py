@@ -42,7 +42,7 @@ def server_context(cert_file: str, key_file: str) -> ssl.SSLContext:
 def certificate_names(cert_file: str) -> list[str]:
     """Return the DNS names of a chain's first certificate. Raises :class:`StartError`.
 
-    The module ``ssl`` tells only those of a peer.
+    The certificate is parsed here, because the module ``ssl`` reveals only the names in a peer's certificate.
     """
     try:
         der = base64.b64decode(_PEM.findall(Path(cert_file).read_bytes())[0])

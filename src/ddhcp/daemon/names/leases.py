@@ -172,9 +172,7 @@ class LocalLeases:
         )
 
     def pages(self, cursor: int) -> list[Page]:
-        """Return the next page of leases. A small table is returned whole, so that its scan takes
-        one turn of the loop.
-        """
+        """Return the next page of leases. A small table comes whole, so that its scan takes one turn of the loop."""
         pages = [self.page(cursor)]
         while pages[-1].cursor in PART_CURSORS and sum(len(each.leases) for each in pages) < PAGE_SIZE:
             pages.append(self.page(pages[-1].cursor))

@@ -42,7 +42,7 @@ MAX_INTERVAL_S = 10.0  # however long publishing takes
 ROUND_SLACK_S = 0.1  # a scan waits this long for the end of a round of polling, to share its wake-up
 DISCOVERY_S = 15.0  # after the start, for peers to be discovered and polled
 STARTUP_INTERVAL_S = 0.5
-FIRST_PROBES_S = 6.0  # for which the first publication waits for the probes of contested names
+FIRST_PROBES_S = 6.0  # how long the first publication may wait for the probes of contested names
 LOOP_TIMEOUT_S = 10.0
 STOP_TIMEOUT_S = 2.0
 

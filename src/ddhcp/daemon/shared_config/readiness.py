@@ -11,7 +11,7 @@ from .overlay import Effective
 
 
 def lacks_policy(effective: Effective, interface: Interface) -> bool:
-    """Return whether the node must wait, because no subnet, range or ``network`` is for the interface's network.
+    """Return whether the node must not serve an interface yet, because no subnet, range or ``network`` covers it.
 
     The defaults would lease the whole network there, including addresses that the policy reserves or leaves out.
     """

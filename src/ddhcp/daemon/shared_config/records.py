@@ -202,9 +202,7 @@ class RecordMap:
         return self._index.edits[-1][0] if self._index.edits else 0
 
     def edits_since(self, version: int) -> Iterator[tuple[int, str]]:
-        """Yield the version and author of each edit from ``version`` on, unless later edits have
-        replaced it entirely.
-        """
+        """Yield the version and author of each edit from ``version`` on, unless later edits have replaced all of it."""
         edits = self._index.edits
         at = bisect_left(edits, (version,))
         while at < len(edits):

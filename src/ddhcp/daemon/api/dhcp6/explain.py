@@ -128,7 +128,7 @@ class Explainer:
         return f"{wanted} is no address or delegated prefix of this server's IPv6 subnets; see `ddhcpctl subnets`."
 
     def _management(self, slot: Address, now: float, *, is_bound: bool) -> list[str]:
-        """Say which node answers for a slot."""
+        """Say which node owns the block of a slot (the lease table's number for an IPv6 address or prefix)."""
         block = self._node.inspect.block_at(slot, now)
         if block is not None and block.state == BlockState.CLAIMED:
             found = [f"Its block belongs to {node_text(self._node.inspect, block.owner_address)}."]

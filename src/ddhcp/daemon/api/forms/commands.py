@@ -79,14 +79,14 @@ def set_entry(config: ConfigCommands, arguments: Arguments) -> Deferred[replies.
             return edits.remove_entry(shared.values, key)
         changes = edits.set_entry(shared.values, form, key, texts, position)
         has_label = form == dhcp.RESERVATION.name and dhcp.NAME.name in texts
-        # A label that was kept apart would return when the reservation's is cleared.
+        # Remove any label stored outside the reservation, which would reappear once the reservation's is cleared.
         return {**changes, **labels.give(shared, dict.fromkeys(_macs(changes) if has_label else (), ""))}
 
     return config.change(make, arguments, counts_clients=True)
 
 
 def _follower_of(node: Node, network: str) -> str | None:
-    """Name the entry ``::/64`` from which the subnet of this prefix derives, if it does."""
+    """Name the entry ``::/64`` if the subnet ``network`` derives from it, by following an interface's prefix."""
     policy = node.config.policy
     derived = next((each for each in policy.subnets6 if each.is_followed and str(each.network) == network), None)
     follower = derived and policy.follower(derived.interface)

@@ -25,8 +25,9 @@ _CHALLENGE: Final = {"www-authenticate": 'Basic realm="ddhcp", charset="UTF-8"'}
 async def handle(queries: Queries, request: Request) -> Response:
     """Answer a POST to one of :data:`PATHS`.
 
-    A browser attaches Basic credentials to a request that another site makes it send. It sends no JSON there without
-    CORS headers, so the media type is what lets these credentials permit changes.
+    Kea's clients use Basic credentials, which a browser also attaches to a request that another site makes it send. But
+    a browser sends no JSON across sites without CORS headers. Requiring that media type therefore makes it safe to
+    permit changes with these credentials.
     """
     if request.headers.get("content-type", "").partition(";")[0].strip().lower() != JSON:
         return _refusal(400, f"the Content-Type must be {JSON}")

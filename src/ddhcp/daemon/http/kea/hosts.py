@@ -18,7 +18,7 @@ from .wire import changed, listing, not_found, octets_argument, reply, text_argu
 if TYPE_CHECKING:
     from ....control_protocol import replies
 
-_FRESH_S: Final = 2.0  # for which a list of all hosts is reused; a change of the shared configuration ends that
+_FRESH_S: Final = 2.0  # how long a list of all hosts is reused, unless the shared configuration changes
 _PAGING_S: Final = 60.0  # the same for later pages
 _NO_ADDRESS: Final = "0.0.0.0"
 _DROP: Final = "DROP"  # Kea's built-in class of clients that get no answer
@@ -61,7 +61,7 @@ def _records(row: replies.Host, subnets: Subnets) -> Iterator[Object]:
 
 
 def _position(record: Object) -> int:
-    """Return a host's place in the list, which no change of another host moves. It is never 0."""
+    """Return a host's key for sorting and paging, which does not depend on other hosts. It is never 0."""
     if "ip-address" in record:
         return int(IPv4Address(record["ip-address"]))
     name = repr([record.get(key) for key in ("subnet-id", *_IDENTIFIERS, "flex-id")])

@@ -29,7 +29,7 @@ Wanted = Callable[[Object], bool]
 
 
 class Incomplete(RequestError):
-    """Some leases are unknown. Clients would take a list without them for proof that they have ended."""
+    """Some leases are unknown. This is an error, since API clients would conclude from a list that they have ended."""
 
 
 async def collect(queries: Queries) -> replies.QueriedNodes:

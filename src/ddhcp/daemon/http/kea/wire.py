@@ -50,7 +50,10 @@ def listing(key: str, records: Sequence[Object], **more: object) -> Object:
 
 
 def unsupported(what: str) -> RequestError:
-    """Build the error for an argument without an equivalent. Clients take result 2 for a missing hook library."""
+    """Build the error for an argument that ddhcp has no equivalent for.
+
+    Its result is ERROR, since clients would take UNSUPPORTED to mean that a hook library is missing.
+    """
     return RequestError(f"{what} is unsupported by ddhcp")
 
 
