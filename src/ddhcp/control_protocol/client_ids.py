@@ -1,6 +1,7 @@
-"""Name a DHCPv4 client whose MAC address does not: it has none, as with InfiniBand, or shares one, as containers do.
+"""Identify a DHCPv4 client by its client identifier (option 61), where its MAC address is not enough.
 
-Operators write its client identifier (option 61) as ``id:01:02:03`` or ``id:text:camera``.
+An InfiniBand client has no MAC address, and containers may share one. Operators write the identifier as ``id:01:02:03``
+or ``id:text:camera``.
 """
 
 from __future__ import annotations
@@ -50,7 +51,9 @@ def client_id_of(row: Row) -> bytes:
 
 
 def identifiers(client_id: bytes, hardware: bytes) -> tuple[bytes, bytes, bytes]:
-    """Return all that names a client: its identifier, the DUID within that or b"", and its hardware address."""
+    """Return a client's three names: its identifier, the DUID within the identifier or b"", and its
+    hardware address.
+    """
     from ..dhcp import keys  # on demand: the package loads the option table, which slows ddhcpctl
 
     return client_id, keys.duid(keys.for_client_id(client_id)), hardware
@@ -62,7 +65,10 @@ def identifiers_of(row: Row) -> tuple[bytes, bytes, bytes]:
 
 
 def mac_within(client_id: bytes) -> bytes:
-    """Return the MAC address in the usual client identifier, else b"". A Wi-Fi extender leaves that one unchanged."""
+    """Return the MAC address in a client identifier of type 1, else b"".
+
+    A Wi-Fi extender may rewrite a client's chaddr, but leaves the identifier unchanged.
+    """
     return client_id[1:] if len(client_id) == 1 + _MAC_SIZE and client_id[0] == 1 else b""
 
 

@@ -140,7 +140,7 @@ class Ranking:
 
 
 def less_complete(nodes: Row, others: Row) -> Row:
-    """Choose between the summaries of the lease queries of both families. Either may be empty."""
+    """Return the summary with more gaps, of the IPv4 and the IPv6 lease query. Either summary may be empty."""
 
     def gaps(summary: Row) -> tuple[bool, ...]:
         return (bool(summary), *(bool(summary.get(key)) for key in ("missing", "waiting", "too_many_clients")))

@@ -30,13 +30,14 @@ def device_id(lease: Row, same_mac: Iterable[Row]) -> str:
 
 
 def _is_neighbour(lease: Row, other: Row) -> bool:
-    """Return whether another lease of a MAC address is that of a further running device."""
+    """Return whether ``other``, a lease with the same MAC address, is a running lease of a different device."""
     if other is lease or other["state"] != "leased" or not other.get("client_id"):
         return False
     identifiers = {client_ids.client_id_of(lease), client_ids.client_id_of(other)}
     if len(identifiers) == 1:
         return False
-    # A machine that is installed anew keeps its name. Devices of one model share theirs, but not their hardware.
+    # The same host name with a new identifier is a reinstalled machine. The exception is identifiers that contain
+    # different MAC addresses: those are devices of one model with the same default name.
     has_same_name = bool(lease["hostname"]) and lease["hostname"] == other["hostname"]
     return not has_same_name or all(map(client_ids.mac_within, identifiers))
 
@@ -47,7 +48,7 @@ def running(leases: Iterable[Row]) -> list[Row]:
 
 
 def _grant_age(lease: Row) -> tuple[float, float]:
-    """The time of the last ACK is unknown after a restart; then the later expiry comes first."""
+    """Sort key: the latest ACK first. After a restart its time is unknown; then the later expiry comes first."""
     heard_ago_s = lease.get("heard_ago_s")
     return math.inf if heard_ago_s is None else heard_ago_s, -lease["expires_in_s"]
 
@@ -110,7 +111,10 @@ class Device:
         return [*(row["address"] for row in self.addresses), *refused_in]
 
     def add_refusal(self, refusal: Object) -> None:
-        """Note a request in vain, unless a lease is newer. DHCPv6 counts only for a device without anything else."""
+        """Record that the device was refused an address, unless it has renewed an IPv4 lease since.
+
+        A DHCPv6 refusal is recorded only for a device without a current lease or another refusal.
+        """
         if refusal["duid"]:
             is_outweighed = bool(self.current or self.refusal)
         else:
@@ -159,7 +163,7 @@ class Device:
         if self.refusal:
             latest = {None: self.refusal.get("free_address")}
         fields = self.identifier()
-        if "client-id" in fields:  # which DHCPv6 lacks; the DUID would also match a host's containers
+        if "client-id" in fields:  # DHCPv6 has no client identifier, and the DUID would also match a host's containers
             latest = {None: latest.get(None)}
         fields["address"] = ", ".join(filter(None, (latest.get(None), latest.get("address"))))
         fields["prefix"] = latest.get("prefix")
@@ -263,7 +267,10 @@ class Devices:
                 self._by_identifier[identifier] = device
 
     def _holder6(self, lease: Object) -> Device:
-        """A DUID is one for all interfaces of a machine, so it decides only where the MAC address does not."""
+        """Return the device of a DHCPv6 lease.
+
+        All interfaces of a machine share a DUID, so the DUID decides only if the MAC address is unknown or shared.
+        """
         mac = lease["mac"]
         if (not mac or mac in self._sharing) and lease["duid"] in self._by_identifier:
             return self._by_identifier[lease["duid"]]
@@ -292,7 +299,10 @@ class Devices:
             self._of(key).reserved_as.append(identifier)
 
     def _refused(self, refusal: Object) -> Device:
-        """A refusal records no client identifier. Of the devices that share its MAC address, only the name tells."""
+        """Return the device of a refusal.
+
+        A refusal records no client identifier. So among devices that share a MAC address, the host name decides.
+        """
         mac = refusal["mac"]
         if mac and refusal["duid"]:
             return self._owner_of(mac)

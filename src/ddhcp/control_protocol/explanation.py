@@ -52,7 +52,10 @@ async def explain(source: Source, subject: str) -> replies.Explanation:
 
 
 async def _resolved(source: Source, name: str) -> str | None:
-    """The daemon knows no client by the name in its lease. Return an address or identifier by which it does."""
+    """Return the address or identifier of the client whose lease has the host name ``name``.
+
+    The daemon's own ``explain`` cannot look up such a name.
+    """
     called = list(filter(_name_filter(name), await source.leases_about(name, 4)))
     return _address_of(name, called) or _duid_of(name, await source.leases_about(name, 6))
 

@@ -26,7 +26,7 @@ def vendor_of(mac: str) -> str | None:
 
 @lru_cache(maxsize=4096)
 def _look_up(digits: str) -> str | None:
-    """Bisect the sorted lines by their offsets, since a search of leases runs in the daemon's loop."""
+    """Find an OUI in the sorted file by bisection. It must be fast: lease searches run in the daemon's loop."""
     listing = _listing()
 
     def line_at(offset: int) -> bytes:

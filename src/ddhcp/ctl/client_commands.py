@@ -88,7 +88,7 @@ def _reserve_host(daemon: Daemon, options: argparse.Namespace, client: ClientLoo
     mac = macs[0]
     address = options.address or client.address or client.address6
     settings = _settings(options)
-    # Settings alone leave a reserved address as it is, and reserve none for a device that has a dynamic one.
+    # With such settings and no address, keep the reserved address, and do not reserve the device's dynamic one.
     has_settings = bool(settings.keys() - {"name", "label"}) or options.subnet is not None
     if options.no_address:
         address = None
@@ -116,7 +116,7 @@ def _reserve_host(daemon: Daemon, options: argparse.Namespace, client: ClientLoo
     if lease := reply.get("blocked_by"):
         holder = f"{lease['hostname']} ({lease['mac']})" if lease["hostname"] else lease["mac"]
         lines.append(f"{address} is still leased to {holder} for up to {duration(lease['expires_in_s'])}.")
-        if "warning" not in reply:  # which has the commands that help
+        if "warning" not in reply:  # a warning already names the commands that help
             lines.append(f"If that client is gone, free it now: ddhcpctl release {address}")
     return _report(options, reply, *lines)
 
@@ -282,7 +282,7 @@ def release(daemon: Daemon, options: argparse.Namespace) -> Printed:
 def _leases_to_release(client: ClientLookup) -> dict[str, Object]:
     """Return the client's active leases, each with the arguments that name its holder.
 
-    A MAC address or name means the IPv4 lease if there is one, as it does for scripts that know no other.
+    For a MAC address or name, the IPv4 leases are preferred, as scripts written before DHCPv6 expect.
     """
     if address := client.address or client.address6:
         return {address: {}}

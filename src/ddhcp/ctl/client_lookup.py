@@ -117,7 +117,7 @@ class ClientLookup:
         return next(iter(devices)) if len(devices) == 1 else ()
 
     def hardware(self) -> Device:
-        """Like :meth:`device`, but return its MAC address wherever a lease tells one that no other client uses."""
+        """Like :meth:`device`, but return the MAC address if a lease reveals one that no other client uses."""
         device = self.device()
         if client_ids.read_identifier(device[0]) is None:
             return device
@@ -146,7 +146,9 @@ class ClientLookup:
         return devices
 
     def _identified(self, identifier: bytes) -> str:
-        """Say what kind of identifier was given. Plain hexadecimal is a DUID, unless a lease shows otherwise."""
+        """Spell an identifier as a DUID or as ``id:HEX``. Plain hexadecimal is a DUID, unless a
+        lease shows otherwise.
+        """
         for row in self.leases_of(self.duid) if self.duid else ():
             client_id, duid, _ = client_ids.identifiers_of(row)
             if identifier != duid:

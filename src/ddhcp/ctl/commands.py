@@ -39,7 +39,7 @@ Handler = Callable[[Daemon, argparse.Namespace], Printed | None]
 POLL_INTERVAL_S = 0.5  # polling interval
 DEFAULT_ROWS = 1000  # default of --limit
 MAP_CELLS = 1024
-STATUS_SUBNETS = 8  # the status only counts more subnets than these
+STATUS_SUBNETS = 8  # with more subnets than this, the status only counts them
 EXIT_FAILURE = 2
 
 

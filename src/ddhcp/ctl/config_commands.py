@@ -101,7 +101,7 @@ def change(
     if not is_previewed:
         print_lines(*consequences(reply, None if options.dry_run else MAX_CHANGES))
     print_lines(*(["Dry run: nothing was changed."] if options.dry_run else confirmations(reply)))
-    if is_previewed and reply.get("warning"):  # its commands are due now
+    if is_previewed and reply.get("warning"):  # repeated after the preview, since its commands should be run now
         print_lines(f"warning: {reply['warning']}")
     return reply
 
@@ -109,7 +109,7 @@ def change(
 def _confirmed_change(
     daemon: Daemon, options: argparse.Namespace, command: Command[Change], **arguments: object
 ) -> Change:
-    """Like :func:`change`, but on a terminal ask first if clients would lose their addresses, come to harm or wait."""
+    """Like :func:`change`, but on a terminal ask first if the change takes addresses away or has warnings."""
     arguments["base_version"] = options.base_version
     is_previewed = False
     if is_interactive(options):

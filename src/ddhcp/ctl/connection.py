@@ -53,7 +53,8 @@ def find_socket(given: str | None = None) -> Path:
     """Find the control socket, given its path or the NAME of the systemd unit ddhcp@NAME.
 
     Without either, try the default path, then the only running ddhcp@NAME (several raise :class:`CtlError`), then a
-    classic daemon's socket. That one is in a world-writable directory, so it must belong to root or the caller.
+    classic daemon's socket. The classic socket is in a world-writable directory, so it must belong to root or the
+    caller.
     """
     path = default_socket_path()
     if given is not None:

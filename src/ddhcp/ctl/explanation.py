@@ -1,4 +1,4 @@
-"""Take the steps of ``explain`` over the control socket."""
+"""Run ``explain`` over the control socket. Its steps are in ``control_protocol/explanation.py``."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 
 class _Source:
-    """Blocks for each answer. ``nodes``: which peers have replied."""
+    """Answers the questions of ``explain`` by blocking requests. ``nodes``: which peers have replied."""
 
     def __init__(self, daemon: Daemon) -> None:
         self._daemon = daemon

@@ -12,7 +12,10 @@ _DUID_TYPES = (b"\0\1", b"\0\2", b"\0\3", b"\0\4")
 
 
 def from_cell(text: str) -> tuple[bytes, list[bytes]]:
-    """Like :func:`from_windows`, for a table's cell. Only Windows separates the bytes by dashes."""
+    """Like :func:`from_windows`, for a table's cell.
+
+    Only Windows separates the bytes by dashes. A client identifier with colons is therefore taken as it is.
+    """
     if not _OCTETS.fullmatch(text):
         raise ValueError(f"{text[:40]!r} is no MAC address or client identifier; write it as 02:00:5e:10:00:01")
     data = bytes(int(each, 16) for each in re.split("[:-]", text))

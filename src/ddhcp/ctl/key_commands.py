@@ -64,7 +64,7 @@ def new_secret() -> bytes:
 
 
 def _read_secret() -> bytes:
-    """Read a key file's text, or a join token. Any text is a key, so a damaged token must not pass for one."""
+    """Read a key file's text, or a join token. Any text is a valid key, so a damaged token must be refused."""
     from . import join_token
 
     given = sys.stdin.buffer.read(_MAX_INPUT_BYTES + 1)

@@ -43,7 +43,11 @@ def _ranked(rows: Iterable[replies.AnyLease], options: argparse.Namespace, most:
 
 
 def _lowest_ipv6(daemon: Daemon, most: int) -> Ranking:
-    """Rank the DHCPv6 leases by address. They come in no order, so the daemon only counts those that are too high."""
+    """Return the first ``most`` DHCPv6 leases by address.
+
+    The daemon lists them in no order. To keep the pages small, each request names the highest address that can still be
+    among the first, and the daemon only counts the leases above it.
+    """
     ranking = Ranking("address", most)
     after: str | None = FIRST_CURSORS[6]
     while after is not None:
@@ -175,7 +179,7 @@ def warn_missing(nodes: Object) -> None:
 def query_all_nodes(daemon: Daemon, family: int | None = None) -> Object:
     """Query all nodes for their leases, showing progress on a terminal.
 
-    Returns which nodes replied; nothing if the daemon is too old for that, or for ``family`` 6.
+    Returns which nodes replied. The result is empty if the daemon is too old to tell, or too old for ``family`` 6.
     """
     shows_progress = False
     while True:

@@ -130,7 +130,7 @@ def _shortened(names: list[str]) -> list[str]:
 
 
 def _current(layout: _Layout, rows: list[Row]) -> list[Row]:
-    """Of an export of leases, keep the running ones, and the last ended one of each device that has no other."""
+    """If the rows are an export of leases, keep the running leases, and the last of each device without one."""
     if tuple(layout.headings[: len(_LEASE_HEADINGS)]) != _LEASE_HEADINGS:
         return rows
     running: list[Row] = []

@@ -74,7 +74,7 @@ class HistoryBackfill:
 
     @cached_property
     def _stopped_at(self) -> Deferred[float]:
-        """When this node last recorded anything before its start. Read once, as copies then fill the gap."""
+        """When this node last recorded anything before its start. Read once, as copied rows then fill the gap."""
         return self._last_before(self._started_at)
 
     def _fetch(self, peer: NodeIdentity, since: float) -> Deferred[Outcome]:

@@ -63,7 +63,7 @@ class HistoryRecorder:
         if retention_s == self.retention_s:
             return
         if not retention_s or not self.retention_s:
-            # Clients with long leases may not be heard for days.
+            # Record all running leases, since clients with long leases may not be heard for days.
             self._unrecorded = [(copies, at) for at in (FIRST_SLOT, 0) for copies in (True, False) if retention_s]
             self._written.clear()
         self.retention_s = retention_s
