@@ -1,6 +1,8 @@
 """The reservations of a policy, indexed once, so that no other part of a node goes through all of them.
 
-A table is immutable: a background thread derives the next one while the event loop reads the current one.
+A table is immutable: a background thread derives the next one while the event loop reads the current one. A *local*
+reservation comes from this node's own file, and a *shared* one from the shared configuration. Two reservations are
+*rivals* if they have an identifier or address in common.
 """
 
 from __future__ import annotations
@@ -119,9 +121,10 @@ class HostTable:
     def replacing(
         self, removed: Sequence[Reservation], added: Sequence[Reservation], result: tuple[Reservation, ...]
     ) -> HostTable:
-        """Return the table of ``result``, which is this one's reservations without ``removed`` and with ``added``.
+        """Return the table of ``result``, which is this table's reservations without ``removed`` and with ``added``.
 
-        Both must be shared reservations without rivals. The indices are copied, but only these are looked at.
+        All of ``removed`` and ``added`` must be shared reservations without rivals. The indices are copied, and only
+        those reservations are examined.
         """
         by_identifier = self.by_identifier.copy()
         by_address = self.by_address.copy()

@@ -270,7 +270,7 @@ class Node:
         self._components.detector.set_links(self._components.policies.all_links(), now)
 
     def _on_send_failed(self, event: e.SendFailed, now: float) -> None:
-        if not self._context.has_partner:  # to partners it is a partition, in which both keep serving
+        if not self._context.has_partner:  # with a partner this counts as a partition, in which both keep serving
             self._ownership.send_failed(event.left, now)
 
     def _on_store_health(self, event: e.StoreHealth, now: float) -> None:
@@ -328,7 +328,8 @@ class Node:
         if self._peers:  # without peers no block can have been lost
             self._context.log(logging.WARNING, "clock-stood-still", seconds=int(event.seconds))
             self._components.absences.on_absence(Cause.CLOCK_STOP, now, event.seconds)
-            self._components.publisher.report_expiries(now)  # the stop has prolonged them; a crash must not add to that
+            # The clock stop has prolonged the leases; a crash must not add to that.
+            self._components.publisher.report_expiries(now)
 
     def _on_client_link_up(self, event: e.ClientLinkUp, now: float) -> None:
         self._components.served_links.up((event.link, *event.more))

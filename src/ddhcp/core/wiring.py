@@ -460,7 +460,7 @@ class Components(State):
     def _on_peer_changed(self, peer: Peer, now: float) -> None:
         if peer.partner_address and not self.context.has_partner:
             self.context.has_partner = True
-            self.ledger.note_changed()  # it is stored with that fact
+            self.ledger.note_changed()  # the ledger is stored only once there is a partner
         self.ledger.needs_review = True
         self.persisted_peers.changed(peer, now)
         self.detector.watch(now)
