@@ -3,8 +3,8 @@
 The members of a block's replica set all renew its leases, but each free address has one *allocator*. A node *believes*
 a client if it grants the address that the client requests, although it has no lease for that client.
 
-A comment at a condition gives the sequence of events that would go wrong without the condition. Capitalised words such
-as Rank, Return and Belief name the rules of the protocol.
+A comment that begins with "Prevents" gives an example of what would go wrong without the condition below it.
+Capitalised words such as Rank, Return and Belief name the rules in ``docs/explanation/protocol.md``.
 """
 
 from __future__ import annotations
@@ -72,19 +72,20 @@ class Authority(Component):
         replicas = self._replica_sets.get(index)
         if replicas is None:
             return states.NOT_STORED
-        # Down: this node is suspended; its replicas declare it down, and give an expired lease's address to a new
-        # client; it resumes, and would renew the old client's lease.
+        # Prevents (Down): this node is suspended; its replicas declare it down, and give an expired lease's address to
+        # a new client; this node resumes, and renews the old client's lease.
         if replicas.is_fenced:
             return states.FENCED
         if replicas.is_settling(now):
             return states.SETTLING
-        # Durability and Rank: the partner ends leases without this node, which would renew them and cannot tell it so.
+        # Prevents (Durability, Rank): the partner ends leases without this node, while this node renews those leases
+        # and cannot tell the partner.
         context = self._context
         standing = self._standing.state
         if standing is DEMOTED and (context.is_muted or self._can_clients_turn_to_partner(index, now)):
             return states.LEFT_TO_PARTNER
 
-        # A member of version 0.4 takes the block for another pool's, and would lease its addresses again.
+        # A member of version 0.4 mistakes the block for one of another pool, and would lease its addresses again.
         if self._narrow.is_left_to_them(index, now):
             return states.RIVAL_CLAIM
         if self._other_sizes.is_left_to_them(index):
@@ -92,8 +93,8 @@ class Authority(Component):
         # Nodes outside the set stay out of the block only while a member's claim runs.
         block = self._table.get(index)
         if block is not None and (block.state is BlockState.OURS or block.state is BlockState.CLAIMED):
-            # A former member founds a new set and claims the block; this node still stores the old set, and would
-            # allocate under the other set's claim.
+            # Prevents: a former member founds a new set and claims the block; this node still stores the old set, and
+            # allocates under the other set's claim.
             if block.state is BlockState.CLAIMED and not replicas.is_represented_by(block.owner_address):
                 return states.RIVAL_CLAIM
             if self._claim_ends_at(block) <= now:
@@ -101,16 +102,19 @@ class Authority(Component):
         elif replicas.epoch:  # a set without an epoch stores single leases, and no address in it has an allocator
             return states.UNCLAIMED
 
-        # Return: this node hangs and is declared down; the partner leases its free addresses; after a power cut
-        # this node boots first, and would lease them again. A clone would do the same to its original.
-        # A node without a partner is never muted, or it would claim more blocks. ``Eligibility`` stops its offers.
+        # Prevents (Return): this node hangs and is declared down; the partner leases its free addresses; after a power
+        # cut this node boots first, and leases them again. A clone would do the same to its original.
+        # A node without a partner is never muted, or it would claim more blocks. If such a node cannot commit,
+        # ``Eligibility`` stops its offers.
         if not standing.allocates or context.transport.is_checking or context.is_muted:
             return states.UNCONFIRMED
-        # Allocation: while this node was away, a member declared it down and took over its free addresses.
+        # Allocation: while this node was away, a member may have declared it down and taken over its free addresses.
         if replicas.syncing_since is not None or not replicas.has_active(SELF):
             return states.SYNCING
-        # Lost disks: this node grants a lease during a partition and loses its disk; no member knows of the lease.
-        # Rank: a partner that does not hear this node takes over, leases this node's free addresses, and dies.
+        # Prevents (Lost disks): this node grants a lease during a partition, loses its disk, and leases the address
+        # again.
+        # Prevents (Rank): a partner that does not hear this node takes over, leases this node's free addresses, and
+        # dies; this node leases them again.
         if now < self._waits.for_own_addresses(replicas).ends_at:
             return states.RECOVERING
         is_held = replicas.unknown_leases_until is not None or replicas.adopted_at is not None
@@ -194,7 +198,7 @@ class Authority(Component):
             return False
         replicas = self._replica_sets.at(address)
         allocator = leases.allocator(address)
-        # A partner claims a block, and dies while this node joins. No member is left that could tell more.
+        # Example: a partner claims a block, and dies while this node joins. No member is left to synchronise with.
         is_left_joining = replicas.members[SELF].lost_at is None and all(x.is_unreachable for x in replicas.peers)
         if not replicas.has_active(SELF) and not is_left_joining:
             return False
@@ -206,12 +210,14 @@ class Authority(Component):
 
     def _believes_in_place_of(self, allocator: NodeIdentity, replicas: ReplicaSet, now: float) -> bool:
         """Return whether to believe a client about a free address that this node does not allocate."""
-        # The allocator dies; this node believes a client beyond a partition; the senior member takes the address over.
+        # Only the senior member believes. Prevents: the allocator dies; this node believes a client beyond a partition;
+        # the senior member takes the address over, and leases it to another client.
         sets = self._replica_sets
         others = [peer.address for peer in replicas.peers if peer.address != allocator and allocator != NOBODY]
         if any(sets.seniority(replicas, node) < sets.seniority(replicas, SELF) for node in others):
             return False
-        # The allocator rejoins with an empty disk and is cut off; after the lead time it leases the address again.
+        # Prevents: the allocator rejoins with an empty disk and is cut off; this node believes a client; after the lead
+        # time the allocator leases the address again.
         if replicas.has_live(allocator) and now < self._waits.for_recovery(replicas, allocator).ends_at:
             return False
         if not replicas.has_live(allocator) and allocator in sets.unmet_members():
@@ -229,7 +235,7 @@ class Authority(Component):
             return partners.believes(None, now)
         if not ended.ending.has_agreed:
             return was_absent
-        # This node agrees to the end; the proposer leases the address again beyond a partition, and dies.
+        # Example: this node agrees to the end; the proposer leases the address again beyond a partition, and dies.
         is_left = ended.expires_at <= now and all(partners.believes(peer.address, now) for peer in replicas.peers)
         return (was_absent or is_left) and partners.believes(None, now)
 
@@ -274,7 +280,7 @@ class Authority(Component):
         if self._may_bind(address, state, now):
             return SELF
         if self._leases.plan.reservation(address) is not None and self._waits.unmet_with_leases(index, now):
-            return _current_peer(replicas)  # it has met the predecessor
+            return _current_peer(replicas)  # that member has met the predecessor
         allocator = self._leases.allocator(address)
         return allocator if allocator and replicas.has_live(allocator) else None
 
@@ -313,7 +319,8 @@ class Authority(Component):
     def note_reservations(self, old: Policy, new: Policy, now: float) -> dict[Address, float]:
         """Record when addresses were reserved, as peers that are cut off may still lease them.
 
-        Returns the addresses whose reservation was removed, or names another host now, with when it was made.
+        Returns each address whose reservation was removed or now names another host, with the time at which the former
+        reservation was made.
         """
         reassigned = []
         if old.hosts.local.fingerprints != new.hosts.local.fingerprints:  # else none is reassigned
@@ -348,7 +355,8 @@ class Authority(Component):
 
     def _was_alike(self, peer: Peer) -> bool:
         """Return whether a peer had this node's configuration when it was last heard."""
-        # Reservations: a partner dies; the operator adds a host; the hosts that it knows keep their addresses.
+        # Example: a partner dies, and the operator then adds a host. The configurations now differ, but the hosts that
+        # the partner knows must keep their addresses.
         return not plan_differs(peer) or self._alike_at.get(peer.address) == peer.heard_at
 
     def is_reserved_everywhere(self, address: Address, replicas: ReplicaSet | None, now: float) -> bool:

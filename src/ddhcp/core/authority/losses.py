@@ -76,10 +76,10 @@ class Losses(Component):
             self._judge(row, off_since, now)
 
     def alone_until_timer(self, node: NodeIdentity, lost_at: float) -> float:
-        """Return until when a partner may have served alone that is down in some subnets, but has no verdict yet.
+        """Return until when a partner may have served alone, if its timer has expired in some subnets only.
 
-        Example: guests get five minutes, and the home network a day. The timer of the guests' subnet ends after
-        twelve minutes. The verdict follows after two days, and the guests' addresses must not wait for that.
+        Example: guests get five minutes, and the home network a day. The timer of the guests' subnet ends after twelve
+        minutes. The loss is recorded only after two days, and the guests' addresses must not wait for that.
         """
         row = self._ledger.present(node)
         if row is None or row.loss is not None or not row.is_partner:
@@ -125,7 +125,8 @@ class Losses(Component):
                     missing.append(other)
         if peer is None or len(missing) >= self._context.config.replicas:
             return False
-        # This node is cut off; two partners claim a block and grant full leases there; both are lost.
+        # Prevents: this node is cut off; two partners claim a block and grant full leases there; both are lost, and
+        # this node waits only for the lead time.
         heard_at = max(peer.heard_at, min(self._context.started_at, peer.silent_since))
         return len(missing) < len(others) or all(x.is_down and self.served_until(x) < heard_at for x in missing)
 

@@ -1,7 +1,8 @@
 """How long this node withholds addresses on which leases may run that it does not know, and why.
 
-A *hold* follows from a server's terms and its loss (``FailoverTimes.hold_ends_at``). This module says which losses
-apply to which addresses. The rules that act on a wait and the views that show it read one value.
+A *hold* is the time after the loss of a server in which its unknown leases may run (``FailoverTimes.hold_ends_at``).
+``losses.py`` records the losses, and this module says which of them apply to which addresses. The rules that act on a
+wait and the views that show it read one value.
 
 A node's *share* is the unclaimed blocks that it may claim without its partner. A server is *unmet* if it has never been
 in contact with this node; an example is the server that this node replaces.
@@ -147,7 +148,10 @@ class Waits(Component):
         return _longest([self._hold(row, row.loss, index) for row in rows])
 
     def _for_members(self, replicas: ReplicaSet, *, lacks_copy: bool, lease: Lease | None = None) -> Wait:
-        """Return the longest hold for a set's lost members, and for lost partners that served outside the set."""
+        """Return the longest hold for a set's lost members, and for lost partners that served outside the set.
+
+        ``lacks_copy`` says that even leases which those members had replicated may be missing.
+        """
         ledger = self._ledger
         index = replicas.index
         waits = []
@@ -261,7 +265,7 @@ class Waits(Component):
         return any(now < self._times.leases_end_at(row, index, row.lost_at()) for row in rows)
 
     def lacks_confirmation(self, index: BlockIndex, now: float) -> bool:
-        """Return whether this node has joined beside a missing server, and may lack its full-length leases."""
+        """Return whether this node joined in a server's absence, and may lack that server's full-length leases."""
         if not self._context.served and self._replica_sets.unmet_members():
             return True
         losses = [row.loss for row in self.unmet_with_leases(index, now) if not row.is_replaced]
@@ -297,7 +301,7 @@ class Waits(Component):
         return self.for_recovery(replicas, SELF).or_longer(self.for_missed_leases(replicas.index))
 
     def for_missed_leases(self, index: BlockIndex) -> Wait:
-        """Return the wait for what a partner has leased in this node's place, without hearing it (Rank)."""
+        """Return the wait for the leases of a partner that did not hear this node, and took over (Rank)."""
         if not self._partners.was_replaced:
             return NO_WAIT
         ends = [
