@@ -69,7 +69,7 @@ class AddressSpace(Component):
         self._leases.reserve(address)
 
     def set_registered(self, slot: Address, is_registered: bool) -> None:
-        """Exclude a dynamic address while a host has registered it. No host can block a reservation in this way."""
+        """Exclude a dynamic IPv6 address while a host has registered it. A reserved address is not excluded."""
         if is_registered and self._leases.plan.is_dynamic(slot):
             if not self._leases.is_reserved(slot):
                 self._registered.add(slot)

@@ -76,11 +76,11 @@ class Applicant:
         return relation(lease, self.key, self.chaddr)
 
     def answers_as(self, mac: bytes, address: Address) -> bool:
-        """Return whether ``mac``, which answered a probe of ``address``, may stand for this client itself."""
+        """Return whether the MAC that answered a probe of ``address`` may belong to this client."""
         return self.chaddr[: len(mac)] == mac
 
     def may_be_clone_of(self, lease: Lease) -> bool:
-        """Return whether only a probe can tell this client from the reserved host that holds ``lease``."""
+        """Return whether this client may be a clone of the reserved host that holds ``lease``. A probe must decide."""
         host = self.reservation
         return self.peer is None and host is not None and may_be_clone(lease, self.key, self.chaddr, host)
 
@@ -105,7 +105,7 @@ class ClientRequest(Applicant):
         return self.in_use != 0
 
     def answers_as(self, mac: bytes, address: Address) -> bool:
-        # A repeater answers for all devices behind it, so it stands for this one only at the client's own address.
+        # A repeater answers for all devices behind it, so its MAC means this client only at the client's own address.
         is_reserved = self.reservation is not None and self.reservation.address == address
         is_own = is_reserved or address == self.in_use or address == self.requested
         return (is_own and mac == self.repeater) or super().answers_as(mac, address)

@@ -182,8 +182,8 @@ class Eligibility(Component):
             return None if request_type is REBINDING else Refusal.UNKNOWN_CLIENT
         if self._authority.may_be_stale(own, now):
             return Refusal.UNKNOWN_CLIENT
-        # Return: this node is off; the client's lease ends; the partner leases the address to another client; this
-        # node returns alone, and the first client reboots with the address.
+        # Prevents (Return): this node is off; the client's lease ends; the partner leases the address to another
+        # client; this node returns alone, and confirms the address to the first client, which reboots.
         is_probed = request_type in (OFFER, SELECTING, REBOOTING) and self._can_probe(client)
         return self._probe_refusal(client, address, now) if is_probed else None
 
@@ -229,7 +229,8 @@ class Eligibility(Component):
         """
         if holder.state is not LEASED:
             return None
-        # The host may sleep. A client that has a lease, and so runs beside it, is not its next system.
+        # The host may be asleep, and miss a probe. A client that has its own lease runs beside the host, so it is not
+        # the host under another system.
         is_starting = request_type in (OFFER, REBOOTING)
         has_lease = is_renewal(request_type) or (is_starting and self._has_other_lease(client, holder.address))
         if has_lease and may_be_guest(holder, client.key, client.chaddr):
@@ -261,7 +262,7 @@ class Eligibility(Component):
         is_believed: bool,
         may_be_leased: bool,
     ) -> Refusal | None:
-        """Step 4. An unbound address goes to a client that may have one more."""
+        """Step 4. An unbound address must be available, and the client must be allowed another address."""
         peer = client.peer
         is_reserved = self._leases.plan.reservation(address) is not None
         if peer is not None and (refusal := self._check_peer(client, peer, is_own or is_reserved, request_type)):
@@ -287,7 +288,8 @@ class Eligibility(Component):
         if request_type is FORWARDED and not any(client.chaddr):
             return Refusal.UNKNOWN_CLIENT  # nothing in the message identifies the client
         if request_type is LOOKUP and not (has_title or peer.partner_address):
-            return Refusal.UNKNOWN_CLIENT  # in a mesh, every renewal of a wished address would have to be forwarded
+            # In a mesh, each renewal of the requested address would then have to be forwarded.
+            return Refusal.UNKNOWN_CLIENT
         return None
 
     def _is_available(self, client: Applicant, address: Address, request_type: RequestType, is_reserved: bool) -> bool:
@@ -321,7 +323,7 @@ class Eligibility(Component):
             return False
         if former is not None or self._leases.is_marked_for_probe(address):
             return True  # after another client, the RELEASE or DECLINE may have been forged
-        # Any other address is probed only by ARP on the client's link: an echo reply could be the client's own.
+        # Any other address is probed only by ARP on the client's link, since an echo reply could be the client's own.
         peer = client.peer
         is_near = (peer is None or bool(peer.partner_address)) and self._probes.can_probe_scope(client.scope)
         return mode is Probe.ALWAYS and is_near and not is_renewal(request_type)
@@ -405,8 +407,9 @@ class Eligibility(Component):
         peer = client.peer
         if reservation is None or (peer is not None and not applies_policy(peer)):
             return False
-        # An address is reserved and leased to its host; a peer that lacks the reservation forwards the REQUEST of the
-        # address's former client. The peer's word counts only for what this node cannot check, and if they agree.
+        # Prevents: an address is reserved and leased to its host; a peer that lacks the reservation forwards the
+        # REQUEST of the address's former client, which then gets the address. So the peer's match counts only if this
+        # node cannot check it, and both have the same configuration.
         if peer is not None and not has_hardware(holder, client.chaddr) and not reservation.lists(b"", client.chaddr):
             is_checked = holder.address < FIRST_SLOT and reservation.is_by_mac_alone
             if is_checked or plan_differs(peer):

@@ -22,11 +22,12 @@ from .unclaimed_blocks import UnclaimedBlocks
 
 
 class EndedReservations(Component):
-    """Applies the rule Reservations by records, which are replicated and outlast a restart.
+    """Withholds the address by writing a record for it, which is replicated and outlasts a restart (Reservations).
 
     An unreachable partner becomes the address's allocator. A partner may also have given the former host a full-length
     lease without replicating it. So an address that is dynamic now is recorded as that host's expired lease. Like any
-    other, that lease is freed when the partners agree (Ending), or a lease time after one is declared down (Down).
+    other, that lease is freed when the partners agree (Ending), or a lease time after a partner is declared down
+    (Down).
     """
 
     def __init__(self, state: State, losses: Losses, publisher: Publisher, unclaimed: UnclaimedBlocks) -> None:

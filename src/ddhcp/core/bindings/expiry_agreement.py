@@ -1,9 +1,10 @@
 """Free an address once all replica set members have agreed that its binding is over.
 
-Any member may renew a binding, so none knows alone that it has ended. One proposes the end. Each of the others
-commits durably not to renew that generation, and reports how long its grants still run. The proposer is not bound
-until it frees the address, and proposes only while all are reachable: a partition never stops a member from renewing.
-A partner that was out of reach for the whole of a binding cannot renew it, and need not agree.
+Any member may renew a binding, so no member knows alone that the binding has ended. One member proposes the end. Each
+of the others stores a promise not to renew that generation, and reports how long its grants still run. The proposer may
+still renew until it frees the address, and proposes only while all members are reachable. So a member that is cut off
+is not asked, and goes on renewing. A partner that was out of reach for the whole of a binding cannot renew it, and need
+not agree.
 """
 
 from __future__ import annotations
@@ -37,7 +38,7 @@ class ExpiryAgreement(Component):
         self._retry: Timers[BlockIndex] = Timers()  # by block
 
     def suspend(self, lease: Lease, how: str) -> None:
-        """End a lease at this node. The address stays its client's while a granted lease can run."""
+        """End a lease at this node. The address stays its client's for as long as the client may still have a lease."""
         if lease.state is LEASED:
             self._publisher.report_end(lease, how)
             self._leases.keep(lease, lease.expires_at + margin_s(lease))
@@ -130,9 +131,10 @@ class ExpiryAgreement(Component):
         return bool(record.flags & wire.IS_UNSHARED) or not any(peer.is_unreachable for peer in peers)
 
     def on_adopted(self, lease: Lease, record: AddressRecord) -> None:
-        """Follow a higher generation, which voids all agreements but its sender's.
+        """After adopting a record of a higher generation, drop all agreements except that of the record's sender.
 
-        The proposer may not know this member, so it must not renew what it first learns from one that has agreed.
+        If the sender has agreed to the end, this node agrees too: the proposer may not know this node, and would not
+        ask it.
         """
         has_agreed = bool(record.flags & wire.HAS_AGREED) and lease.state is not LEASED
         lease.ending = lease.ending.withdrawn().agreed(has_agreed)
@@ -162,7 +164,7 @@ class ExpiryAgreement(Component):
             self._cancel(lease, now)
 
     def _cancel(self, lease: Lease, now: float) -> None:
-        """Let the members that have agreed to end a binding renew it again."""
+        """Cancel a proposal to end a binding, so that the members that have agreed may renew the binding again."""
         if not lease.ending.has_agreed:
             self._publisher.publish(lease.address, REAFFIRM, now)
 

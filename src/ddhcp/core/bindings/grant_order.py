@@ -33,7 +33,7 @@ _DATES_GRANT: Final = wire.HAS_GRANTED | wire.IS_OWN_GRANT  # version 0.3 sets o
 
 
 class Order(enum.Enum):
-    """When the last grant that a record shows took place."""
+    """Whether the last grant that a member's record shows came before or after a release at this node."""
 
     BEFORE = "its sender has certainly granted nothing since the release"
     AFTER = "the client has probably returned"
@@ -145,7 +145,8 @@ class GrantOrder(Component):
         granted_at = now + record.remaining_s - with_margin_s(record.term_s) - self._context.config.renewal_slack_s
         if record.flags & _DATES_GRANT:
             granted_at = max(granted_at, now - record.granted_ago_ms / 1000)
-        # A step of the wall clock looks like a suspension. Only a dated grant that is news gains from that doubt.
+        # A step of the wall clock may have been a suspension, which would make the release older. That doubt counts
+        # only for a dated grant that this node does not know yet.
         if expires_by_senders_grant(record) and abs(granted_at - lease.renewed_at) > ROUNDING_S:
             released_at -= self._context.absence.missed_since(released_at)
         return granted_at > released_at

@@ -32,7 +32,7 @@ def _step(holder: Lease | None, key: bytes, chaddr: bytes, length: Length) -> in
     if holder is None or holder.state not in HELD or holder.identity != key:
         return REASSIGN
     if length.is_pending and length.term_s > holder.term_s:
-        return REAFFIRM  # or the acknowledgement of an earlier record would count for the longer term
+        return REAFFIRM  # or a replica's acknowledgement of an earlier record would count for the longer term
     return 0 if holder.state is LEASED and has_hardware(holder, chaddr) else REAFFIRM
 
 
@@ -72,7 +72,7 @@ class Granting(Component):
         if lease.state is OFFERED:
             lease.expires_at = now + OFFER_LIFETIME_S
         elif self._is_shared(address):
-            lease.mark_unsaved()  # the REQUEST needs a stamp, although some clients' looks like a renewal
+            lease.mark_unsaved()  # the REQUEST needs a new stamp, even if it looks like a renewal, as with some clients
         if name and name != lease.hostname:
             lease.hostname = name
             lease.mark_unsaved()
@@ -86,7 +86,7 @@ class Granting(Component):
         self._leases.withdraw_offer(lease)
 
     def bind(self, client: Applicant, address: Address, now: float) -> Length:
-        """Lease an address that is free or the client's own, unless the length that is returned is 0.
+        """Lease an address that is free or the client's own. If the returned length is 0, nothing was leased.
 
         Before it replies, the caller checks :meth:`must_wait`.
         """
@@ -152,7 +152,7 @@ class Granting(Component):
         return lease
 
     def leave_former(self, former: Address, chosen: Address, key: bytes, now: float) -> None:
-        """When a Reply grants an IA the slot ``chosen``, end its binding of ``former``, which it no longer named."""
+        """When a DHCPv6 Reply moves an IA from slot ``former`` to slot ``chosen``, end the former binding."""
         other = self._leases.at(former)
         if other is not None and other.identity == key:
             self._leave(other, chosen, None, now)
@@ -180,7 +180,7 @@ class Granting(Component):
             self._order.stamp(lease)
             lease.cover(granted_s, slack_s)
             self._publisher.save(address)
-        # A partner with another configuration answers for the lease as long as it takes the last grant for its own.
+        # A partner with another configuration answers for the lease while it assumes that it made the last grant.
         partners = self._peers.partners
         is_move_urgent = has_moved and (not partners or any(map(plan_differs, partners.values())))
         if is_changed or lease.is_pending or is_move_urgent or (may_follow_release and at == SELF):

@@ -1,4 +1,7 @@
-"""Decide how long a lease is, and say why. Offers, ACKs and forwarded requests all ask :meth:`LeaseTimes.length`."""
+"""Decide how long a lease is, and say why. Offers, ACKs and forwarded requests all ask :meth:`LeaseTimes.length`.
+
+A lease's *term* is its full lease time, which replicas may grant and takeovers wait for. One grant may be shorter.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +27,8 @@ from ..state.leases import SHORTEST_GRANT_S
 from ..state.terms import DEFAULT, LONGEST
 from .client_request import Applicant
 
-# A claim has 16 bits of seconds. Nodes of this version keep off after it ends, so this much covers any lease.
+# A claim's lifetime has 16 bits. Nodes of this version stay out of a block after its claim ends, so a claim of this
+# length is enough for any lease.
 COVERS_ANY_LEASE_S: Final = LONGEST_GRANT_S // 2
 # Short first leases return addresses taken with forged identities quickly; real clients renew.
 FIRST_LEASE_S: Final = 120
@@ -188,7 +192,7 @@ class LeaseTimes(Component):
         return plan.reservation(address) is None and self._usage.is_scarce(plan.scope_at(address) or HOME_SCOPE, now)
 
     def _is_pending(self, client: Applicant, address: Address, holder: Lease | None, term_s: int, now: float) -> bool:
-        """Return whether a lease is longer than the hold that would follow this node's loss."""
+        """Return whether a lease needs a replica, because it would outlast the hold after this node's loss."""
         if holder is not None and not begins_binding(client, holder):
             needs_replica = holder.is_pending or (term_s > holder.term_s and self._exceeds(DEFAULT, address, term_s))
         elif self._context.config.replicas_before_ack > 0:

@@ -1,7 +1,7 @@
 """Merge another replica set member's record of an address into the lease table.
 
-Replication, the return of an empty or stale disk, and the end of a partition are all this one operation: the higher
-generation wins, and within one the later expiry.
+Replication, the return of an empty or stale disk, and the end of a partition are all this one operation: the record
+with the higher generation wins, and within one generation the later expiry.
 """
 
 from __future__ import annotations
@@ -83,7 +83,8 @@ class RecordMerger(Component):
         difference = record.generation - self._leases.generation(record.address)
         if difference or not record.generation:
             return difference
-        # Concurrent changes: any order will do that all nodes share, and in which a binding outranks a free address.
+        # Equal generations: the changes were concurrent. Any order will do, if all nodes use the same one and a binding
+        # outranks a free address.
         theirs: bytes = record.allocator
         if record.state != wire.RECORD_FREE:
             theirs = (b"\xff\1" if record.state == wire.RECORD_DECLINED else b"\xff\0") + theirs + record.identity
@@ -109,10 +110,11 @@ class RecordMerger(Component):
         return relation(ours, record.identity, record.chaddr, reservation).is_same_host
 
     def _is_still_in_use(self, ours: Lease, record: AddressRecord, now: float) -> bool:
-        """Return whether a running lease outranks a newer record.
+        """Return whether this node's running lease outranks a peer's newer record.
 
-        An address is reused without this node's agreement only after it was declared down, or after two nodes claimed
-        the block. A lease that runs then counts for more than no lease, or than one that was merely found in a store.
+        An address is reused without this node's agreement only after this node was declared down, or after two nodes
+        claimed the block. A running lease then outranks a record without a lease, and a lease that the peer only found
+        in its store.
         """
         if ours.state is not LEASED:
             return False
@@ -219,7 +221,7 @@ class RecordMerger(Component):
         expires_at = now + record.remaining_s
         was_running = lease.state is LEASED
         granted_at = now - record.granted_ago_ms / 1000
-        # A client releases while the sender is off; the sender returns with the lease, which it has not granted since.
+        # Example: a client releases while the sender is off; the sender returns, and still shows the old lease.
         if self._release_stands(lease, record, sender, now):
             self._agreement.uphold_release(lease, record)
             return
@@ -255,8 +257,8 @@ class RecordMerger(Component):
     def _slack_s(self, record: AddressRecord) -> int:
         """Return for how long the stored row of a replicated lease may cover renewals without another write.
 
-        A restart extends a lease, and so does a stop of the sender's clock. If that earned new slack, repeated
-        restarts would keep the lease from expiring.
+        A restart extends a lease by this slack, and so does a stop of the sender's clock. If such an extension earned
+        new slack, repeated restarts would keep the lease from expiring.
         """
         is_recent = record.granted_ago_ms / 1000 <= LATEST_RENEWAL_S + ROUNDING_S
         return self._context.config.renewal_slack_s if is_recent and expires_by_senders_grant(record) else 0

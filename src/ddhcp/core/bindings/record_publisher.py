@@ -1,4 +1,8 @@
-"""Persist changed lease records, and queue them for the other replica set members."""
+"""Persist changed lease records, and queue them for the other replica set members.
+
+A record's *generation* is its version. A stored row may have *slack*: it overstates the expiry, so that a renewal needs
+no write.
+"""
 
 from __future__ import annotations
 
