@@ -62,7 +62,10 @@ class Absences(Component):
             self.end_wait(now)
 
     def on_absence(self, cause: Cause, now: float, absent_s: float = 0.0) -> None:
-        """Stop allocating until the records are compared, and stop renewing too if this node was probably replaced."""
+        """After an absence, stop allocating until the records are compared.
+
+        If this node was away for so long that it was probably declared down, stop renewing too.
+        """
         context = self._context
         sets = self._replica_sets
         absence = context.absence
@@ -98,7 +101,7 @@ class Absences(Component):
     # --- a node that has forgotten its partners ----------------------------------------------------
 
     def on_start(self, event: Start, now: float) -> None:
-        """Doubt the tables after a start. A damaged store is evidence that leases were forgotten."""
+        """After a start, synchronise before trusting the tables. A damaged store shows that leases were forgotten."""
         standing = self._standing
         absent_s = self._standing.absent_s(now)
         if event.node is None and not event.leases:
@@ -116,7 +119,7 @@ class Absences(Component):
             self._discovery.discover_again(now)
 
     def on_peers_named(self, now: float) -> None:
-        """Wait once for the peers that the configuration names, if the store is empty."""
+        """If the store is empty and the configuration names peers, wait once for those peers to answer."""
         if now < self._empty_until and not self._peers and not self._standing.has_forgotten(now):
             self.on_unknown_partner(now)
 
@@ -159,7 +162,7 @@ class Absences(Component):
         return [peer for peer in self._peers.partners.values() if not peer.is_down]
 
     def _doubt(self, cause: Cause, absent_s: float, now: float) -> None:
-        """After an absence, wait if a partner can have taken this node's free addresses, or if this may be a clone."""
+        """After an absence, hold new clients back if a partner may have taken over, or this node may be a clone."""
         context = self._context
         standing = self._standing
         partners = self._live_partners()
@@ -168,7 +171,7 @@ class Absences(Component):
         is_back_from_stop = cause is Cause.START and standing.is_back_from_stop
         if is_back_from_stop:  # shows a partner of version 0.5 that this process has run, even if it sends nothing
             self._data_loss.sequence(now)
-        # No takeover is quicker. A partner that has handed over waits a lease time.
+        # No takeover happens sooner than the lead time. A partner that has handed over waits a whole lease time.
         are_stopped = all(map(self._partners.is_stopped, partners))
         takeover_s = context.longest_term_s if are_stopped else self._times.lead_s
         is_long = absent_s > max(takeover_s, 2 * MIN_NOTE_INTERVAL_S)
@@ -181,7 +184,7 @@ class Absences(Component):
             standing.serve_alone(now)
 
     def review(self, now: float) -> None:
-        """Make the transition that the partners' messages or silence call for, if any."""
+        """Change this node's standing, if the partners' messages or silence call for that."""
         standing = self._standing
         before = standing.state
         if standing.has_forgotten(now):
@@ -235,7 +238,7 @@ class Absences(Component):
         return not missing and all(x.gone_at <= now for x in self._peers.partners.values() if x.is_down)
 
     def on_verdict(self, now: float) -> None:
-        """Stop waiting for partners that the operator knows to be off."""
+        """After the operator has declared a peer down, stop waiting for the partners if all of them are now down."""
         if not self._live_partners():
             self.overrule(now)
 

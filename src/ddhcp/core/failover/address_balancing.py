@@ -1,4 +1,7 @@
-"""Pass free addresses to other replica set members, so that each server of a subnet can serve new clients alone."""
+"""Pass free addresses to other replica set members, so that each server of a subnet can serve new clients alone.
+
+Addresses are counted by *scope*: a part of the pool from which clients are served (``AddressPlan``).
+"""
 
 from __future__ import annotations
 
@@ -32,7 +35,7 @@ PLENTY: Final = 2048  # a partner with this many free addresses gets no more
 class AddressBalancer(Component):
     """Evens out the free addresses of failover partners.
 
-    Unclaimed blocks count for the node that can claim them alone.
+    The addresses of an unclaimed block count for the node that may claim the block without consent.
     """
 
     def __init__(
@@ -189,9 +192,9 @@ class AddressBalancer(Component):
     def _unclaimed(
         self, scope: ScopeNumber, partners: list[Peer], now: float
     ) -> tuple[dict[NodeIdentity, int], list[BlockIndex]]:
-        """Estimate the addresses in each node's unclaimed blocks of a scope; also return some of this node's.
+        """Estimate the addresses in each node's share of a scope's unclaimed blocks.
 
-        The count stops once all ``partners`` have plenty.
+        Also returns some blocks of this node's share. The count stops once all ``partners`` have ``PLENTY``.
         """
         plan = self._leases.plan
         extents = plan.blocks_of(scope)

@@ -18,8 +18,8 @@ from ..state.replica_sets import ACTIVE, DOWN, ReplicaSet
 class AddressTakeover(Component):
     """Delays the takeover of a lost peer's free addresses until the leases that it granted unseen have expired.
 
-    An unreplicated lease ends within the lead time. If two members are lost with no comparison between,
-    both copies of a lease may be, and the wait is a full lease time.
+    An unreplicated lease ends within the lead time. If two members are lost with no comparison in between, both copies
+    of a lease may be lost, and the wait is a full lease time.
     """
 
     def __init__(self, state: State, partners: Partners, waits: Waits, publisher: Publisher) -> None:
@@ -35,7 +35,8 @@ class AddressTakeover(Component):
         has_source = any(replicas.has_active(peer.address) for peer in replicas.peers)
         lost_at = replicas.members[SELF].lost_at
         may_lack = not has_source or (lost_at is not None and replicas.losses() > 1)
-        # The owner releases an empty block, and this node drops it; the owner is restored from an older backup.
+        # An intact store lacks nothing, even without a source. Example: the owner releases an empty block, and this
+        # node drops the block; the owner is then restored from an older backup.
         if SELF in replicas.intact and (lost_at is None or lost_at < replicas.joined_at):
             may_lack = False
         # After a long partition each side has declared the other down, but no record was lost.
@@ -68,7 +69,7 @@ class AddressTakeover(Component):
         return has_source and all(x.is_unreachable for x in missing)
 
     def cover_losses(self, replicas: ReplicaSet, now: float) -> float:
-        """Stop counting a lost replica once this node has the survivors' leases. Returns when to recheck."""
+        """Once this node has the survivors' leases, mark the lost replicas as covered. Returns when to recheck."""
         if not replicas.uncovered() or replicas.uncompared or not replicas.has_active(SELF):
             return math.inf
         complete_at = self._waits.for_full_copy(replicas).ends_at
@@ -84,7 +85,7 @@ class AddressTakeover(Component):
         return self._waits.for_recovery(replicas, node).ends_at
 
     def inherit(self, replicas: ReplicaSet, now: float) -> float:
-        """Take the free addresses of former replica set members if this node is the oldest. Returns when to recheck."""
+        """If this node is the senior member, take the free addresses of former members. Returns when to recheck."""
         sets = self._replica_sets
         index = replicas.index
         former = [node for node in self._leases.allocators(index) if not replicas.has_live(node)]

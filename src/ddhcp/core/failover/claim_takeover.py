@@ -99,8 +99,8 @@ class ClaimTakeover(Component):
         return now + (RESCAN_S if replicas.epoch else max(RESCAN_S, context.config.heartbeat_s))
 
     def _ask_for_claim(self, replicas: ReplicaSet, now: float) -> None:
-        """Ask the members for the claim, whose announcements may have been lost; an answer repeats it."""
-        # No member has the claim yet; an answer's records cause another review, which would ask again at once.
+        """Ask the members to repeat the block's claim, since its announcements may have been lost."""
+        # Limit the rate. While no member has the claim, each answer causes a review, which would ask again at once.
         if replicas.epoch and now >= replicas.claim_asked_at + ASK_GAP_S:
             for peer in replicas.current_peers():
                 self._channels.update(peer, replicas.index, now).asks = True

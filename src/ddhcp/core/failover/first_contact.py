@@ -1,7 +1,8 @@
 """Look for other servers before answering the first client after a silence.
 
-A carrier does not show that a link passes packets. A switch port forwards only after 30 s, or the node is unplugged for
-days. Meanwhile its partners carry on, or it is a clone of one. Then it hears a client before it hears any of them.
+A link can have carrier and pass no packets, for example while a switch port takes 30 s to begin forwarding. While this
+node is cut off, even for days, its partners carry on without it; it may also be a clone of one of them. When packets
+pass again, this node may hear a client before it hears any of those servers.
 """
 
 from __future__ import annotations
@@ -50,7 +51,7 @@ class FirstContact(Component):
         absence = self._context.absence
         heard_at = absence.client_heard_at
         absence.client_heard_at = now
-        if now - heard_at > context.config.lead_time_s and context.link_up:  # no takeover is quicker
+        if now - heard_at > context.config.lead_time_s and context.link_up:  # no takeover happens sooner than that
             self._look(now, is_first=heard_at == LONG_AGO)
         return self._until == math.inf
 
@@ -58,7 +59,7 @@ class FirstContact(Component):
         partners = self._peers.partners.values()
         heartbeat_s = self._context.config.heartbeat_s
         self._was_alone = is_first and not self._peers and self._ownership.has_learned
-        # An unknown partner holds the client back too, and must still be the first to answer.
+        # A partner that this node does not know delays the client too, and must still be the first to answer.
         are_silent = bool(partners) and all(peer.is_silent_everywhere(heartbeat_s, now) for peer in partners)
         lacks_partner = are_silent or self._standing.has_forgotten(now)
         if self._was_alone or lacks_partner:

@@ -43,7 +43,7 @@ class Handover(Component):
         neither would claim a block afterwards.
         """
         if self._context.stopping_since < self._losses.ends_at(SELF):
-            return []  # its share may have leases that it has forgotten
+            return []  # this node's share of the blocks may have leases that it has forgotten
         watched = [x.peer for x in self._channels.all() if self._channels.is_watched(x.peer)]
         peers = [x for x in watched if not x.is_down and not self._partners.is_stopped(x)]
         are_able = all(x.partner_address and not x.is_unreachable and not x.is_stopping for x in peers)
@@ -68,7 +68,7 @@ class Handover(Component):
             self._balancer.hand_over(heirs, now)
 
     def complete(self) -> bool:
-        """Hand over at the end of a shutdown if the partners have acknowledged everything. Returns whether it did."""
+        """End a shutdown by handing over, if the partners have acknowledged everything. Returns whether they had."""
         heirs = self._heirs()
         is_stored = self._has_passed and self._channels.is_idle() and self._have_answered(heirs)
         if is_stored and all(map(takes_handovers, heirs)):

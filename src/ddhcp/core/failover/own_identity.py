@@ -1,7 +1,8 @@
-"""Keep this node's identity when its address changes, and give it up if this node is a clone.
+"""Keep this node's identity when its address changes, and give the identity up if this node is a clone.
 
-Two processes with one identity would both allocate its free addresses. So a node that starts at another address first
-asks whether its identity is in use, and is silent otherwise until then.
+A node's *identity* is the first server link address that it had, and its *locator* is its present address. Two
+processes with one identity would both allocate its free addresses. So a node that starts at another address first asks
+whether its identity is in use, and sends nothing else until it knows.
 """
 
 from __future__ import annotations
@@ -107,13 +108,13 @@ class OwnIdentity(Component):
         context.internal_events.append(IdentitySettled(may_be_clone))
 
     def on_peer_started(self, peer: Peer, now: float) -> None:
-        """Take the address as identity if a peer of an older release could not replicate with this node otherwise."""
+        """When a peer starts that knows nodes only by address, take this node's present address as its identity."""
         is_trusted = not self._context.authenticator.is_unauthenticated(peer.address)
         if self._context.transport.has_moved and knows_nodes_by_address(peer) and is_trusted:
             self._settle(now, has_changed=False)
 
     def _follow_address(self, now: float) -> None:
-        """Become the node at this address. To the peers, the former identity is a member that is down."""
+        """Take the present address as identity. To the peers, the former identity is a member that is down."""
         context = self._context
         former = self._context.address
         context.identify(self._mac, NodeIdentity(context.transport.local))
@@ -136,7 +137,7 @@ class OwnIdentity(Component):
             return
         if not transport.learn(node, node_id, locator, now):
             return
-        # Its classic messages may have arrived before the first envelope.
+        # The peer's classic messages may have arrived before its first envelope, and created a second peer.
         stray = self._peers.get(NodeIdentity(locator))
         if stray is not None and node != locator and not stray.is_ddhcp and not stray.is_pinned:
             self._peers.remove(stray)
@@ -180,7 +181,7 @@ class OwnIdentity(Component):
         self._context.effects += [SendUnicast(data, locator) for locator in self._context.transport.destinations()]
 
     def on_own_identity(self, data: bytes, locator: bytes, now: float) -> None:
-        """Ask the sender of a datagram that bears this node's identity who it is."""
+        """When a datagram from elsewhere bears this node's identity, send its sender a CLONE-CHECK."""
         context = self._context
         if context.config.has_registry:
             return

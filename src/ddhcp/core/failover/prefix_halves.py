@@ -1,8 +1,9 @@
 """Divide each new block of delegated prefixes between two partners, by a rule that needs no message.
 
 A prefix pool may be a single block, and appears unannounced when the provider's prefix changes. Shares of whole blocks
-would leave a survivor with nothing. So a block's founder passes the partner's half on before it allocates, and a node
-that cannot get consent takes its own half without a claim. Both write the same records, which later merge as equals.
+would leave a survivor with nothing. So the node that claims a block passes the partner's half on before it allocates,
+and a node that cannot get consent takes its own half without a claim. Both write the same records, which later merge as
+equals. A *slot* is the number that stands for one prefix in blocks and records.
 """
 
 from __future__ import annotations
@@ -23,9 +24,10 @@ from ..state.replica_sets import NOBODY, ReplicaSet
 
 
 def first_allocator(slot: Address, nodes: list[NodeIdentity]) -> NodeIdentity:
-    """Return the node that gets a slot which has no record yet. Two nodes get one each of two neighbouring slots.
+    """Return the node that gets a slot which has no record yet.
 
-    Of two nodes that know each other, at most one gets the slot, whichever other nodes they know.
+    A pair splits every two neighbouring slots. Of two nodes that know each other, at most one gets the slot, whichever
+    other nodes they know.
     """
     neighbours = (slot >> 1).to_bytes(8, "big")
     ranked = sorted([(blake2b(neighbours + node, digest_size=8).digest(), node) for node in nodes])
@@ -76,7 +78,7 @@ class PrefixHalves(Component):
         for index in self._table.free.sample(self._context.rng, MAX_CANDIDATES, plan.blocks_of(scope)):
             if not self._arbitration.is_blocked_by(partner, index, now):
                 continue
-            if self._waits.unmet_with_leases(index, now):  # its predecessor has halved the block differently
+            if self._waits.unmet_with_leases(index, now):  # this node's predecessor halved the block differently
                 continue
             self._unclaimed.open_with([partner], self._context.pool.first_address(index), now)
             unassigned = self._unrecorded(index, NOBODY) if self._leases.has_block(index) else []

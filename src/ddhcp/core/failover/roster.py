@@ -1,4 +1,7 @@
-"""Tell all nodes what they cannot find out alone: where routed peers are, and the operator's verdicts on a node."""
+"""Tell all nodes what they cannot find out alone: where routed peers are, and the operator's verdicts.
+
+A *verdict* is the command ``peer-down`` or ``retire``. The ROSTER message carries both kinds of news.
+"""
 
 from __future__ import annotations
 
@@ -87,7 +90,7 @@ class RosterExchange(Component):
     # --- verdicts ---------------------------------------------------------------------------------
 
     def declare_down(self, peer: Peer, at: float, now: float) -> None:
-        """Apply the operator's word that a peer was not running at that time, and pass it on."""
+        """Apply the operator's word that a peer was not running at time ``at``, and list the peer in later rosters."""
         self._detector.declare_down(peer, now, "operator")
         self._declared_at[peer.address] = at
 
@@ -110,7 +113,7 @@ class RosterExchange(Component):
         self._check_at = now
 
     def _remove_retired(self, now: float) -> bool:
-        """Remove the retired peers that nothing depends on. Returns whether others remain."""
+        """Remove the retired peers that nothing depends on. Returns whether any retired peer is still needed."""
         remain = False
         sets = self._replica_sets
         for node in self._peers.retired:

@@ -1,4 +1,7 @@
-"""Review a replica set whenever its members, their reachability or its block claim change."""
+"""Review a replica set whenever its members, their reachability or its block claim change.
+
+A *review* applies all failover rules to one block, and returns when the block needs its next review.
+"""
 
 from __future__ import annotations
 
@@ -59,7 +62,7 @@ class Supervisor(Component):
         self._reviewed_at = LONG_AGO
 
     def on_peer_changed(self, peer: Peer, now: float) -> None:
-        """Compare lease records in the blocks shared with a peer that failed or returned, since replicas may differ."""
+        """When a peer has failed or returned, compare the lease records of the blocks that it shares with this node."""
         if peer.partner_address:
             self._channels.to(peer, now)
         self._ended_reservations.on_peer_changed(peer, now)
@@ -92,7 +95,7 @@ class Supervisor(Component):
         """Stop waiting for leases that lost members or other claimants may have granted, at the operator's word."""
         sets = self._replica_sets
         for replicas in sets.all():
-            # A running member waits for itself, and would not use the addresses that this node passed to it.
+            # A running member keeps its own wait, and would not use the addresses that this node passed to it.
             for node in [x for x in replicas.members if x == SELF or not replicas.has_live(x)]:
                 sets.clear(replicas, node)
             sets.cover(replicas)
