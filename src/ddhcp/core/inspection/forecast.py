@@ -214,7 +214,7 @@ class ForecastInspection(Component):
     # --- until a free address has a running allocator ---------------------------------------------
 
     def _needs_allocator(self, address: Address, host: Reservation | None, now: float) -> bool:
-        """Return whether only an address's allocator may bind it, since some server may take it for dynamic."""
+        """Return whether only an address's allocator may bind it, since some server may treat it as dynamic."""
         if not self._leases.plan.is_in_ranges(address):
             return False
         if host is None:

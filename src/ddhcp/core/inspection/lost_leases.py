@@ -1,7 +1,8 @@
 """Find the running leases that one configuration renews and the next does not.
 
-A lease does not record all that its client sends. So each is tried with every sample of options under which the former
-configuration renews it. Its loss is certain if the new configuration refuses them all.
+A lease does not record all options that its client sends. So each lease is tried with every sample of options
+(``class_samples.py``) under which the former configuration renews it. Its loss is certain if the new configuration
+refuses them all.
 """
 
 from __future__ import annotations
@@ -49,7 +50,10 @@ class LostLeases:
         self._is_of_plain_hosts = is_of_hosts and after.plan.changed_reservations(before.plan) is not None
 
     def judge(self, lease: StoredLease) -> LostLease | None:
-        """Return the loss of a lease whose renewal is refused from now on. A move depends on other leases."""
+        """Return a lease as lost if its renewal is refused from now on.
+
+        A client that moves to a reserved address is left to :meth:`moved`, since that depends on other leases.
+        """
         scope = self._before.scope_of(lease)
         if scope is None or self._is_untouched(lease):
             return None
@@ -74,7 +78,8 @@ class LostLeases:
     def moved(self) -> list[LostLease]:
         """Return the leases whose clients move to a reserved address.
 
-        Of several clients that match one reservation, the holder of its address keeps that, or else the first moves.
+        If several clients match one reservation, the client that holds its address keeps it; otherwise the first to ask
+        moves.
         """
         return [
             LostLease(each.lease, each.host, is_certain=len(movers) == 1)

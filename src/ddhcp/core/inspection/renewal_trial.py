@@ -1,6 +1,7 @@
 """Ask the rules that answer clients what a renewal would get under a configuration.
 
-A trial has components of its own, which never start and store no lease. So a thread may use it while the node serves.
+A *trial* builds a second set of a node's components for that configuration. They never start and store no lease, so a
+thread may use the trial while the node serves.
 """
 
 from __future__ import annotations
@@ -22,7 +23,7 @@ from ..pool import FIRST_SLOT
 from ..records import StoredLease
 from ..wiring import Components
 
-# The client may be at any server, so its address tells the subnet. A link decides only about options.
+# The client may be at any server, so its address decides the subnet. A link affects only the options.
 _ANY_LINK: Final = ClientLink("", NO_ADDRESS, 32, bytes(6))
 _ANY_LINK6: Final = ClientLink6("", bytes(6), 0, ())
 _DUID_PREFIX: Final = b"\xff\0\0\0\0"  # makes a DUID a client identifier (RFC 4361 6.1)

@@ -1,4 +1,7 @@
-"""Count the free addresses behind each link and relay agent. A new client there may use any of its pools."""
+"""Count the free addresses behind each link and relay agent.
+
+A new client there may use any pool of that link or relay agent. Such a group of pools is a *room*.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Read-only queries that translate between slots and the IPv6 addresses and prefixes that they stand for."""
+"""Read-only queries that translate between slots and the IPv6 addresses and prefixes that they stand for.
+
+A *slot* is a number above all IPv4 addresses, by which IPv6 shares the block and lease tables with IPv4.
+"""
 
 from __future__ import annotations
 

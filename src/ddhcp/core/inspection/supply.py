@@ -1,4 +1,7 @@
-"""Read-only queries about when this node can give a new client an address. No decision depends on them."""
+"""Read-only queries about when this node can give a new client an address. No decision depends on them.
+
+A *room* is a group of pools that serve the same clients (``room.py``).
+"""
 
 from __future__ import annotations
 
@@ -141,7 +144,7 @@ class SupplyInspection(Component):
         return partner is not None and partner.is_unreachable and not partner.is_down
 
     def _claim_wait_s(self, index: BlockIndex, wait_s: float, now: float) -> float:
-        """Return when a block can be claimed that the running waits withhold for ``wait_s``."""
+        """Return the seconds until a block can be claimed. ``wait_s``: for how long the running waits withhold it."""
         components = self._components
         missing = components.arbitration.missing_claimants(index, now)
         undeclared = [node for node in missing if not self._running.is_down(node)]

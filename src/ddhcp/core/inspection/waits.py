@@ -1,4 +1,7 @@
-"""Read-only queries about the waits that withhold addresses."""
+"""Read-only queries about the waits that withhold addresses.
+
+A server *waits* while an address may have a lease that it does not know. ``authority/waits.py`` has the reasons.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +24,7 @@ from ..state.replica_sets import NOBODY, ReplicaSet
 from ..views import WaitView
 from ..wiring import Components
 
-SAME_END_S: Final = 5.0  # the instant of one loss differs by that much between the blocks, if peers have told it
+SAME_END_S: Final = 5.0  # the time of one loss can differ by this much between blocks, if peers have reported it
 SAMPLED_BLOCKS: Final = 32  # unclaimed ones of a scope, among which a missing server's share is looked for
 
 
@@ -107,7 +110,7 @@ class WaitInspection(Component):
     # --- the waits of partners --------------------------------------------------------------------
 
     def ends_by_subnet(self, now: float) -> dict[str, float]:
-        """Return when the last wait in each subnet ends, for the partners. Cheap unless a third one is down."""
+        """Return when the last wait in each subnet ends, to tell the partners. Cheap unless a third server is down."""
         is_needed = self._running_partners() and any(peer.is_down for peer in self._peers.partners.values())
         views = self.all(now) if is_needed else ()
         return {subnet: now + view.ends_s for view in reversed(views) for subnet in view.subnets}
@@ -180,7 +183,7 @@ class WaitInspection(Component):
                 yield index, own
             if any(not replicas.has_live(x) and x != NOBODY and self._has_free(x, index) for x in replicas.members):
                 yield index, self._waits.for_takeover(replicas)
-            for peer in replicas.peers:  # a long hold is not to vanish from the status when its server is reinstalled
+            for peer in replicas.peers:  # a long hold must stay in the status when its server is reinstalled
                 wait = self._waits.for_recovery(replicas, peer.address)
                 if wait.reason is SERVED_ALONE and self._has_free(peer.address, index):
                     yield index, wait
