@@ -24,7 +24,7 @@ FEW_FREE: Final = 4  # addresses are scarce when fewer than one in so many is fr
 REPORT_GAP_S: Final = 1.0  # between a node's reports, for each peer: the swarm sends about one a second at most
 FULL_REPORT_GAPS: Final = 10  # unchanged counts are repeated, in case of loss, after so many gaps
 FULL_REPORT_S: Final = 3600.0  # but no sooner than this
-REBOOT_S: Final = 120.0  # for so long the report of a stopped node stands, and the heirs of its blocks send none
+REBOOT_S: Final = 120.0  # for this long a stopped node's report still counts, and its blocks' new owners send none
 RECOUNT_S: Final = 2.0  # the sums over all peers are cached this long
 MAX_REPORTED: Final = 1 << 18  # counts held for all peers together
 
@@ -152,7 +152,7 @@ class AddressUsage(Component):
         self._report_size += len(report)
 
     def tell(self, newcomer: Peer) -> None:
-        """Send the counts that the others know to a peer that has started."""
+        """Send a peer that has started the counts that this node last reported."""
         if has_subnets(newcomer):
             for message in self._messages(list(self._sent.items()), is_full=True):
                 self._context.send_extension(newcomer.address, message)

@@ -74,7 +74,8 @@ class FailureDetector(Component):
         self._listening_since = min(self._listening_since, now) if can_receive else math.inf
         if not can_receive and context.link_up_at > LONG_AGO:
             for partner in self._peers.partners.values():
-                partner.silent_since = math.inf  # it would count the time in which this node is deaf
+                # Time in which this node hears nothing must not count as the partner's silence.
+                partner.silent_since = math.inf
         self.review_routes()
         for address, served in list(self._served.items()):
             peer = self._peers.get(address)
@@ -237,7 +238,8 @@ class FailureDetector(Component):
             self._send_beacon(peer, now)
 
     def _send_beacon(self, peer: Peer, now: float) -> None:
-        # A replacement has the address of a partner that is down, and would take that rank for its own.
+        # A replacement may have the address of a partner that is down, and would think that the beacon's rank is about
+        # itself.
         sharing = [other for other in self._peers.partners.values() if other.partner_address == peer.partner_address]
         if any(peer.last_sign_at < other.last_sign_at for other in sharing):
             return
@@ -288,7 +290,8 @@ class FailureDetector(Component):
         self._check_at = now + context.config.heartbeat_s if missing or self._removed is not None else math.inf
         for peer in missing:
             self._send_beacon(peer, now)
-            # Return: this node is unplugged for weeks; plugged in again, it must still look for its partners.
+            # Only a client's message makes this node forget a partner (Return). Example: this node is unplugged for
+            # weeks; plugged in again, it must still look for its partners.
             forgotten_at = self._partners.held_until(peer) + FORGOTTEN_AFTER_S
             down_at = self.down_at(peer, None)
             if context.absence.client_heard_at > forgotten_at:

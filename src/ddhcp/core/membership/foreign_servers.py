@@ -1,8 +1,9 @@
 """Record the DHCP servers outside the swarm that win clients, whatever their family and range. Affects no lease.
 
-Their offers are not heard, but a client that accepts one names the server in a request to all. That request counts
-only if this node has also heard the DISCOVER or Solicit, so the offer was made on this network. The request is judged
-a few seconds later, when the lease of a peer with an unknown server identifier would have been replicated.
+Their offers are not heard, but a client that accepts an offer names the server in a broadcast request: a *win*. That
+request counts only if this node has also heard the DISCOVER or Solicit, so the offer was made on this network. The
+request is judged a few seconds later. If the server was a peer with an unknown server identifier, its lease has been
+replicated by then.
 """
 
 from __future__ import annotations

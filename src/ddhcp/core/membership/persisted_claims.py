@@ -1,7 +1,7 @@
 """Persist peers' block claims, so that a node that restarts in a partition does not treat their blocks as free.
 
-A row expires later than its claim, so most refreshes need no write. Rows that are nearly due are written in the same
-commit, which makes the commit rate independent of the number of nodes.
+A stored row has *slack*: it expires later than its claim, so most refreshes need no write. Rows that are nearly due are
+written in the same commit, which makes the commit rate independent of the number of nodes.
 """
 
 from __future__ import annotations

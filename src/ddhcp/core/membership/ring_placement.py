@@ -1,7 +1,8 @@
 """Place blocks and clients on the hash ring, so that all nodes agree on who is responsible without communicating.
 
-A block is in the share of the first node at or before its place that has the block in its pool. Of two nodes that
-know each other, at most one counts a block as its own, whichever other nodes they know.
+Each block has a position on the ring. The block is in the *share* of the first node, at or before that position, that
+has the block in its pool. Of two nodes that know each other, at most one counts a block as its own, whichever other
+nodes they know.
 """
 
 from __future__ import annotations

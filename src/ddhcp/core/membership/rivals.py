@@ -1,8 +1,9 @@
 """Detect rivals: servers that lease from this node's ranges without being its peers. Affects no lease.
 
-The signs are a client's REQUEST that selects one, a beacon from a partner that this node does not hear, and peer
-messages with the wrong key. Often only one side sees a sign: the slower server, or the one without a firewall. So it
-sends the other a notice. While both keep answering notices, both warn, and each can name the cause.
+The *signs* of a rival are a client's REQUEST that selects it, a beacon from a partner that this node does not hear, and
+peer messages with the wrong key. Often only one side sees a sign: the slower server, or the one without a firewall. So
+that side sends the other a *notice* on the client link. While both keep answering notices, both warn, and each can name
+the cause.
 """
 
 from __future__ import annotations
@@ -71,7 +72,7 @@ class _Server:
     due_at: float
     selections: list[tuple[OtherServerChosen, float]] = field(default_factory=list)
     suspect: bytes = b""  # a client whose selection alone was no proof
-    sender: NodeIdentity = NO_PEER  # by which its peers know it, if it has told
+    sender: NodeIdentity = NO_PEER  # the identity by which its peers know it, if it has sent that
     address: Address = NO_ADDRESS  # one that both lease
     notice: Notice | None = None  # its latest
     shown_from: float = math.inf
@@ -105,8 +106,8 @@ class Rivals(Component):
         self._rejected: OrderedDict[bytes, _Rejections] = OrderedDict()  # by source address on the server link
         self._due_at = math.inf
         self._advertised_at = LONG_AGO
-        self._has_met_rival = False  # on the server link, since then
-        self._replies = 0  # sent to clients until then
+        self._has_met_rival = False  # on the server link, since ``_advertised_at``
+        self._replies = 0  # sent to clients until ``_advertised_at``
 
     # --- signs ------------------------------------------------------------------------------------
 
@@ -174,7 +175,7 @@ class Rivals(Component):
             self._on_rejected(cause, data, source, now)
         elif self._rejected:
             self._rejected.pop(source, None)
-        if cause == "no-key-here":  # as a peer it would ignore every HELLO, and pass for a classic node
+        if cause == "no-key-here":  # as a peer, the sender would ignore every HELLO, and pass for a classic node
             self._context.count("swarm.drop.unknown-key")
         return cause != "no-key-here"
 
@@ -189,7 +190,8 @@ class Rivals(Component):
         had_leases = before is not None and before.since == since and before.has_leases
         has_leases = had_leases or self._announces_leases(data)
         remember(self._rejected, source, _Rejections(cause, span, since, now, has_leases), MAX_RIVALS)
-        # With long leases this node is silent for long, so the rival would see no sign. A large swarm is not.
+        # With long leases this node seldom sends, so the rival would see no sign without a HELLO. A large swarm sends
+        # often enough.
         if not self._has_met_rival and now >= since + CHECK_AFTER_S and len(self._peers) <= MAX_PARTNERS:
             self._has_met_rival = self._overlaps_ranges(*span)
 
