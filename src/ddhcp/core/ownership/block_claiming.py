@@ -1,8 +1,8 @@
 """Decide when to claim free address blocks, and which.
 
-In order of preference: this node's former blocks, whose clients it remembers; never used blocks of its own share;
-other never used blocks; the blocks that have been free for longest. Blocks whose arbiters are unreachable are skipped.
-Those that a silent node may be using come last (``state/silences.py``).
+In order of preference: this node's former blocks, whose clients it remembers; never used blocks of its own share; other
+never used blocks; the blocks that have been free for longest. Blocks whose arbiters are unreachable are skipped. Blocks
+and addresses that a silent node may be using are *doubted*, and come last (``state/silences.py``).
 """
 
 from __future__ import annotations
@@ -215,7 +215,7 @@ class BlockClaimer(Component):
         return sorted(doubts, key=doubts.__getitem__)[:wanted]
 
     def _doubt(self, index: BlockIndex, now: float) -> float:
-        """Return a free block's place in the order of allocation."""
+        """Return how doubted a free block is. Blocks with lower values are claimed first."""
         since = self._silences.of_block(index, now)
         if since == TRUSTED and self._silences.of_node(self._placement.first_sharer(index), now) != TRUSTED:
             return SILENT_SHARE

@@ -340,7 +340,10 @@ class Announcer(Component):
         self.refresh_at = min(self.refresh_at, now + REPEAT_S)
 
     def send_failed(self, left: int, now: float) -> float:
-        """Undo the block claim extensions after the first ``left`` claim multicasts. Returns the retry delay."""
+        """After a send failure, undo the extensions of claims that were not sent, and return the retry delay.
+
+        ``left``: the number of claim multicasts that did leave this machine.
+        """
         # A later failure concerns some other packet.
         is_recent = now <= max(self._last_sent_at + FAILURE_REPORTED_S, self._waits_until)
         for extensions in self._extensions.values() if is_recent else ():

@@ -1,10 +1,10 @@
 """Prevent both sides of a partition from claiming one address block, by requiring consent from arbiters.
 
-The arbiters of a block are the first two nodes at its position on the hash ring (``ring_placement.py``). The first may
-claim it directly; any other node needs the consent of both.
+The *arbiters* of a block are the first two nodes at its position on the hash ring (``ring_placement.py``). The block is
+in the *share* of the first, which may claim it directly; any other node needs the consent of both.
 
 An arbiter consents to one node at a time and persists this before it replies. It refuses others until that node
-disclaims the block or the consent expires.
+*disclaims* the block, by saying that it neither owns nor claims it, or until the consent expires.
 """
 
 from __future__ import annotations
@@ -82,7 +82,7 @@ class ClaimArbitration(Component):
         return self._context.has(Safeguard.ARBITERS) and self._context.assumes_partition
 
     def halves(self, scope: ScopeNumber) -> bool:
-        """Return whether a scope has prefixes, of which a partner may take half unasked (``prefix_halves.py``)."""
+        """Return whether a scope consists of delegated prefixes, which partners halve (``prefix_halves.py``)."""
         plan = self._leases.plan
         context = self._context
         if plan.slots is None or scope < plan.ipv4_scopes or not (context.assumes_partition and context.is_replicated):
@@ -90,7 +90,7 @@ class ClaimArbitration(Component):
         return 0 < plan.slots.pools[scope - plan.ipv4_scopes].length < BITS
 
     def is_halved(self, index: BlockIndex) -> bool:
-        """Return whether an address block lies in such a scope."""
+        """Return whether an address block lies in a scope that partners halve (:meth:`halves`)."""
         return index > LOW_HALF and any(self.halves(scope) for scope in self._leases.plan.scopes_in(index))
 
     # --- finding arbiters --------------------------------------------------------------------------
@@ -209,7 +209,7 @@ class ClaimArbitration(Component):
         unmet = [row.node for row in self._waits.unmet_with_leases(index, now) if row.node != SELF]
         if not self._requires_consent or not unmet:
             return missing
-        # A partner that has met them consents to the blocks that were not their share.
+        # A partner that has met those members can consent to any block outside their share.
         is_open = self.partners_to_ask(index, now) and not self._placement.was_share_of(unmet, index)
         if is_open:
             return missing
@@ -335,7 +335,7 @@ class ClaimArbitration(Component):
             return was_owner  # this node is not an arbiter of the block
         missing = [x.address for x in self._peers.partners.values() if x is not peer and x.is_unreachable]
         if not was_owner and any(self._may_use_unasked(node, index, now) for node in missing):
-            return False  # the peer may never have met that partner, and would not allow for it
+            return False  # the peer may never have met that partner, and would not wait for its leases
         if self.has_granted(index, now) and self._granted[index][0] != peer.address:
             self._verify_consent(index, now)
             return False
@@ -370,7 +370,10 @@ class ClaimArbitration(Component):
             self._discovery.verify_claims(self._granted[index][0], (index,))
 
     def _verify_unused_consent(self, index: BlockIndex, now: float) -> None:
-        """Query a peer that was allowed to claim a block but has not; that consent could close the block for days."""
+        """If a peer has had consent for a while but has not claimed the block, ask whether it still wants the block.
+
+        An unused consent could otherwise close the block for days.
+        """
         granted = self._granted.get(index)
         if granted is not None and now > max(granted[1], self._verified_at.get(index, 0.0)) + SILENT_S:
             self._verify_consent(index, now)

@@ -167,9 +167,9 @@ class EtcdClaims(Claims):
         ]
 
     def _member_holding(self, index: BlockIndex) -> NodeIdentity | None:
-        """Return the replica set member that is registered in etcd for an address block which this node must announce.
+        """Return the member under which etcd lists a block that this node must announce, or None.
 
-        It may have lost a race for the announcement, or be this node before a restart.
+        That member may have lost a race for the announcement, or be this node before a restart.
         """
         holder = self._holders.get(index)
         replicas = self._replica_sets.get(index)

@@ -87,9 +87,10 @@ class MulticastClaims(Claims):
         return is_spaced and block.claim_count > 0 and is_late
 
     def _request_consent(self, blocks: list[Block], now: float) -> None:
-        """Request missing consents to block claims, and abandon overdue claims unless the block was this node's.
+        """Request the missing consents to block claims, and abandon the overdue claims.
 
-        Such forfeited blocks have clients.
+        A *forfeited* block is never abandoned: it was this node's until its claim expired in a pause, so it has
+        clients.
         """
         pending: list[Block] = []
         for block in blocks:

@@ -90,7 +90,7 @@ class Orphans(Component):
         return block.claim_expires_at + (max(0.0, left_s) if self._context.has(Safeguard.QUARANTINE) else 0.0)
 
     def active_until(self, block: Block, now: float) -> float:
-        """Return until when an address block's owner may allocate from it beyond a partition; 0 if it cannot."""
+        """Return until when a block's owner may go on allocating on the other side of a partition; 0 if it cannot."""
         owner = self._peers.get(block.owner_address)
         if owner is None or not self._context.assumes_partition or not Peers.may_be_ddhcp(owner, now):
             return 0.0
@@ -279,7 +279,7 @@ class Orphans(Component):
         return is_due
 
     def on_yielded(self, block: Block) -> None:
-        """Keep an address block quarantined for its known leases after yielding it to another claimant."""
+        """After this node has yielded a block to another claimant, keep the block quarantined for its known leases."""
         replicas = self._replica_sets.get(block.index)
         plan = self._leases.plan
         taken = [lease.address for lease in self._leases.in_block(block.index) if lease.state in TAKEN]

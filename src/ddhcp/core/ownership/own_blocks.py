@@ -236,8 +236,8 @@ class OwnBlocks(Component):
         is_all_ours = leases.is_unused(index) and leases.allocators(index) == [SELF] and leases.is_open(index)
         if not is_all_ours or replicas is None or not replicas.is_connected():
             return False
-        # A partner is down; this node releases the block and claims it again, so that its generations start over; the
-        # partner returns, and its old records outrank the leases granted meanwhile.
+        # Prevents: a partner is down; this node releases the block and claims it again, so that its generations start
+        # over; the partner returns, and its old records outrank the leases granted meanwhile.
         return all(replicas.has_live(node) for node in replicas.members if node in self._peers.partners)
 
     def _has_partner(self, index: BlockIndex) -> bool:

@@ -137,7 +137,10 @@ class Ownership(Component):
             self.link_up(now)
 
     def send_failed(self, left: int, now: float) -> None:
-        """Roll back and retry the announcements and claim inquiries after the first ``left`` block claim multicasts."""
+        """After a send failure, undo and retry the announcements and inquiries that were not sent.
+
+        ``left``: the number of claim multicasts that did leave this machine.
+        """
         self._claimer.restart(now + self._announcer.send_failed(left, now))
 
     # --- announcing -----------------------------------------------------------------------------

@@ -66,7 +66,10 @@ class PeerClaims(Component):
         self._included = 0
 
     def include(self, index: BlockIndex) -> bool:
-        """Add a peer's block of slots to the pool, as an edit may have reached it first. Returns whether it is in."""
+        """Add a peer's block of IPv6 slots to the pool, since an edit may have reached the peer first.
+
+        Returns whether the block is now in the pool.
+        """
         pool = self._context.pool
         if index > LOW_HALF and not pool.has_block(index) and self._included < MAX_OUTSIDE:
             self._included += 1
@@ -78,15 +81,15 @@ class PeerClaims(Component):
     # --- the store ----------------------------------------------------------------------------------
 
     def restore(self, claim: StoredClaim, now: float) -> None:
-        """Load a persisted block claim of a peer, or a consent to one.
+        """Load a persisted block claim of a peer, or a consent to such a claim.
 
-        If this node owns the block too, it had adopted it, and the block is put on hold again.
+        If this node owns the block too, this node had adopted it, and the block is held again.
         """
         self._persisted_claims.restored(claim)
         is_closed = self._context.pool.is_index(claim.index) and claim.closed_until > now
         replicas = self._replica_sets.get(claim.index)
         is_members = replicas is not None and claim.owner in replicas.members
-        # The row of a consent is not rewritten if it outlasts the claim that followed; the replica set shows that one.
+        # A stored consent is not rewritten if it outlasts the claim that followed. The replica set shows that claim.
         was_claimed = is_members and replicas is not None and replicas.epoch != 0
         if is_closed and claim.index in self._table.ours and not is_members:
             self._activity.on_indirect_claim(claim.owner, claim.owner_id, claim.closed_until, now)
@@ -267,7 +270,7 @@ class PeerClaims(Component):
 
     def on_set_dropped(self, index: BlockIndex, peer: Peer, now: float) -> None:
         """Forget a stored or relayed claim of an empty block whose owner says that it no longer stores the block."""
-        # The owner releases the block and restarts; this node is restored from an older backup, and would convince
+        # Prevents: the owner releases the block and restarts; this node is restored from an older backup, and convinces
         # the owner that it has lost its disk.
         block = self._table.get(index)
         if block is not None and block.is_relayed and block.is_claimed_by(peer.address):

@@ -63,7 +63,10 @@ class RelayedClaims(Component):
                 self._relay_lost_claims(peer, now)
 
     def _relay_lost_claims(self, peer: Peer, now: float) -> None:
-        """Tell a mesh node that has just started which free blocks an island may use, by claims that expire at once."""
+        """Tell a mesh node that has just started which free blocks a node beyond a partition may still use.
+
+        The blocks are sent as claims that expire at once.
+        """
         if self._context.has_partner or now > peer.joined_at + self._context.config.block_timeout_s:
             return
         claims = [
