@@ -1,15 +1,16 @@
 """Keep the members of each replica set in step.
 
-The invariant: a message leaves only after the commit of all that preceded it. So an acknowledgement means "stored",
-and no peer learns of a record that a crash could take back.
+The invariant: a message leaves only after the commit of all that preceded it. So an acknowledgement means "stored", and
+no peer learns of a record that a crash could take back.
 
-Two nodes share one ordered stream (``Channel``). The stream queues addresses, not changes: ``Encoder`` reads a
-record when it leaves. A stream can therefore be abandoned at any time, and keeps no log. A *comparison* repairs
-what was missed: a member sends a block's digest, and gets all records if the digests differ. Every start, and every
-change of members or of their reachability, begins one.
+Two nodes share one ordered stream (``Channel``) of *segments*, each a SYNC message with one *section* for each block.
+The stream queues addresses, not changes: ``Encoder`` reads a record when it leaves. A stream can therefore be abandoned
+at any time, and keeps no log. A *comparison* repairs what was missed: a member sends a block's digest, and gets all
+records if the digests differ. Every start, and every change of members or of their reachability, begins a comparison.
 
-A changed ledger goes ahead of the records (``LedgerExchange``). Each segment also has its sender's commit sequence.
-A peer that has seen a higher one reveals a lost or rolled-back store (``DataLoss``).
+A changed *ledger*, the partners' lease times and losses, goes ahead of the records (``LedgerExchange``). Each segment
+also has its sender's *commit sequence*, a counter in the store. If a peer has seen a higher value than the store holds,
+the store was lost or rolled back (``DataLoss``).
 
 ``ReplicaSelector`` chooses the members. What a received record means is decided in ``bindings/``.
 """

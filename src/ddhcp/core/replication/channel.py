@@ -113,8 +113,9 @@ class Channel:
 
         ``has_handed_over``: the peer stopped cleanly, so it may return with a new disk without any lease being lost.
         """
-        # This node restores an unreplicated lease, which opens the channel before the peer's row is read. The peer has
-        # kept running, and would take the stored sequence as proof that its disk was rolled back (Lost disks).
+        # Keep the stored sequence apart until ``check_remembered`` has compared it. Prevents (Lost disks): this node
+        # restores an unreplicated lease, which opens the channel before the peer's row is read; the peer has kept
+        # running, and takes the stored sequence as proof that its disk was rolled back.
         if not self.incarnation or has_handed_over:
             self._remembered = self.peer.sequence
         self.former_incarnation = self.incarnation
@@ -147,7 +148,7 @@ class Channel:
         return sequence <= FIRST_SEQUENCE < self._remembered
 
     def forget_sequence(self) -> None:
-        """Report no loss to a peer with a new store."""
+        """Forget a peer's former commit sequence, so that its new store is not reported as a loss."""
         self._remembered = 0
 
     def check_remembered(self, sequence: int) -> None:

@@ -109,9 +109,9 @@ class DataLoss(Component):
         return max([*ends, self._times.leases_end_at(rows[-1] if rows else None, index, lost_by)])
 
     def review(self, replicas: ReplicaSet, now: float) -> float:
-        """Tell the members when this node knows all its running grants again. Returns when to recheck.
+        """Once the leases that this node may have forgotten have ended, tell the members. Returns when to recheck.
 
-        Their wait would last longer if they have declared this node down since it lost its records.
+        Otherwise they would wait longer, if they have declared this node down since it lost its records.
         """
         own = replicas.members[SELF]
         if own.lost_at is None or own.is_cleared:

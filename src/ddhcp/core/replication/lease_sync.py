@@ -93,7 +93,7 @@ class Channels(Component):
         self._due.cancel(peer.address)
 
     def restart_all(self, now: float) -> None:
-        """Begin all streams anew, as peers keep another one for this node's new identity."""
+        """Begin all streams anew after a change of this node's identity, since peers keep one for each identity."""
         for address, channel in list(self._channels.items()):
             self._channels[address] = Channel(channel.peer, channel.base + WINDOW, now)
             self._schedule(channel, now)
@@ -129,7 +129,7 @@ class Channels(Component):
         return channel.update(index)
 
     def _soon(self, peer: Peer, now: float) -> float:
-        """Return when to send what no client waits for.
+        """Return when to send a message that no client waits for.
 
         Two members often react to one event. If one goes first, the other's request travels with its answer.
         """
@@ -282,7 +282,8 @@ class Channels(Component):
         if channel.has_gone_back(message, now):
             channel.restart(message.incarnation, now, has_handed_over=False)
             self._resend(channel, now)
-        elif channel.received and message.base > channel.received + WINDOW:  # the peer has noticed that itself
+        # The peer has noticed that it was reverted, and has skipped ahead.
+        elif channel.received and message.base > channel.received + WINDOW:
             self._context.internal_events.append(PeerChanged(peer))
         may_delay_client = any(section.records and not section.answers for section in message.sections)
         self._schedule(channel, now if may_delay_client else self._soon(peer, now))
@@ -299,7 +300,7 @@ class Channels(Component):
         self._peers.note_sequence(peer, message.sequence)
         self._data_loss.check(message.seen, now)
         if message.acknowledged >= channel.base + len(channel.in_flight):
-            # It has segments that this process does not remember: the machine was restored together with its memory.
+            # The peer has segments that this process does not remember: this machine was restored with its memory.
             self._requeue(channel, now)
             channel.base = message.acknowledged + WINDOW + 1
             self._data_loss.recover(now, is_rolled_back=True)
@@ -361,7 +362,7 @@ class Channels(Component):
             self._schedule(channel, min(self._timeout_at(channel), channel.renewals_at))
 
     def _send_renewals(self, channel: Channel, now: float) -> None:
-        """Send the renewals that have waited. Safety does not depend on them, so a mesh spares the acknowledgement."""
+        """Send the delayed renewals. Safety does not depend on them, so in a mesh they are not acknowledged."""
         is_idle = not channel.updates and not channel.in_flight and not channel.peer.is_unreachable
         if is_idle and economises(channel.peer):
             for sections in self._encoder.renewals(channel, now):

@@ -1,6 +1,7 @@
 """Send the ledger in the replication stream, and learn from the acknowledgements which terms this node may use.
 
-A changed ledger leaves ahead of all lease records. So no peer completes a comparison without knowing of a lost store.
+The *ledger* (``state/ledger.py``) lists each server's lease times, its *terms*, and which servers are lost. A changed
+ledger leaves ahead of all lease records. So no peer completes a comparison without knowing of a lost store.
 """
 
 from __future__ import annotations

@@ -63,7 +63,7 @@ class ReplicaSelector(Component):
         down_at = self._detector.down_at(peer, replicas.index)
         if lost_at is None or lost_at <= max(peer.heard_at, self._context.started_at):
             return down_at
-        # It has rejoined through a third member. Removing it at once would make it rejoin in a loop.
+        # The peer has rejoined through a third member. Removing it at once would make it rejoin in a loop.
         return max(down_at, lost_at + grace_period_s(self._times.timer_term_s(peer, replicas.index)))
 
     def reconcile(self, replicas: ReplicaSet, now: float) -> None:
@@ -74,7 +74,7 @@ class ReplicaSelector(Component):
         if rival is None or not self._context.has(Safeguard.DISPUTES):
             return
         if is_claimed and not replicas.is_represented_by(rival.address):
-            # Only its answer makes it a member. Listing it now would let both sets allocate under its claim.
+            # Only the rival's answer makes it a member. Listing it now would let both sets allocate under its claim.
             if self._can_store(rival, replicas.index) and self._channels.has_room():
                 self._channels.update(rival, replicas.index, now).asks = True
         elif self._may_join(replicas, rival):
@@ -84,7 +84,8 @@ class ReplicaSelector(Component):
         """Add and dismiss replica set members. Returns when to recheck. ``is_binding``: a first lease follows."""
         index = replicas.index
         is_needed = is_binding or replicas.peers or self._peers.partners or self._leases.plan.reserved_in(index)
-        is_spare = not is_needed and not self._leases.has_bindings(index)  # of a mesh node; its first lease chooses
+        # A mesh node's empty block gets its replicas with its first lease.
+        is_spare = not is_needed and not self._leases.has_bindings(index)
         self._replica_sets.note_members_chosen(replicas, not is_spare)
         if is_spare:
             return math.inf
@@ -151,7 +152,7 @@ class ReplicaSelector(Component):
     def _invitation_failed_at(self, replicas: ReplicaSet, now: float) -> float:
         """Return when an invited node lately failed to answer. Only nodes that were heard since are invited next.
 
-        Otherwise an island would invite the whole mainland, one node after the other.
+        Otherwise a node that is cut off would invite all the unreachable nodes, one after the other.
         """
         failed = [x.failed_at for x in replicas.peers if x.is_unreachable and x.address in replicas.newcomers]
         return max([at for at in failed if now < at + MESH_REBOOT_S], default=LONG_AGO)

@@ -69,7 +69,7 @@ class SyncReceiver(Component):
             elif replicas.has_live(peer.address):
                 self._apply(replicas, section, peer, now)
             elif section.asks or section.records:
-                self._channels.update(peer, index, now)  # it learns that it is down, and rejoins
+                self._channels.update(peer, index, now)  # the answer tells the peer that it is down, so that it rejoins
 
     def _has_set(self, index: BlockIndex, epoch: int) -> bool:
         replicas = self._replica_sets.get(index)
@@ -113,7 +113,8 @@ class SyncReceiver(Component):
         Of two sets for one block, one that is neither claimed nor in use gives way. Otherwise they merge.
         """
         replicas = self._replica_sets.get(index)
-        # A member that is down gets no answer, but is told to rejoin. Pruned in between, it would get neither.
+        # Prune first. A member that is down gets no answer, but is told to rejoin; if its entry were pruned between
+        # those two steps, it would get neither.
         if replicas is not None and not replicas.has_live(peer.address):
             self._replica_sets.prune(replicas, now - self._context.down_remembered_s)
         is_needed_there = bool(section.claim_s or section.flags & wire.IS_USED)
@@ -146,8 +147,10 @@ class SyncReceiver(Component):
             if replicas.members[SELF].rank != before.rank:
                 sets.note_intact(replicas, SELF, before.state == ACTIVE or SELF in replicas.intact)
                 sets.resynchronise(replicas, now)
-            # A stale set learns the new owner's members, and a partition begins before their records arrive; its
-            # founder would allocate under their claim. Within one set, a member is seen to join before it is active.
+            # Prevents: this node has a stale set, and learns the new owner's members; a partition begins before their
+            # records arrive; the stale set's founder allocates under their claim.
+            # A new member that is already active must come from another set, since within one set it is first seen
+            # joining.
             added = [peer.address for peer in replicas.peers if peer.address not in known]
             foreign = [node for node in added if not is_announced or replicas.has_active(node)]
             if foreign and replicas.epoch:
