@@ -1,8 +1,8 @@
 """Keep a distributed directory of client addresses, so that a roaming client is found without a multicast.
 
-A hash of a client's MAC selects two nodes as its registrars. A lease is registered when it is granted, and when a
-registrar starts. On a lossy link it is registered again at its first renewal. A query about an unknown client
-implicitly registers the querying node as its server.
+A hash of a client's MAC selects two nodes as its *registrars*, which store its address. A lease is registered when it
+is granted, and when a registrar starts. On a lossy link it is registered again at its first renewal. A query about an
+unknown client implicitly registers the querying node as that client's server.
 """
 
 from __future__ import annotations
