@@ -1,1 +1,5 @@
-"""The tables that the components of a node share."""
+"""The tables that the components of a node share: blocks, leases, peers, replica sets and the ledger.
+
+``component.py`` assembles them. The tables keep their own indexes consistent; the other packages decide when they
+change.
+"""

@@ -1,4 +1,9 @@
-"""Map addresses to subnets, ranges and reservations, from the configuration alone."""
+"""Map addresses to subnets, ranges and reservations, from the configuration alone.
+
+A *scope* is a set of addresses that serve the same clients: a subnet, a class's ranges in a subnet, or an IPv6 pool. A
+*slot* is the number that stands for an IPv6 address or delegated prefix; it is above all IPv4 addresses. The *home
+prefix* is the part of the pool that ``network`` (``-N``) names.
+"""
 
 from __future__ import annotations
 

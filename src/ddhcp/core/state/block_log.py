@@ -1,4 +1,4 @@
-"""Keep the blocks of slots out of log events whose readers expect blocks of IPv4 addresses."""
+"""Log the changes of IPv6 blocks under an event of their own, as readers of the others expect IPv4 blocks."""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""A node's identity, configuration, counters and outgoing effects."""
+"""A node's identity, configuration, counters and outgoing effects.
+
+An *effect* is an action that the core asks its driver to take, such as sending a packet or writing to the store.
+"""
 
 from __future__ import annotations
 

@@ -106,7 +106,7 @@ class Decisions:
             del kept[0]
 
     def note_scope(self, chaddr: bytes, wanted_in: Address) -> None:
-        """Add to the outcome that was just noted where the client has got no address."""
+        """Add to a client's latest outcome the scope in which it got no address, identified by ``wanted_in``."""
         self._latest[chaddr][-1].wanted_in = wanted_in
 
     def note_name(self, chaddr: bytes, name: bytes) -> None:

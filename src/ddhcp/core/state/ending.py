@@ -1,4 +1,7 @@
-"""How far a binding is on the way to its end (Ending): why it ends, and who has agreed."""
+"""Track how far a binding has come towards its end (Ending): whether it was released, and who has agreed.
+
+One replica set member *proposes* the end, and each other member that accepts casts a *vote*.
+"""
 
 from __future__ import annotations
 
@@ -65,11 +68,11 @@ class Ending:
     # --- the release ------------------------------------------------------------------------------
 
     def released(self, at: float) -> Ending:
-        """Any state to ``STANDING``. Earlier votes were about the expiry."""
+        """Record a release at this node: any state to ``STANDING``. Earlier votes were about the expiry."""
         return Ending(Release.STANDING, at, None, self.has_agreed)
 
     def doubted(self) -> Ending:
-        """``STANDING`` to ``DOUBTED``, which ends the proposal."""
+        """Record that a member may have granted since: ``STANDING`` to ``DOUBTED``, which ends the proposal."""
         require(self.is_early, "only a standing release is put in doubt")
         return Ending(Release.DOUBTED, self.released_at, None, self.has_agreed)
 
@@ -78,7 +81,7 @@ class Ending:
         return self.released(self.released_at) if self.release is Release.DOUBTED else self
 
     def reported(self) -> Ending:
-        """``NONE`` to ``REPORTED``."""
+        """Record that another member has received a release: ``NONE`` to ``REPORTED``."""
         return self if self.is_released else Ending(Release.REPORTED, LONG_AGO, self.votes, self.has_agreed)
 
     def superseded(self) -> Ending:

@@ -69,7 +69,8 @@ class FailoverTimes:
     def hold_ends_at(self, row: Row | None, loss: Loss, index: BlockIndex | None, lease: Lease | None = None) -> float:
         """Return when the last lease ends that a lost server can have granted unknown to the others.
 
-        ``row``: None if it has told no terms. ``index``: None for any block. ``lease``: None for the free addresses.
+        ``row``: None if the server has sent no terms. ``index``: None for any block. ``lease``: the binding in
+        question, or None for the free addresses.
         """
         if lease is None:
             covered_at = min(self._ends_at(row, LEAD, None, loss.at), self._ends_at(row, LONGEST, index, loss.at))
@@ -116,7 +117,7 @@ class FailoverTimes:
     def _terms_of(self, row: Row | None) -> list[Terms]:
         if row is None or not row.terms.seconds:
             return [self.assumed, self._configured]
-        # A server waits only for its partners before it uses higher terms.
+        # A server uses higher terms as soon as its partners know them, so another node may have an outdated row.
         is_binding = row.is_partner or row.is_replaced or not self._ledger.is_witness(row)
         return [row.terms] if is_binding else [row.terms, self.assumed]
 
@@ -269,7 +270,7 @@ class FailoverTimes:
     def lowest_term_s(self, lease: Lease, term_s: int, renewed_at: float) -> int:
         """Return the lowest term that a binding may get at a renewal for ``term_s``.
 
-        The term must remain as long as any server may still renew the binding for.
+        The term must cover the longest renewal that any server may still grant.
         """
         is_retransmission = renewed_at < lease.renewed_at + term_s / 4
         if (

@@ -21,9 +21,10 @@ _crc32: Final = zlib.crc32  # compiled code would look it up at every call
 class FreeAddresses:
     """Base class of the lease table that holds its blocks and indexes their free dynamic addresses.
 
-    Blocked addresses (network, broadcast, server, router) and reserved ones are never free. A marked one may be in
-    use without a lease, and is probed before it is offered. ``changed_scopes``: those whose free addresses have
-    changed.
+    Blocked addresses (network, broadcast, server, router) and reserved ones are never free. A *marked* address may be
+    in use without a lease, and is probed before it is offered. A *doubted* address may have been leased by a silent
+    node, and is used after the *trusted* ones (``silences.py``). ``changed_scopes``: the scopes whose free addresses
+    have changed.
     """
 
     def __init__(self, plan: AddressPlan) -> None:
@@ -282,10 +283,10 @@ class FreeAddresses:
         return doubted[min(doubted)] if doubted else ()
 
     def pick_free(self, identity: bytes, scope: ScopeNumber = HOME_SCOPE) -> Address | None:
-        """Choose a free address from the first block that has a trusted one, or else the longest doubted.
+        """Choose a free address: from the first block that has a trusted one, or else the longest doubted address.
 
-        A hash of the client's identity selects it if it was never used, so that a server without its store is likely
-        to choose the same again. Otherwise it is the least recently used.
+        A hash of the client's identity proposes an address in that block, so that a server without its store is likely
+        to choose the same again. If that address has been used before, the least recently used one is chosen instead.
         """
         for index in self._subnets[scope].with_free:
             block = self._blocks[index]

@@ -1,6 +1,7 @@
-"""The ledger: what each partner may have promised. Partners store it and send it to each other.
+"""The ledger: under which lease times each partner grants leases, and which partners are lost.
 
-A row stands for one store of one server, and outlives both. ``authority/losses.py`` decides about the rows.
+Partners store the ledger and send it to each other. A *row* stands for one store of one server, and outlives both.
+``authority/losses.py`` decides about the rows.
 
 The *holder* is the node that keeps this copy of the ledger. A *witness* of a row has been in contact with that store.
 """
@@ -74,11 +75,11 @@ class Row:
         self.is_replaced = False  # the server has another store now; final, and implies a loss
         self.has_stopped = False  # it has handed over, and has not been heard since
         # The rest is what the ledger's holder knows at first hand.
-        self.is_partner = False  # the holder is a witness, and was its partner; the terms then bind it
-        self.is_stand_in = False  # for a row that nobody has told; it is never sent
-        self.has_our_share = False  # it may have claimed the holder's blocks unasked
+        self.is_partner = False  # the holder is a witness and was its partner, so the server keeps to ``terms``
+        self.is_stand_in = False  # written by the holder in place of a row that has not arrived; never sent
+        self.has_our_share = False  # the server may have claimed blocks of the holder's share unasked
         self.hosts_digest = 0  # of its reservations
-        self.hosts_known_at = LONG_AGO  # it has the reservations that the holder had then
+        self.hosts_known_at = LONG_AGO  # the server has the reservations that the holder had at that time
 
     def has_witness(self) -> bool:
         """Return whether the ledger's holder has stored this server's leases, or follows a partner that has."""

@@ -33,7 +33,10 @@ _HAS_OUR_SHARE: Final = 64
 
 
 def write_ledger(ledger: Ledger, holder: NodeIdentity, now: float, hosts_known_at: float | None = None) -> bytes:
-    """Encode a ledger. ``hosts_known_at``, only for the store: all servers have the reservations until then."""
+    """Encode a ledger.
+
+    ``hosts_known_at`` is given only for the store: all servers know the reservations made up to that time.
+    """
     is_for_store = hosts_known_at is not None
     rows = [ledger.own, *[row for row in ledger.rows.values() if is_for_store or not row.is_stand_in]]
     known = {row.identifier for row in rows}

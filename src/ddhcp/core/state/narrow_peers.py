@@ -1,7 +1,8 @@
-"""Share the blocks of slots with peers that run ddhcp 0.4.
+"""Share the blocks of IPv6 slots with peers that run ddhcp 0.4.
 
-Such a peer ignores the high halves in a message, and this node restores those that the peer omits. Where two blocks
-have one low half, the peer takes them for the same. This node then serves only the block that they already share.
+A *slot* is the 62-bit number that stands for an IPv6 address or prefix. Version 0.4 is *narrow*: it knows only the low
+32 bits, and this node restores the high half. Where two blocks have the same low half, such a peer takes them for the
+same block. This node then serves only the block that the two nodes already share.
 """
 
 from __future__ import annotations

@@ -264,14 +264,20 @@ class Authenticator:
         return []
 
     def _report_highest(self, session: _Session, source: NodeIdentity, opened: Opened, now: float) -> None:
-        """Tell a peer how far it had counted, if its message is behind that. Only the peer knows if it is a replay."""
+        """If a peer's message has an old sequence number, tell the peer the highest number seen from it.
+
+        Only the peer can tell whether the message is a replay, or the peer itself was reverted to a snapshot.
+        """
         highest = session.highest if opened.epoch == session.epoch else session.former.get(opened.epoch, 0)
         if opened.number < highest and now - session.reported_at >= CHALLENGE_INTERVAL_S:
             session.reported_at = now
             self._send_challenge(Challenge(NO_NONCE, opened.epoch + highest.to_bytes(8, "big"), 0), session, source)
 
     def _reports_unsent_number(self, opened: Opened) -> bool:
-        """Return whether a peer has seen more of this epoch than this node remembers; a replay proves that as well."""
+        """Return whether a peer reports a higher sequence number than this node has sent, which shows a revert.
+
+        Even a replayed report proves that.
+        """
         assert self._sealer is not None
         report = _read_challenge(opened.data)
         epoch = self._sealer.epoch

@@ -84,7 +84,10 @@ def may_be_clone(lease: Lease, key: bytes, chaddr: bytes, reservation: Reservati
 
 
 def may_be_guest(lease: Lease, key: bytes, chaddr: bytes) -> bool:
-    """Return whether a client shares the hardware of a host that names itself by its MAC, as a container does."""
+    """Return whether a client may be a container on a lease's host.
+
+    That is so if the client has the host's MAC but another identifier, and the host identifies itself by its MAC.
+    """
     return relation(lease, key, chaddr) is OTHER_IDENTIFIER and not keys.distinct_client_id(lease.identity)
 
 
@@ -103,7 +106,10 @@ def may_end(lease: Lease, key: bytes, chaddr: bytes) -> bool:
 
 
 def key_to_keep(lease: Lease, key: bytes, chaddr: bytes) -> bytes:
-    """Return the key under which a client continues a lease: the lease's own, unless the client's says more."""
+    """Return the identity under which a client continues a lease.
+
+    That is the client's ``key``, unless the lease's identity says more, as when a request omits the client identifier.
+    """
     if lease.identity == key or lease.state not in ASSIGNED:
         return key
     found = relation(lease, key, chaddr)

@@ -1,8 +1,8 @@
 """Replica sets: which nodes store the leases of each address block.
 
-The *founder* first claimed the block, and the *epoch* identifies that claim. Members synchronise by *comparing* their
-records. The loss of a member is *covered* once this node has every lease that the member replicated, and *cleared* once
-this node knows every lease that the member granted.
+The *founder* first claimed the block, and the *epoch* identifies that claim. A member's *rank* is its number in the
+order of joining. Members synchronise by *comparing* their records. The loss of a member is *covered* once this node has
+every lease that the member replicated, and *cleared* once this node knows every lease that the member granted.
 """
 
 from __future__ import annotations
@@ -407,8 +407,8 @@ class ReplicaSets:
     def note_claim(self, replicas: ReplicaSet, node: NodeIdentity, now: float) -> None:
         """Stop allocating if a member claims the block before its first comparison, as it may do so for another set.
 
-        A node is invited; it claims the block with a set of its own and leases an address; this node would take that
-        claim for its set's, and lease the address again.
+        Prevents: a node is invited; it claims the block with a set of its own, and leases an address; this node takes
+        that claim for its own set's, and leases the address again.
         """
         if node in replicas.newcomers and node not in replicas.unmerged and replicas.epoch:
             self.await_merge(replicas, [node], now)

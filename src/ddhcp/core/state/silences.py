@@ -1,7 +1,8 @@
 """Which free addresses and blocks a silent node may still be leasing, and since when that node has been silent.
 
-The timers assume that a silent node is dead, but in a mesh it is often an island that still serves. What was gained
-only through its silence is *doubted*, and goes to new clients last. The order of allocation is:
+The timers assume that a silent node is dead, but in a mesh it is often an *island*: cut off from the rest, the
+*mainland*, and still serving. What was gained only through its silence is *doubted*, and goes to new clients last. All
+else is *trusted*. The order of allocation is:
 
 1. this node's trusted addresses,
 2. trusted blocks,
@@ -9,7 +10,8 @@ only through its silence is *doubted*, and goes to new clients last. The order o
 4. doubted addresses and blocks, the longest silent first,
 5. blocks that a node with another block size claims.
 
-One number expresses that order: the instant at which the silence began, or one of three constants around all instants.
+One number expresses that order, the lowest first: the instant at which the silence began, or one of the constants
+``TRUSTED`` and ``SILENT_SHARE`` (below all instants) and ``CLAIMED_NOW`` (above them).
 """
 
 from __future__ import annotations
@@ -83,7 +85,10 @@ class Silences:
             remember(self._lost_claims, block.index, (block.owner_address, now), MAX_FREED)
 
     def note_wanted(self, index: BlockIndex, now: float) -> None:
-        """Note a free block whose address a client has brought to an island: the mainland may lease the others."""
+        """When a client asks for an address of a free block while this node may be cut off, doubt that block.
+
+        The rest of the mesh may be leasing the block's other addresses.
+        """
         if self.may_be_cut_off:
             remember(self._lost_claims, index, (MAINLAND, now), MAX_FREED)
 

@@ -10,7 +10,7 @@ from ...primitives.identifiers import Address, BlockIndex, NodeIdentity, ScopeNu
 from ..instants import LONG_AGO
 from .client_index import ClientIndex
 
-TRUSTED: Final = -math.inf  # in place of the instant at which a silent node may have been left with an address
+TRUSTED: Final = -math.inf  # in place of the start of a silence: no silent node can have leased the address
 MAX_TRIED: Final = 16  # candidates examined per attempt to reclaim an address
 
 

@@ -16,9 +16,10 @@ ACK_DELAY_S: Final = 1.5  # a client may count its lease from an ACK that waited
 
 # The kinds of term. Each is also the key of its highest value, which stands for the subnets that are not listed.
 LONGEST: Final = 0  # the longest time of any dynamic lease
-DEFAULT: Final = 1  # up to which a binding is renewed beyond its own term
+DEFAULT: Final = 1  # the default lease time; a binding with a shorter term may be renewed for this long
 LEAD: Final = 2  # the longest time of a lease that no replica has stored
-STORED: Final = 3  # of any lease, also a host's own; once lowered, it stands for the leases that partners have stored
+# The longest time of any lease, also a host's own; once lowered, it stands for the leases that partners have stored.
+STORED: Final = 3
 _KINDS: Final = 4
 
 Seconds = dict[int, int]  # by key
