@@ -50,7 +50,7 @@ def build_parser() -> argparse.ArgumentParser:
 
 
 def add_commands(parser: argparse.ArgumentParser) -> None:
-    """Add ``init``, ``join`` and the chores to a parser."""
+    """Add ``init``, ``join``, ``backup``, ``rotate-key`` and ``container`` to a parser."""
     commands = parser.add_subparsers(dest="command", title="commands", prog="ddhcp")
     init, join = (
         commands.add_parser(

@@ -96,7 +96,10 @@ def _writing(path: Path | None) -> contextlib.AbstractContextManager[IO[bytes]]:
 
 
 def _read_secrets(instance: Instance, settings: Settings, dialogue: Dialogue) -> dict[str, bytes]:
-    """Return the settings and the files that they name, by member. No temporary file ever has a copy."""
+    """Return the settings and the files that they name, by their name in the archive.
+
+    They are kept in memory, so that no temporary file ever has a copy.
+    """
     paths = {suffix: Path(path) for suffix, each in backup_file.SECRETS.items() if (path := settings[each])}
     paths |= {suffix: instance.file(suffix) for suffix in backup_file.RECORDS if instance.file(suffix).exists()}
     keys = paths.pop("key")

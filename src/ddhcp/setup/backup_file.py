@@ -155,7 +155,7 @@ def _decompressed(path: Path) -> Iterator[io.BufferedIOBase]:
 
 
 class _ShortPadding(io.BufferedReader):
-    """Raises ValueError in a long run of single zeros.
+    """A reader that raises ValueError after a long run of zeros that are read one by one.
 
     gzip skips the zeros after its checksum byte by byte, which would take hours in a preallocated file or a disk image.
     """
@@ -171,7 +171,7 @@ class _ShortPadding(io.BufferedReader):
 
 
 def _require_room(members: list[tarfile.TarInfo], directory: Path) -> None:
-    """Refuse the last of the members before it is unpacked, if no backup is so large or the disk lacks the room."""
+    """Before the last of ``members`` is unpacked, refuse it if it exceeds a backup's limits or the free disk space."""
     last = members[-1]
     store_bytes = sum(each.size for each in members if each.name.startswith(STORE))
     is_oversized = last.size > MAX_SMALL_BYTES and not last.name.startswith(STORE)

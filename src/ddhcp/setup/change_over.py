@@ -159,7 +159,10 @@ class ChangeOver:
             self._dialogue.say(f"The leases of an earlier import are now in {aside}, which you can remove.")
 
     def _client_links(self) -> list[Link]:
-        """Return all links that the daemon will serve. With imported leases, it holds back on none of them."""
+        """Return all links that the daemon will serve.
+
+        With imported leases, the daemon serves each link at once, even if another DHCP server answers there.
+        """
         further = self.result["further_interfaces"]
         if further:
             self._dialogue.say(
@@ -268,5 +271,5 @@ class ChangeOver:
 
 
 def _refuse_without_unit(problem: str) -> None:
-    """Without a unit, the network would have no DHCP after the next boot."""
+    """Fail with ``problem``, since without a unit the network would have no DHCP after the next boot."""
     raise StartError(problem)

@@ -394,7 +394,7 @@ class _Setup:
     def _look_for_other_servers(self, local: Settings, policy: str) -> None:
         if self._is_join:  # the other servers of the swarm would answer
             return
-        if self._change_over is not None:  # it looks later, when the old server should have stopped
+        if self._change_over is not None:  # the change-over looks later, when the old server should have stopped
             return
         dialogue = self._dialogue
         shared = document.read(policy, "the shared configuration", lambda values: True).values  # validated before

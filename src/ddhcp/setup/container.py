@@ -112,7 +112,10 @@ class ContainerStart:
         self._applied.note(self._given, self._given)
 
     def _leave_policy_to_partners(self) -> None:
-        """A further server may have a copy of the first one's variables. Keep what concerns this server."""
+        """On a joining server, drop the flags that set the shared configuration.
+
+        Such a server may have a copy of the first server's variables.
+        """
         options = self._options
         networks = [read_link(name).network for name in options.client_interface]
         options.range = [each for each in options.range or () if any(each.first in network for network in networks)]

@@ -1,6 +1,7 @@
-"""Apply the flags that a later ``ddhcp init`` leaves alone.
+"""Apply a container's changed variables that a repeated ``ddhcp init`` would ignore, such as the range.
 
-That command cannot tell a corrected flag from a repeated one, which would undo the edits since. A container can.
+``ddhcp init`` cannot tell a corrected flag from a repeated one, and applying a repeated flag would undo later edits. A
+container records what it has applied (``variables.py``), and so knows which flags have changed.
 """
 
 from __future__ import annotations
@@ -64,7 +65,7 @@ class Corrections:
             self._dialogue.say(f"swarm.peers in {settings.file} is now {', '.join(peers)}. Remove any outdated one.")
 
     def rename_interfaces(self) -> None:
-        """Put the interfaces of ``-c`` wherever the file names those that they replace."""
+        """In the server's own file, replace the former client interfaces by those of ``-c``."""
         instance = self._instance
         settings = instance.settings()
         old = settings[schema.CLIENT_INTERFACES]

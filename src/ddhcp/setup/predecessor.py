@@ -29,7 +29,10 @@ if TYPE_CHECKING:
 
 @dataclass(slots=True)
 class Predecessor:
-    """``policy``: as entries of the shared configuration. ``settings``: the other values of its file, by key."""
+    """What an earlier ddhcp leaves behind.
+
+    ``policy``: as entries of the shared configuration. ``settings``: the other values of its file, by key.
+    """
 
     store: Path | None = None
     policy: dict[str, str] = field(default_factory=dict)

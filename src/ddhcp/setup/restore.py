@@ -123,11 +123,14 @@ class Export:
         return self._text
 
     def own_settings(self, local: Settings, dialogue: Dialogue) -> dict[str, object]:
-        """Return the values that keep a new server to the interfaces of ``-c``. The file does not name any."""
+        """Return the values that restrict a new server to the interfaces of ``-c``. An export names no interfaces."""
         return _keeping_to(self._options.client_interface, local, self._values, dialogue)
 
     def add_to(self, instance: Instance, links: Sequence[Link], dialogue: Dialogue) -> None:
-        """Leave the policy for a server that has its own file, and nothing else. Raises :class:`StartError`."""
+        """Have a server that has its own file, but no shared configuration, apply this export.
+
+        Raises :class:`StartError`.
+        """
         if first_policy.names_addresses(ConfigFile(instance.current_store()).load().values):
             raise StartError(
                 "this server has a shared configuration; to replace it: ddhcpctl config apply --prune FILE"
@@ -139,7 +142,7 @@ class Export:
 
 
 def mark_leases_lost(instance: Instance) -> None:
-    """Let a missing store count as lost, not as new. The daemon tells so by a configuration file beside it."""
+    """Make a missing store count as lost rather than new, by creating the configuration file beside it."""
     if not instance.store.parent.exists():
         make_directory(instance.store.parent, 0o700)
         ConfigFile(instance.store).save(EMPTY)

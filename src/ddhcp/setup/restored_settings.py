@@ -60,7 +60,10 @@ def _successors(manifest: Manifest, preferred: Sequence[str]) -> dict[str, Link]
 
 
 def _without_missing_files(text: str, settings: Settings, dialogue: Dialogue) -> str:
-    """A lost script, or a log's lost directory, must not keep the network without DHCP."""
+    """Comment out the settings that name a missing hook program or log directory.
+
+    Otherwise the daemon would not start, and the network would stay without DHCP.
+    """
     missing = {}
     try:
         hook_command(settings)

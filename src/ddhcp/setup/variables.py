@@ -30,7 +30,10 @@ _MALFORMED_JOIN = "write an address and the whole join token; `ddhcp init` on a 
 
 
 class Variables:
-    """``options``: the flags of both commands, from the valid variables. ``errors``: one for each other variable."""
+    """A container's variables, parsed.
+
+    ``options``: the flags of both commands, from the valid variables. ``errors``: a message for each invalid variable.
+    """
 
     def __init__(self, environment: Mapping[str, str], instance: Instance) -> None:
         self.errors: list[str] = []
@@ -52,7 +55,7 @@ class Variables:
         return {name: _digest(_plain(value)) for name, value in given if value and name not in _SETTING_NOTHING}
 
     def were_applied_by_0_7(self, instance: Instance) -> bool:
-        """Version 0.7 kept one digest of DDHCP_FLAGS and DDHCP_NOTIFY. Return whether it still matches."""
+        """Return whether DDHCP_FLAGS and DDHCP_NOTIFY still match the single digest that version 0.7 recorded."""
         path = instance.file("applied")
         words = [*self._words.get(FLAGS, ()), *self._words.get(NOTIFY, ())]
         return path.exists() and path.read_bytes() == _digest(words).encode()
@@ -100,7 +103,7 @@ def _split(variable: str, text: str) -> list[str]:
 
 
 def _parse(words: Mapping[str, list[str]]) -> argparse.Namespace:
-    """All servers may have copies of one file of variables, so accept the flags of both commands."""
+    """Parse the variables' words. Flags of both commands are accepted, as all servers may have the same variables."""
     joined = words.get(JOIN, [])
     flags = [word for variable, each in words.items() if variable != JOIN for word in each]
     if {"-h", "--help"}.intersection(joined + flags):
@@ -120,7 +123,7 @@ def _parse(words: Mapping[str, list[str]]) -> argparse.Namespace:
 
 
 def _without_secrets(variable: str, text: str, error: Exception) -> str:
-    """The parser quotes the words that it refuses, and a log must not keep a token or an alert's URL."""
+    """Return the text of an error, unless it may quote a token or an alert's URL, which a log must not keep."""
     if variable == JOIN:
         return _MALFORMED_JOIN
     if "://" in text or join_token.is_in(text.encode(errors="replace")):
