@@ -1,1 +1,4 @@
-"""Checkers for address uniqueness and for the invariants of meshes."""
+"""Checkers for address uniqueness and for the invariants of meshes.
+
+``docs/development/simulator.md`` lists the invariants by their numbers.
+"""
