@@ -1,4 +1,8 @@
-"""The events that can happen to partners, and the ending that every sequence gets."""
+"""The events that can happen to partners, and the ending that every sequence gets.
+
+*Visitors* are new clients that take a lease and vanish (``stage.py``). They fill the range, so that any address which a
+server wrongly considers free is leased again.
+"""
 
 from __future__ import annotations
 
@@ -136,7 +140,10 @@ def _start_before_visitors(stage: Stage, host: DdhcpHost) -> None:
 
 
 def _revert(stage: Stage, host: DdhcpHost) -> None:
-    """Revert a virtual machine to a snapshot with memory from before the first event. Visitors come around that."""
+    """Revert a virtual machine, with its memory, to a snapshot from before the first event.
+
+    Visitors come before and after the revert.
+    """
     stage.wave()
     stage.run_for(NOTICED_S)
     beginning = Stage(stage.layout)  # runs are deterministic, and a compiled core cannot be copied

@@ -115,7 +115,7 @@ class Stage(Site):
         return one.is_up and other.is_up and is_open
 
     def _hears(self, one: DdhcpHost, other: DdhcpHost) -> bool:
-        if one.number in self.foreign_disks:  # it may have forgotten the sender
+        if one.number in self.foreign_disks:  # after a change of disk, ``one`` may have forgotten the sender
             return self._can_synchronise(one, other)
         has_beacons = self.layout.topology != ROUTED and self._passes_beacon(other.number, one.number)
         return other.is_up and (has_beacons or self._can_send(other.number, one.number))
