@@ -12,7 +12,7 @@ from typing import Final
 
 from ..primitives.identifiers import Address, NodeIdentity
 
-# It begins like a partner's beacon, which earlier releases drop silently if they do not know the sender.
+# A notice begins like a partner's beacon, which earlier releases drop silently if they do not know the sender.
 NOTICE: Final = b"ddhcp-alive:notice:"
 KEY_HINT_SIZE: Final = 2  # enough to tell two keys apart, too little to verify a guess
 _BODY: Final = struct.Struct(f"!BI{KEY_HINT_SIZE}sI16s")  # flags, block size, key hint, leased address, sender
@@ -26,7 +26,7 @@ _NEEDS_KEY: Final = 8
 class Notice:
     """A server's question "do you lease this address too?", or the answer "yes"."""
 
-    sender: NodeIdentity  # by which its peers know it
+    sender: NodeIdentity  # the identity by which its peers know it
     address: Address  # 0 asks "am I your partner?"
     block_size: int
     key_hint: bytes  # the start of its signing key's ID; empty without a key

@@ -20,7 +20,7 @@ from ._subnets import SubnetEntry, Subnets
 from .sync import AddressRecord, BlockSection, Sync
 
 HALF_SIZE: Final = 4
-_ALONE: Final = 32  # the prefix length of an entry in HELLO that is no link
+_ALONE: Final = 32  # the prefix length of an entry in HELLO that is a single address, not a link
 
 Numbering = Callable[[Any], Any]  # from an address or block index to another
 
