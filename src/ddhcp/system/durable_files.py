@@ -37,7 +37,7 @@ def replacing(path: Path, mode: int = 0o600, *, is_durable: bool = True) -> Iter
 
 
 def _remove_unfinished(path: Path) -> None:
-    """A writer that is killed leaves its temporary file. Delete such files."""
+    """Delete the temporary files that killed writers of ``path`` have left."""
     with contextlib.suppress(OSError):
         for each in path.parent.iterdir():
             if re.fullmatch(rf"\.{re.escape(path.name)}\.[0-9a-f]{{12}}\.new", each.name):
