@@ -27,11 +27,18 @@ class Port:
             auto_interfaces, "find_dhcp_servers", lambda *_: {"eth1": [*map(IPv4Address, self.servers)]}
         )
         self.lan = VirtualLan(1, policy=Policy(subnets=(Subnet(Network(0x0A000000, 24)),)))
-        peers = SimpleNamespace(ask_for_addresses=lambda now: None, peer_addresses=lambda: [IPv4Address("10.0.0.2")])
+        self.lost_requests = 0
         log = EventLog(logging.NullHandler(), logging.INFO)
         self.auto = auto_interfaces.AutoInterfaces(
-            self.lan.nodes[0], log, peers, lambda work: settled(work()), lambda name: False
+            self.lan.nodes[0], log, self, lambda work: settled(work()), lambda name: False
         )
+
+    def ask_for_addresses(self, now):
+        self.lost_requests -= 1
+        return True
+
+    def peer_addresses(self):
+        return [IPv4Address("10.0.0.2")] if self.lost_requests < 0 else []
 
     def is_served_after(self, seconds):
         until, found = self.now + seconds, self.auto.follow((), self.now)
@@ -59,6 +66,15 @@ def test_a_server_behind_a_slow_port_is_left_its_clients_until_it_is_off(port, s
     assert port.auto.held_back() == {"eth1": (named,)}
     port.servers.pop()
     assert port.is_served_after(25)
+
+
+def test_a_partner_whose_reply_is_late_is_no_foreign_server(port):
+    port.servers = ["10.0.0.2"]
+    port.lost_requests = 4
+    for _ in range(11):
+        port.is_served_after(1)
+        assert not port.auto.held_back()
+    assert port.is_served_after(0)
 
 
 def test_a_later_server_counts_only_after_the_cable_was_moved(port):

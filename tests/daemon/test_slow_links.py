@@ -5,19 +5,24 @@ from __future__ import annotations
 import random
 from dataclasses import replace
 from ipaddress import IPv4Address
+from types import SimpleNamespace
 
 import pytest
 
 from ddhcp.core import events as e
 from ddhcp.core.effects import HeardMemo
+from ddhcp.daemon.cluster import messages as m
 from ddhcp.daemon.cluster.alert_urls import decrypt
+from ddhcp.daemon.cluster.group_check import GroupCheck
 from ddhcp.daemon.cluster.requests import Outcome
-from ddhcp.daemon.links.auto_interfaces import PROBATION_ASK_S
+from ddhcp.daemon.links.auto_interfaces import PEER_ASKS, PEER_REPLY_S
+from ddhcp.daemon.names.collector import QUERY_RETRY_S, UNANSWERED_QUERIES
 from ddhcp.daemon.names.exchange import NameExchange
 from ddhcp.daemon.names.leases import LocalLeases
+from ddhcp.daemon.names.messages import Presence, PresenceQuery, Ranking
 from ddhcp.daemon.names.poller import PeerPoller
 from ddhcp.store.history import HistoryQuery
-from ddhcp.swarm import Key, KeyRing
+from ddhcp.swarm import DDHCP_GROUP, MULTICAST_GROUP, Key, KeyRing
 from support.cluster import reload
 from support.lived_in.virtual import lived_in
 from support.slow_link import slow_down
@@ -50,12 +55,20 @@ def noise(count: int) -> list[str]:
 def test_leases_are_listed_and_released(lan):
     attic, cellar = lan.servers
     theirs = {row["address"] for row in cellar.ask("leases", state="leased")["leases"]}
-    while (listed := attic.ask("leases", everywhere=True)).get("waiting"):
+    while (listed := attic.ask("leases", everywhere=True))["nodes"]["waiting"]:
         lan.pass_time(0.5)
     assert theirs <= {row["address"] for row in listed["leases"]}
     assert not attic.api.cluster.lease_query.result.missing
     attic.ask("release", address=min(theirs))
     assert min(theirs) not in {row["address"] for row in cellar.ask("leases", state="leased")["leases"]}
+
+
+def test_ipv6_leases_are_listed(lan):
+    for server in lan.servers:
+        while (listed := server.ask("leases", everywhere=True, family=6))["nodes"]["waiting"]:
+            lan.pass_time(0.5)
+        assert len(listed["leases"]) == 2, "the router's address and prefix"
+        assert not server.api.cluster.lease_query6.result.missing
 
 
 def test_reports_of_many_pages_arrive_and_a_check_reaches_the_partner(lan):
@@ -79,6 +92,29 @@ def test_a_large_edit_arrives_and_is_confirmed(lan):
     lan.pass_time(30)
     assert len(cellar.node.reservations()) >= 500
     assert not attic.ask("config-status")["nodes"]["unconfirmed"]
+
+
+def test_reservations_are_exchanged_in_the_messages_of_0_2(lan):
+    def speak_0_2(cluster):
+        dispatch = cluster._dispatch
+
+        def receive(source, message, now):
+            if isinstance(message, m.ReservationsDigest):
+                dispatch(source, replace(message, is_fallback=False), now)
+            elif not isinstance(message, m.ConfigSummary):
+                dispatch(source, message, now)
+
+        cluster._dispatch = receive
+        cluster._sync._reported.clear()
+
+    for server in lan.servers:
+        speak_0_2(server.api.cluster)
+    attic, cellar = lan.servers
+    before = len(cellar.node.reservations())
+    toml = "".join(f'[[reservation]]\nmac = "02:00:5e:77:00:{x:02x}"\nhostname = "h{x}"\n' for x in range(100))
+    attic.ask("config-merge", toml=toml)
+    lan.pass_time(30)
+    assert len(cellar.node.reservations()) == before + 100
 
 
 def test_history_and_alert_urls_are_copied(lan):
@@ -109,27 +145,81 @@ def test_the_key_is_rotated(lan, tmp_path):
     assert [node.config.keys for node in lan.nodes] == [only_new, only_new]
 
 
-def exchange_names(lan, server) -> NameExchange:
-    leases = LocalLeases(server.node, server.api.host_names().configured, lan.time)
-    exchange = NameExchange(server.node, leases, server.feed_event, lambda: True)
+def intercept(lan, server, part) -> None:
+    """Offer a server's management messages to ``part`` first."""
     on_effect = server.on_effect
 
     def receive(effect):
-        if not (isinstance(effect, HeardMemo) and exchange.receive(effect, lan.now)):
+        if not (isinstance(effect, HeardMemo) and part.receive(effect, lan.now)):
             on_effect(effect)
 
     server.on_effect = receive
+
+
+def test_the_group_check_finds_only_the_filtered_group(lan):
+    attic, cellar = lan.servers
+    links = SimpleNamespace(heard_at={})
+
+    def send_empty(group):
+        if group == MULTICAST_GROUP:
+            links.heard_at[group] = lan.now
+        return True
+
+    links.send_empty = send_empty
+    ours, theirs = (
+        GroupCheck(each.node, lambda event, now, each=each: each.feed_event(event), links, random.Random(1), lan.now)
+        for each in lan.servers
+    )
+    intercept(lan, attic, ours)
+    intercept(lan, cellar, theirs)
+    for _ in range(45):
+        lan.pass_time(1)
+        ours.run(lan.now)
+        assert MULTICAST_GROUP not in ours.unheard(lan.now)
+    assert ours.unheard(lan.now) == [DDHCP_GROUP]
+
+
+def exchange_names(lan, server) -> NameExchange:
+    leases = LocalLeases(server.node, server.api.host_names().configured, lan.time)
+    exchange = NameExchange(server.node, leases, server.feed_event, lambda: True)
+    intercept(lan, server, exchange)
     return exchange
 
 
-def test_a_partner_s_addresses_arrive_between_two_searches_for_foreign_servers(lan):
+def test_a_partner_s_addresses_arrive_before_it_counts_as_a_foreign_server(lan):
     attic, cellar = (exchange_names(lan, each) for each in lan.servers)
     cellar.dns_addresses = [IPv4Address("10.0.0.3")]
-    for _ in range(3):  # the first request is lost, and so is the first reply
+    for _ in range(PEER_ASKS):  # the first request is lost, and so is the first reply
         attic.ask_for_addresses(lan.now)
-        lan.pass_time(PROBATION_ASK_S)
-    attic.ask_for_addresses(lan.now)
+        lan.pass_time(PEER_REPLY_S)
     assert attic.peer_addresses() == set(cellar.dns_addresses)
+
+
+def test_a_client_s_presence_is_learnt_before_the_queries_slow_down(lan):
+    attic, cellar = (exchange_names(lan, each) for each in lan.servers)
+    partner = lan.nodes[1].inspect.address
+    leased = (int(IPv4Address(row["address"])) for row in lan.servers[1].ask("leases", state="leased")["leases"])
+    address = next(each for each in leased if lan.nodes[0].inspect.place(each) == partner)
+    cellar.presence.check = lambda query, now: Presence(query.address, query.mac, now, True)
+    heard = []
+    attic.on_message = lambda peer, result: heard.append(result)
+    query = PresenceQuery(address, bytes(6), lan.now)
+    for _ in range(UNANSWERED_QUERIES):
+        attic.ask_presence(query, partner, lan.now)
+        lan.pass_time(QUERY_RETRY_S)
+    assert {(each.address, each.is_present, each.probed_at >= query.since) for each in heard} == {(address, True, True)}
+
+
+def test_lost_rankings_arrive_with_a_later_round(lan):
+    attic, cellar = (exchange_names(lan, each) for each in lan.servers)
+    poller = PeerPoller(lambda peer, message: attic.send(peer, message, lan.now))
+    attic.on_message = lambda peer, reply: poller.receive(peer, reply, lan.now)
+    heard = set()
+    cellar.on_message = lambda peer, rankings: heard.update(rankings)
+    rankings = [Ranking(number, bytes(6), number, 1000, 1) for number in range(100)]
+    for _ in range(5):
+        result_of(lan, poller.poll([lan.nodes[1].inspect.address], rankings, lan.now), lambda: poller.run(lan.now))
+    assert heard == set(rankings)
 
 
 def test_names_are_polled_even_if_the_first_reply_comes_too_late(lived_in):

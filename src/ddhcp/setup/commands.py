@@ -57,7 +57,7 @@ if TYPE_CHECKING:
 
 CHECKS = 4  # at most, while a new server is still being given its free addresses
 PEERS_TIMEOUT_S = 10.0  # for a running peer to send the shared configuration
-INTERFACES_TIMEOUT_S = 10.0  # the daemon looks for foreign DHCP servers for five seconds
+INTERFACES_TIMEOUT_S = 15.0  # the daemon looks for foreign DHCP servers for 5 s, and asks its partners for 5 s
 _EXIT_INTERRUPTED = 130
 _HEADER = """\
 # The settings of this server alone. To list all: ddhcp -F FILE --print-config

@@ -27,6 +27,7 @@ ASK_AGAIN_S: Final = 20.0  # so that service begins soon after the other server 
 PROBATION_S: Final = 60.0  # spanning tree blocks a new port for 30 s, and at worst for 50 s
 PROBATION_ASK_S: Final = 6.0
 PEER_REPLY_S: Final = 1.0
+PEER_ASKS: Final = 5  # before a server counts as foreign; enough for a round trip of 2 s and two lost messages
 _UNNUMBERED: Final = {4: 31, 6: 127}  # prefixes of this length or longer have no room for clients
 
 Subnets = dict[int, set[int]]  # by IP version: positions in the policy's list
@@ -35,8 +36,8 @@ Subnets = dict[int, set[int]]  # by IP version: positions in the policy's list
 class PeerAddresses(Protocol):
     """The addresses from which the other nodes answer clients."""
 
-    def ask_for_addresses(self, now: float) -> None:
-        """Ask the running peers for their addresses."""
+    def ask_for_addresses(self, now: float) -> bool:
+        """Ask the running peers for their addresses. Returns whether there is such a peer."""
 
     def peer_addresses(self) -> Collection[object]:
         """Return the addresses that the peers have reported."""
@@ -55,6 +56,7 @@ class _Candidate:
     probation_until: float = math.inf  # until the carrier is there
     answered: list[IPv4Address] | None = None  # the servers that answered the last DISCOVER, until they are judged
     judge_at: float = math.inf
+    peer_asks: int = 1  # requests for the peers' addresses since the last verdict
     foreign: list[str] = field(default_factory=list)
 
 
@@ -152,11 +154,16 @@ class AutoInterfaces:
                 IPv4Address(THIS_MACHINE)
             }
             foreign = [_named(each) for each in candidate.answered or () if each not in ours]
+            candidate.is_clear = not foreign
             if foreign and foreign != candidate.foreign:
+                if candidate.peer_asks < PEER_ASKS and self._peers.ask_for_addresses(now):
+                    candidate.peer_asks += 1
+                    candidate.judge_at = now + PEER_REPLY_S
+                    return
                 fields = {"interface": name, "servers": ",".join(foreign)}
                 self._log.write(logging.WARNING, "interface-held-back", fields)
-            candidate.is_clear = not foreign
             candidate.foreign = foreign
+            candidate.peer_asks = 1
             candidate.judge_at = math.inf
 
     def _has_leases(self, network: Network) -> bool:

@@ -92,12 +92,13 @@ class NameExchange:
         self.on_message(memo.source, message)
         return True
 
-    def ask_for_addresses(self, now: float) -> None:
-        """Ask the running peers at which addresses clients reach them."""
+    def ask_for_addresses(self, now: float) -> bool:
+        """Ask the running peers at which addresses clients reach them. Returns whether there is such a peer."""
         peers = [each.address for each in self._node.inspect.peers(now) if each.reads_memos and each.state == "up"]
         self._peer_addresses = {peer: self._peer_addresses.get(peer, ()) for peer in peers[-MAX_ASKED:]}
         for peer in self._peer_addresses:
             self.send(peer, m.ServerRequest(), now)
+        return bool(peers)
 
     def peer_addresses(self) -> set[IPv4Address | IPv6Address]:
         """Return the replies to :meth:`ask_for_addresses`."""
