@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import pwd
 import shutil
 import stat
 from pathlib import Path
@@ -15,7 +16,9 @@ from ddhcp.console.errors import StartError
 from ddhcp.ctl import join_token
 from ddhcp.ctl.main import main as ddhcpctl
 from ddhcp.daemon.config_check import check
+from ddhcp.daemon.process.open_directories import open_directory_warnings
 from ddhcp.daemon.process.swarm_keys import signing_secret
+from ddhcp.settings import parse
 from ddhcp.setup import instance, notify, rotation
 from ddhcp.setup.arguments import build_parser
 from ddhcp.store.database import SqliteStore
@@ -68,10 +71,46 @@ def test_new_directories_get_their_mode_whatever_the_umask(tmp_path: Path, umask
     assert modes == {"etc": 0o755, "ddhcp": 0o755, "keys": 0o755, "lib": 0o755, "lan": 0o700}
 
 
-@pytest.mark.parametrize(("mode", "count"), [(0o777, 1), (0o1777, 0), (0o775, 0)])
+@pytest.mark.parametrize(("mode", "count"), [(0o777, 1), (0o1777, 1), (0o775, 0)])
 def test_a_directory_that_others_can_write_to_is_noticed(tmp_path: Path, mode: int, count: int) -> None:
     tmp_path.chmod(mode)
-    assert sum("chmod go-w" in each for each in check(SERVER.settings())) == count
+    warnings = check(SERVER.settings())
+    assert sum("Other users" in each for each in warnings) == count
+    assert any("chmod go-w" in each for each in warnings) == (mode == 0o777), "nobody should close /tmp"
+
+
+def test_a_read_only_kubernetes_secret_is_not_open(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    tmp_path.chmod(0o1777)
+    monkeypatch.setattr(os, "statvfs", lambda path: Mock(f_flag=os.ST_RDONLY))
+    assert not open_directory_warnings(SERVER.settings())
+
+
+@pytest.mark.parametrize(("mode", "count"), [(0o777, 1), (0o1777, 0), (0o775, 0)])
+def test_an_ancestor_in_which_others_can_rename_is_noticed(tmp_path: Path, mode: int, count: int) -> None:
+    (tmp_path / "above/keys").mkdir(0o755, parents=True)
+    (tmp_path / "above").chmod(mode)
+    settings = parse(f'swarm.key-file = "{tmp_path}/above/keys/key"'.encode(), "lan.toml")
+    assert [each.endswith(f"chmod go-w {tmp_path}/above") for each in open_directory_warnings(settings)] == [
+        True
+    ] * count
+
+
+@pytest.mark.parametrize(
+    ("owner", "count"),
+    [(4240, 1), (4241, 0), (4242, 0), (4243, 0), (998, 0), (65534, 0)],
+    ids=["stranger", "caller", "caller-of-sudo", "configured-user", "system-user", "root-outside-the-namespace"],
+)
+def test_a_directory_of_another_person_is_noticed(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, owner: int, count: int
+) -> None:
+    settings = parse(f'process.user = "dhcp"\nswarm.key-file = "{tmp_path}/key"'.encode(), "lan.toml")
+    with monkeypatch.context() as patch:
+        patch.setattr(os, "geteuid", lambda: 4241)
+        patch.setenv("SUDO_UID", "4242")
+        patch.setattr(pwd, "getpwnam", lambda name: Mock(pw_uid={"dhcp": 4243}[name]))
+        patch.setattr(Path, "stat", lambda x: Mock(st_mode=stat.S_IFDIR | 0o755, st_uid=owner if x == tmp_path else 0))
+        warnings = open_directory_warnings(settings)
+    assert len(warnings) == count
 
 
 def test_a_rewritten_secret_keeps_its_owner_group_mode_and_link(

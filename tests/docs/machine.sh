@@ -18,6 +18,7 @@ for directory in /run /tmp/ddhcp-docs /etc/ddhcp /etc/prometheus /var/lib/ddhcp 
     mkdir -p "$directory"
     mount -t tmpfs tmpfs "$directory"
 done
+chmod 755 /etc/ddhcp
 mkdir /run/netns
 ip link set lo up
 for port in eth1 lan0 wlan0; do

@@ -2,12 +2,18 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
+import pwd
 import stat
 from pathlib import Path
 from shlex import quote
+from typing import Final
 
 from ...settings import Settings, schema
+
+# The default of login.defs(5). Services lie outside, and so does "nobody", as which a user namespace shows root.
+_ORDINARY_USERS: Final = range(1000, 60001)
 
 
 def open_directory_warnings(settings: Settings) -> list[str]:
@@ -15,20 +21,44 @@ def open_directory_warnings(settings: Settings) -> list[str]:
     named = [settings.file, *(settings[each] for each in (*schema.INPUT_FILES, schema.STORE_PATH))]
     paths = [Path(each) for each in named if each and os.path.isabs(each)]
     # A setting may name a directory of keys, or a link into another directory.
-    candidates = {each for path in paths for each in (path, path.parent, Path(os.path.realpath(path)).parent)}
-    return [
-        f"Other users can write to a directory with this server's files. Run: chmod go-w {quote(str(each))}"
-        for each in sorted(filter(_is_open, candidates))
-    ]
+    holders = {each for path in paths for each in (path, path.parent, Path(os.path.realpath(path)).parent)}
+    ancestors = {each for path in holders for each in path.parents}
+    operators = _operators(settings)
+    warnings = (_warning(each, operators, holds_files=each in holders) for each in sorted(holders | ancestors))
+    return [each for each in warnings if each]
 
 
-def _is_open(path: Path) -> bool:
+def _operators(settings: Settings) -> set[int]:
+    """Return the IDs of the users who run the server or this command."""
+    users = {os.geteuid()}
+    with contextlib.suppress(KeyError, ValueError):
+        users.add(int(os.environ["SUDO_UID"]))
+    with contextlib.suppress(KeyError, ValueError):
+        users.add(pwd.getpwnam(settings[schema.USER] or "").pw_uid)
+    return users
+
+
+def _warning(path: Path, operators: set[int], *, holds_files: bool) -> str:
+    """Return the warning about a directory, or "". Unless it ``holds_files``, it lies above one that does."""
     try:
         status = path.stat()
+        is_read_only = os.statvfs(path).f_flag & os.ST_RDONLY
     except OSError:
-        return False
-    only_owners_replace = status.st_mode & stat.S_ISVTX  # as in /tmp, and in a Kubernetes secret
-    if not stat.S_ISDIR(status.st_mode) or only_owners_replace:
-        return False
-    other_group_writes = status.st_mode & stat.S_IWGRP and status.st_gid not in (0, os.getegid())
-    return bool(status.st_mode & stat.S_IWOTH or other_group_writes)
+        return ""
+    if not stat.S_ISDIR(status.st_mode):
+        return ""
+    name = quote(str(path))
+    if status.st_uid in _ORDINARY_USERS and status.st_uid not in operators:
+        return (
+            f"User {status.st_uid} owns {name}, and so can replace this server's files. Move them, or change the owner."
+        )
+    # Distributions let a group of administrators write to some ancestors, such as /usr/local.
+    other_group_writes = holds_files and status.st_mode & stat.S_IWGRP and status.st_gid not in (0, os.getegid())
+    if not (status.st_mode & stat.S_IWOTH or other_group_writes):
+        return ""
+    if not status.st_mode & stat.S_ISVTX:
+        return f"Other users can write to a directory with this server's files. Run: chmod go-w {name}"
+    # As in /tmp, others can replace nothing, but can create a file first. A Kubernetes secret has this mode too.
+    if holds_files and not is_read_only:
+        return f"Other users can create files in {name}. Move this server's files, or let only the owner write there."
+    return ""
