@@ -9,6 +9,7 @@ import gzip
 import os
 import shutil
 import signal
+import subprocess
 import tempfile
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -23,6 +24,8 @@ from ddhcp.daemon.names.ddns.journal import Journal
 from ddhcp.daemon.names.ddns.records import Registration
 from ddhcp.daemon.shared_config.records import EMPTY, Record
 from ddhcp.daemon.shared_config.storage import ConfigFile
+from ddhcp.migrate.files import decode
+from ddhcp.migrate.model import ImportFailed
 from ddhcp.settings import schema
 from ddhcp.setup import backup, backup_file, commands, instance, restore, restored_settings
 from ddhcp.setup.dialogue import Dialogue
@@ -227,6 +230,22 @@ def test_an_unpacked_or_recompressed_backup_of_0_7_is_restored(
     monkeypatch.setattr(restore, "adapted", lambda unpacked, *_: (unpacked / "settings.toml").read_bytes())
     restore_to(NEW, saved)
     assert sum(lease.state == "leased" for lease in load_store(NEW.store).leases) == 51
+
+
+@pytest.mark.parametrize("members", ["b", "b.tar", "./manifest.json ./settings.toml", "leases.sqlite manifest.json"])
+def test_a_backup_that_was_packed_again_gets_a_remedy_that_works(saved: Path, tmp_path: Path, members: str) -> None:
+    def shell(command: str) -> None:
+        subprocess.run(command, shell=True, cwd=place, check=True)
+
+    place = tmp_path / "unpacked"
+    place.mkdir()
+    shell(f"cp {saved} b; gunzip <b >b.tar; tar xf b.tar; tar cf again {members}")
+    assert not backup_file.is_backup(place / "again")
+    with pytest.raises(ImportFailed, match="is a tar archive") as refusal:
+        decode((place / "again").read_bytes(), "again")
+    shell(str(refusal.value).rpartition(": ")[2])
+    assert backup_file.is_backup(place / "ddhcp.backup")
+    restore_to(NEW, place / "ddhcp.backup")
 
 
 def test_endless_zeros_after_a_compressed_backup_are_not_read(saved: Path) -> None:

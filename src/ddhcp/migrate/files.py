@@ -20,6 +20,7 @@ _BYTE_ORDER_MARKS = (
 )  # fmt: skip
 _HIDDEN_OR_BACKUP = re.compile(r"\..*|.*~|#.*#")
 _DECOMPRESSORS = {b"\x1f\x8b": "gunzip", b"\xfd7zXZ": "unxz", b"BZh": "bunzip2", b"\x28\xb5\x2f\xfd": "unzstd"}
+_TAR_MAGIC_AT = 257
 _ROUTEROS_BACKUPS = (b"\x88\xac\xa1\xb1", b"\xef\xa8\x91\x72", b"\xef\xa8\x91\x73")  # plain, with RC4, with AES
 
 
@@ -30,6 +31,11 @@ def decode(data: bytes, name: str) -> str:
             raise ImportFailed(f"{name} is compressed; unpack it first with {program}")
     if data.startswith(_ROUTEROS_BACKUPS):
         raise ImportFailed(f"{name} is a binary backup of RouterOS; run /export file=router there, and pass router.rsc")
+    if data.startswith((b"ustar\0", b"ustar  \0"), _TAR_MAGIC_AT):
+        raise ImportFailed(
+            f"{name} is a tar archive; unpack it first with tar. If it holds the parts of a ddhcp backup, pack those "
+            "in this order: tar --format=ustar -cf ddhcp.backup manifest.json settings.toml leases.sqlite* secret.*"
+        )
     encoding = next((encoding for mark, encoding in _BYTE_ORDER_MARKS if data.startswith(mark)), "")
     if not encoding and b"\0" in data:
         if not any(data[1:40:2]):

@@ -56,6 +56,7 @@ RECORDS = (REPLACED_KEYS, VARIABLES)
 FILES = (*SECRETS, *RECORDS)
 _MANIFEST = "manifest.json"
 _MEMBER = r"manifest\.json|settings\.toml|secret\.[a-z-]+|leases\.sqlite(\.[a-z]+)?"
+_FIRST_NAME = rf"({_MEMBER}|\./\./@PaxHeader)\0"  # version 0.7 began with an extended header
 _MAGIC = "ddhcp-backup.tar"
 _MAGIC_AT = 10
 _GZIP = b"\x1f\x8b"
@@ -79,8 +80,8 @@ def is_backup(path: Path) -> bool:
         return True
     with contextlib.suppress(zlib.error):
         head = zlib.decompressobj(16 + zlib.MAX_WBITS).decompress(head, _HEAD_BYTES)
-    is_tar = head.startswith(b"ustar", 257)
-    return is_tar and re.search(rb'\0\{"format": \d+, "version": "[^"]*", "server": ', head) is not None
+    is_own_tar = head.startswith(b"ustar", 257) and re.match(_FIRST_NAME.encode(), head) is not None
+    return is_own_tar and re.search(rb'\0\{"format": \d+, "version": "[^"]*", "server": ', head) is not None
 
 
 def has_checksum(path: Path) -> bool:
