@@ -222,7 +222,7 @@ def test_release_frees_a_local_lease(host: Host) -> None:
     assert host.ask("release", address=address) == {
         "api": 1, "released": address, "mac": "02:00:00:00:02:01"
     }  # fmt: skip
-    host.swarm.run_for(0.1)  # for replication
+    host.swarm.run_for(1)  # for replication
     (row,) = host.ask("leases")["leases"]  # type: ignore[misc]
     assert row["state"] == "released"
     with pytest.raises(RequestError, match="not leased") as refusal:

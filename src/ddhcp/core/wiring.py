@@ -235,7 +235,7 @@ class Components(State):
         self.renewals = RemoteRenewals(
             self, ownership, relayed, authority, eligibility, probes, granting, termination, forwarding
         )
-        borrowing = self.borrowing = AddressBorrowing(self, eligibility, probes, granting, termination)
+        borrowing = self.borrowing = AddressBorrowing(self, self.claimer, eligibility, probes, granting, termination)
         lookup = self.lookup = Lookup(
             self, placement, authority, eligibility, probes, granting, relayed, directory, borrowing
         )

@@ -47,6 +47,17 @@ def test_newcomers_get_no_address_of_an_island(split_s: int) -> None:
     assert mesh.held() == held
 
 
+@pytest.mark.parametrize("first_to_notice", [1, 2])
+def test_an_island_is_avoided_by_a_node_that_has_only_been_told_that_it_is_down(first_to_notice: int) -> None:
+    mesh = settled(3, [1, 2] + [0] * 12, replace(QUICK, lease_time_s=20, peer_down_after_s=20, block_timeout_s=300))
+    mesh.split(0)
+    mesh.arrive(first_to_notice)
+    mesh.live(48)
+    mesh.arrive(*[1, 2] * 10)
+    mesh.live(10)
+    assert len(set(mesh.held().values())) == 35
+
+
 @pytest.mark.parametrize("has_disk", [True, False])
 def test_a_reboot_does_not_forget_which_addresses_an_island_has(has_disk: bool) -> None:
     mesh = settled(3, [0] * 12, replace(QUICK, needless_timeout_s=3600))

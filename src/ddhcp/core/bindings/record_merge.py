@@ -168,6 +168,9 @@ class RecordMerger(Component):
             self._adopt_binding(record, ours if is_same_client else None, sender, now)
         self._leases.set_version(record.address, record.generation, self._allocator_of(record))
         self._publisher.save(record.address)
+        if record.state == wire.RECORD_FREE and record.allocator == self._context.address:
+            # A waiting client would get the address before the block's next review.
+            self._silences.review_address(record.address, self._replica_sets.at(record.address), now)
 
     def _adopt_free(self, record: AddressRecord, now: float) -> None:
         leases = self._leases

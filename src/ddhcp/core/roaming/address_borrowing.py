@@ -17,6 +17,7 @@ from ..bindings.granting import Granting
 from ..bindings.termination import Termination
 from ..compat.capabilities import lends_addresses
 from ..identity.peer import Peer
+from ..ownership.block_claiming import BlockClaimer
 from ..state.component import Component, State
 from ..state.lease import OFFERED
 from ..state.peers import Peers
@@ -43,9 +44,11 @@ class AddressBorrowing(Component):
     """Borrows and lends free addresses between nodes. A borrowed one is reported as ``ClientLocated``."""
 
     def __init__(
-        self, state: State, eligibility: Eligibility, probes: Probes, granting: Granting, termination: Termination
-    ) -> None:
+        self, state: State, claimer: BlockClaimer, eligibility: Eligibility, probes: Probes, granting: Granting,
+        termination: Termination,
+    ) -> None:  # fmt: skip
         super().__init__(state)
+        self._claimer = claimer
         self._eligibility = eligibility
         self._probes = probes
         self._termination = termination
@@ -125,6 +128,8 @@ class AddressBorrowing(Component):
         lease = self._leases.in_scope(client.scope, client.key, client.chaddr)
         if lease is not None and lease.state is OFFERED:
             address: Address | None = lease.address
+        elif self._claimer.awaits_safer_block(client.scope, now):
+            address = None
         else:
             address = self._leases.pick_free(client.key, client.scope)
         if address is None or self._context.stopping:

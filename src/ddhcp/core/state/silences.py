@@ -23,7 +23,7 @@ from typing import Final
 from ...primitives.identifiers import Address, BlockIndex, NodeIdentity
 from ..identity.peer import Peer
 from ..instants import LONG_AGO
-from .blocks import MAX_FREED, UNKNOWN_ADDRESS, Block, BlockState
+from .blocks import MAX_FREED, TRANSIT_S, UNKNOWN_ADDRESS, Block, BlockState
 from .context import Context
 from .lease import SELF, TAKE_OVER, LeaseState
 from .leases import LeaseTable
@@ -75,6 +75,16 @@ class Silences:
             return TRUSTED
         return peer.failed_at if peer.failed_at > LONG_AGO and peer.is_unreachable else self._heard_at(node)
 
+    def _of_suspect(self, node: NodeIdentity, replicas: ReplicaSet, now: float) -> float:
+        """Like :meth:`of_node`. Another member may have declared the node down before this node has missed it."""
+        since = self.of_node(node, now)
+        member = replicas.members.get(node)
+        if since != TRUSTED or member is None or member.lost_at is None or replicas.has_live(node):
+            return since
+        heard_at = self._heard_at(node)
+        is_unheard = heard_at < member.lost_at - 2 * TRANSIT_S  # a dismissed member is heard as it leaves
+        return heard_at if is_unheard and node not in self._peers.retired else TRUSTED
+
     def _heard_at(self, node: NodeIdentity) -> float:
         peer = self._peers.get(node)
         return self._context.started_at if peer is None else max(peer.heard_at, self._context.started_at)
@@ -94,7 +104,7 @@ class Silences:
 
     def note_release(self, replicas: ReplicaSet, now: float) -> None:
         """Before this node gives up a block, remember a silent member, which may have taken the block over."""
-        silent = [node for node in _lost_members(replicas) if self.of_node(node, now) != TRUSTED]
+        silent = [node for node in _lost_members(replicas) if self._of_suspect(node, replicas, now) != TRUSTED]
         if silent and self._unheard_owner(replicas.index) == SELF:
             latest = max(silent, key=self._heard_at)
             remember(self._lost_claims, replicas.index, (latest, now), MAX_FREED)
@@ -134,7 +144,7 @@ class Silences:
         if ended is not None and ended.state is LeaseState.EXPIRED:
             # Its client may still be renewing where it was last, or may have walked to a member beyond the split.
             suspects += [ended.place, *_lost_members(replicas)]
-        return max([self.of_node(node, now) for node in suspects], default=TRUSTED)
+        return max([self._of_suspect(node, replicas, now) for node in suspects], default=TRUSTED)
 
     def review(self, replicas: ReplicaSet, now: float) -> None:
         """Let the index of free addresses follow the doubts about a block."""
