@@ -51,9 +51,7 @@ def client_id_of(row: Row) -> bytes:
 
 
 def identifiers(client_id: bytes, hardware: bytes) -> tuple[bytes, bytes, bytes]:
-    """Return a client's three names: its identifier, the DUID within the identifier or b"", and its
-    hardware address.
-    """
+    """Return a client's three names: its identifier, the DUID in the identifier or b"", and its hardware address."""
     from ..dhcp import keys  # on demand: the package loads the option table, which slows ddhcpctl
 
     return client_id, keys.duid(keys.for_client_id(client_id)), hardware

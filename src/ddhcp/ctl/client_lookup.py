@@ -146,9 +146,7 @@ class ClientLookup:
         return devices
 
     def _identified(self, identifier: bytes) -> str:
-        """Spell an identifier as a DUID or as ``id:HEX``. Plain hexadecimal is a DUID, unless a
-        lease shows otherwise.
-        """
+        """Spell an identifier as a DUID or ``id:HEX``. Plain hexadecimal is a DUID, unless a lease shows otherwise."""
         for row in self.leases_of(self.duid) if self.duid else ():
             client_id, duid, _ = client_ids.identifiers_of(row)
             if identifier != duid:

@@ -26,7 +26,7 @@ LARGE_INTERVAL_S: Final = 30.0
 IDLE_INTERVAL_S: Final = 3600.0  # between comparisons with a random peer while nothing changes
 RECENT_S: Final = 600.0  # after a change, during which every check compares, as notifications can be lost
 RETURNED_SHARE: Final = 4  # if one in this many peers reappears, this node was itself cut off
-MAX_MERGED: Final = 64  # remembered states that need no download
+MAX_MERGED: Final = 64  # digests of states that were merged already, and so need no download
 MAX_PENDING: Final = 16  # peers waiting for a download
 
 

@@ -41,7 +41,7 @@ class _Round:
     results: dict[NodeIdentity, PeerResult]
     waiting: deque[NodeIdentity]
     ends_at: float
-    accepted: set[Digests]  # this node's states since the edit: each of them includes it
+    accepted: set[Digests]  # digests of this node's states since the edit, all of which include it
     done: Deferred[list[PeerResult]] = field(default_factory=Deferred)
 
 

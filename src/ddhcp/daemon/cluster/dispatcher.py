@@ -68,8 +68,9 @@ class ClusterDispatcher:
             self._lease_polls, self.evidence, self.alert_urls.requests, self.rotation.requests,
         )  # fmt: skip
         self._bucket = TokenBucket(REPLIES_PER_S, BURST)
-        self._now = 0.0  # of the last message received, for the requests that follow from it
-        self._waiting: list[tuple[float, LeaseQuery, Deferred[float]]] = []  # for the end of a query, with deadlines
+        self._now = 0.0  # when the last message arrived, for the requests that follow from it
+        # callers that wait for the end of a query, with their deadlines
+        self._waiting: list[tuple[float, LeaseQuery, Deferred[float]]] = []
 
     def deadline(self) -> float:
         """Return when :meth:`run` is due to send or retry management messages; infinity if never."""

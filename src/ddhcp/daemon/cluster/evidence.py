@@ -45,8 +45,8 @@ from .reports import (
 from .requests import END, REPLAY_S, Requests, RoundTrips
 
 ASK_EVERY_S: Final = 10.0
-SETTLE_S: Final = 15.0  # a server that has just started, or got a subnet, is ready sooner
-ASK_SOON_S: Final = 2.0  # meanwhile
+SETTLE_S: Final = 15.0  # a server that has just started, or got a subnet, is normally ready within this time
+ASK_SOON_S: Final = 2.0  # between rounds while some server has been unready for less than ``SETTLE_S``
 SUBNETS_PER_S: Final = 50  # with more than 500 subnets, partners are asked less often
 TRIAL_S: Final = 3.0  # from a trial's first request to its last reply, at most
 TRIAL_TIMEOUTS_S: Final = (1.0,) * 8  # a peer replies when its trial is over
@@ -61,7 +61,7 @@ T = TypeVar("T", Report, Trial)
 
 @dataclass(slots=True)
 class Dated:
-    """A report, the time to which its ages refer, and its subnets by network."""
+    """A report, the time on this node's clock to which its ages refer, and its subnets by network."""
 
     report: Report
     at: float
@@ -110,7 +110,7 @@ class Evidence:
         self._send = send
         self.round_trips = round_trips
         self.addresses: Callable[[], list[str]] = list
-        self.dashboard: Callable[[], str] = str  # the URL of this node's, if any
+        self.dashboard: Callable[[], str] = str  # the URL of this node's dashboard, if any
         self.settings: Callable[[], list[LocalSetting]] = list  # those that partners compare
         self.examine: Callable[[Examination], Deferred[Results]] = lambda _: settled(Results({}, {}))
         self.problems: Callable[[], list[Complaint]] = list
@@ -126,10 +126,11 @@ class Evidence:
         self._served_since: dict[tuple[str, tuple[str, ...]], float] = {}  # by network and interfaces
         self._unready_since: dict[str, float] = {}  # by network
         self._tried: dict[Link, tuple[float, list[Answer]]] = {}
-        self._with_router: set[str] = set()  # the interfaces on which one answered in the last trial
+        self._with_router: set[str] = set()  # the interfaces on which a router answered in the last trial
         self._trial: Deferred[Trial] | None = None  # while it runs
         self._trials: OrderedDict[NodeIdentity, tuple[int, float, Deferred[Trial]]] = OrderedDict()  # by who asked
-        self._checking: set[NodeIdentity] = set()  # those of them that have yet to ask for the report after it
+        # the peers that asked for a trial, but not yet for the report after it
+        self._checking: set[NodeIdentity] = set()
         self._sending: OrderedDict[tuple[NodeIdentity, bool], _Sending] = OrderedDict()
 
     def deadline(self) -> float:
@@ -191,7 +192,7 @@ class Evidence:
         return {NodeIdentity(bytes.fromhex(x.identity)): x for x in told if _IDENTITY.fullmatch(x.identity)}
 
     def dashboard_of(self, peer: NodeIdentity) -> str:
-        """Return the URL of a peer's dashboard, or "". It becomes a link, so it must be at the peer's own address."""
+        """Return the URL of a peer's dashboard, or "". The URL becomes a link, so it must be at the peer's address."""
         report = self.latest[peer].report if peer in self.latest else None
         found = _DASHBOARD.fullmatch(report.dashboard) if report else None
         return found[0] if report and found and found[1].strip("[]") in report.identifiers else ""

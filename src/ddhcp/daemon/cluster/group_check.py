@@ -20,7 +20,7 @@ from ..links.interfaces import LINK_LOCAL
 from ..links.peer_links import PeerLinks
 
 QUIET_S: Final = 3600.0  # a group that was heard within this time is not checked
-MISSES: Final = 6  # multicasts in a row that did not arrive; at 20 % loss, one check in 15,000 errs
+MISSES: Final = 6  # multicasts lost in a row until a group counts as filtered; at 20 % loss, 1 in 15,000 errs
 MAX_REQUESTS: Final = 12  # rounds of requests in one check; older nodes ignore them
 REQUEST_GAP_S: Final = 2.0
 RECHECK_S: Final = 30.0  # between checks while a group is unheard, or no peer can be asked
@@ -98,5 +98,5 @@ class GroupCheck:
                 if self._links.send_empty(group):
                     self._feed(e.SendMemo(_SENT + group, memo.source), now)
             elif kind == _SENT:
-                self._misses[group] += 1  # void as soon as the group is heard
+                self._misses[group] += 1  # counts only while the group stays quiet
         return kind in (_REQUEST, _SENT)

@@ -19,7 +19,7 @@ MAX_CLIENTS: Final = 65536  # about 20 MB
 MAX_NODES: Final = 4096
 PAUSE_FACTOR: Final = 4  # pause between rounds, as a multiple of the last round's duration
 MIN_PAUSE_S: Final = 1.0
-QUICK_CLIENTS: Final = 2000  # a larger round keeps its pause after an edit, or each edit of a series would wait for it
+QUICK_CLIENTS: Final = 2000  # up to this many clients, an edit allows a new round at once; more would slow each edit
 RESULT_TTL_S: Final = 120.0  # without a request
 
 
@@ -27,7 +27,8 @@ RESULT_TTL_S: Final = 120.0  # without a request
 class Target:
     """A node to query for its leases.
 
-    ``reason``: why it is skipped, if it is. ``was_unreachable``: it was unreachable, so it gets one attempt only.
+    ``reason``: why the node is skipped, or "". ``was_unreachable``: the node is probably down, and gets only one
+    attempt.
     """
 
     address: Address
@@ -61,7 +62,8 @@ class QueryResult:
 class LeaseQuery:
     """Queries all nodes for leases. ``targets(now)`` lists the peers; ``send(address, request)`` sends a request.
 
-    ``ipv6``: it asks for the leases of slots, and otherwise for those of IPv4 addresses.
+    ``ipv6``: ask for DHCPv6 leases instead of IPv4 leases. They are listed by slot: the number under which the lease
+    table keeps an IPv6 address or prefix.
     """
 
     def __init__(

@@ -87,7 +87,8 @@ class ClientsRequest:
 class Client:
     """A lease as reported by the node that holds it.
 
-    For a slot, ``mac`` is the start of the binding's digest, and ``client_id`` its holder key followed by the IAID.
+    For a DHCPv6 lease, ``address`` is its slot (its number in the lease table), ``mac`` is the start of the binding's
+    digest, and ``client_id`` is its ``holder_key`` followed by the IAID.
     """
 
     address: Address
@@ -583,7 +584,8 @@ _CODECS: Final[dict[type, tuple[int, Callable[[bytes], Message], Callable[[Any],
     ),
 }
 _DECODERS: Final = {kind: decoder for kind, decoder, _ in _CODECS.values()}
-# A message with a slot in this field follows the type byte _WIDE and the slot's high half.
+# A slot in one of these fields may exceed 32 bits. Then the type byte _WIDE and the slot's high half precede the
+# message.
 _SLOT_FIELDS: Final[dict[type, str]] = {ClientsRequest: "first", ClientsReply: "following", LeaseRequest: "address"}
 _WIDE: Final = b"\x1f"
 

@@ -18,7 +18,10 @@ T = TypeVar("T")
 
 
 class Path(NamedTuple):
-    """The clients' messages on a link (``relay`` is "") or through a relay agent, as in the core's ``Arrival``."""
+    """When clients' messages reached the sender on a link (``relay`` is "") or through a relay agent.
+
+    ``age``: since the last message. ``thrice_age``: since the start of the last three, as in the core's ``Arrival``.
+    """
 
     relay: str
     age: int
@@ -98,7 +101,7 @@ class DeviceNews(NamedTuple):
     """What partners tell each other so that one of them announces a new device."""
 
     waiting: list[str]  # the devices that the sender is about to announce
-    known: list[str]  # of those that wait at its partners, the ones that need no notice
+    known: list[str]  # of the devices that its partners are about to announce, those that need no notice
     wanted_after: list[str] = []  # noqa: RUF012 - the page that the sender wants next, if any
     pages: list[DevicePage] = []  # noqa: RUF012 - the page that the receiver wants, if any
 

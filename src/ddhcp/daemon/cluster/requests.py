@@ -30,7 +30,7 @@ MAX_PAGES: Final = 8192  # per transfer
 MAX_POLLS: Final = 64  # concurrent
 REPLAY_S: Final = 30.0  # for which a reply is remembered; well beyond the last retransmission
 MAX_REPLAYS: Final = 8192  # more than peers may request in that time
-END: Final = 0  # the cursor that follows the last page, and that of the first
+END: Final = 0  # the cursor of the first page; as a next cursor, it means that no page follows
 _ROUNDING: Final = 0.001  # of a token
 
 R = TypeVar("R")
@@ -106,7 +106,8 @@ class Requests(Generic[R]):
     ) -> None:
         self._round_trips = round_trips or RoundTrips()
         self._measures = measures
-        # By peer and number. An entry outlasts its transfer, so that a reply that came too late prolongs the next wait.
+        # By peer and number. An entry outlasts its transfer, so that a reply that comes too late still raises the
+        # peer's measured round trip.
         self._first_sent_at: OrderedDict[tuple[Address, int], float] = OrderedDict()
         self._timeouts_s = timeouts_s
         self._bucket = TokenBucket(REQUESTS_PER_S, BURST)
