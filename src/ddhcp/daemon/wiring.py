@@ -100,7 +100,12 @@ def build_api(node: Node, host: Host, recent: RecentEvents, clock: Callable[[], 
 
 
 class Parts:
-    """The parts of one daemon, which the loop drives. ``stored``: the store's contents, until the node is restored."""
+    """The parts of one daemon, which the loop drives. ``stored``: the store's contents, until the node is restored.
+
+    Each part is built after the parts that its constructor takes. A part that also calls a later one gets a lambda, or
+    has the callback assigned once the later part exists. Settings are read through lambdas too, since a reload replaces
+    them.
+    """
 
     def __init__(
         self,
@@ -135,11 +140,12 @@ class Parts:
         self.selector = selectors.DefaultSelector()
         self.timed = TimedParts(self.guard)
         self._warned: set[str] = set()
+        # The runner sends through the links, which in turn feed it events, and so do not exist yet.
         self.effect_runner = EffectRunner(
             self.guarded, store, self.committer, log, hooks, self._counters,
             lambda effect, now: self.links.send(effect, now), self.guard.report,
         )  # fmt: skip
-        feed = self.effect_runner.feed_guarded
+        feed = self.effect_runner.feed_guarded  # passes an event to the node, and executes the effects
         tasks = BackgroundTasks(self.watch, self.unwatch)
         self.peers = PeerLinks(
             self.selector, log, self._counters, feed, interface=server_interface, registry=registry,
@@ -155,12 +161,12 @@ class Parts:
             is_ipv6_only=lambda name, has_ipv4: is_ipv6_only(config.effective.settings, name, has_ipv4),
             as_served=lambda interface: as_served(config.effective.settings, interface),
         )  # fmt: skip
-        self.effect_runner.transmit = self.links.send  # saves a call for each datagram
+        self.effect_runner.transmit = self.links.send  # replaces the lambda above, to save a call for each datagram
         self.reloads = ReloadRunner(
             reloader, log, self.service, watch=self.watch, unwatch=self.unwatch, apply=self._apply_change
         )
         self._began_at = boot_time()
-        self.api = build_api(node, self, log.recent)
+        self.api = build_api(node, self, log.recent)  # this object is the API's ``Host``
         self.cluster = self.api.cluster
         self._groups = GroupCheck(node, feed, self.peers, random.Random(), boot_time())
         self.recorder = HistoryRecorder(node, self.effect_runner.store, self.api.host_names, boot_time)

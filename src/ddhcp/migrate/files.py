@@ -98,10 +98,13 @@ def locate(name: str, referrer: str) -> Path:
     directories = [directory]
     is_in_etc = path.is_relative_to(_ETC)
     folder = directory.absolute().name
+    # These folders lie directly in /etc, so a copy of /etc/ethers would be beside the folder.
     if folder in ("default", "config") or (is_in_etc and folder in ("dnsmasq.d", "pihole")):
         directories.append(Path(os.path.normpath(directory / "..")))  # which stands for /etc
+    # Each tail of the path, longest first: for /etc/a/b, that is /etc/a/b itself, then copy/etc/a/b, copy/a/b, copy/b.
     candidates = [each.joinpath(*path.parts[at:]) for each in directories for at in range(len(path.parts))]
     if is_in_etc and is_copy(referrer):
+        # Try last this machine's own file, and the referrer, which may only happen to have the same name.
         candidates.sort(key=lambda each: each in (path, Path(referrer)))
     return next(filter(os.path.exists, candidates), directory / name)
 

@@ -21,6 +21,8 @@ OPT_NTP = 42
 DUAL_STACK = (OPT_DNS, OPT_NTP)  # these also take IPv6 addresses, for DHCPv6
 # A table keeps those IPv6 addresses under the option's code plus this, so that each family is inherited on its own.
 IPV6_PART = 0x100
+# The server fills in ``OWN_OPTIONS`` itself. Two may still be given: the server identifier, and with ``-o`` the lease
+# time.
 _NOT_CONFIGURABLE = OWN_OPTIONS - {LEASE_TIME_OPTION, OPT_SERVER_ID}
 _DERIVED = {51: "dhcp.lease-time", 58: "dhcp.renewal-time", 59: "dhcp.rebinding-time"}
 
@@ -28,6 +30,7 @@ _DERIVED = {51: "dhcp.lease-time", 58: "dhcp.renewal-time", 59: "dhcp.rebinding-
 class Ambiguous(bytes):
     """An option's value that was read as hexadecimal, but may be meant as a decimal number.
 
+    Example: ``20`` is read as the byte 0x20, not as twenty. The type only marks the value for ``config_warnings.py``.
     ``explicit``: a spelling of the same bytes that is not ambiguous.
     """
 
@@ -144,6 +147,7 @@ def codes_in(options: Mapping[int, bytes]) -> list[int]:
 
 
 def _code(name: str | int) -> int:
+    """Look up a name or an integer code, with a failure as ``BadValue``. :func:`code_of` is the form for text."""
     try:
         return option_code(name)
     except ValueError as error:

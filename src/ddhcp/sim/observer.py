@@ -1,4 +1,11 @@
-"""Observe all packets of a simulation run and pass them to the checkers and the trace."""
+"""Observe all packets of a simulation run and pass them to the checkers and the trace.
+
+Peer datagrams are read by offset (``docs/explanation/wire-formats.md``). Bytes 8 to 13 of the header name the swarm by
+prefix, prefix length and block size; byte 14 is the command, and byte 15 the number of entries.
+
+A *slot* is the number that stands for an IPv6 address or prefix, and can exceed 32 bits. A *wide* datagram has ``WIDE``
+added to its command, and the high 32 bits of each address or block index appended to its body.
+"""
 
 from __future__ import annotations
 
@@ -34,7 +41,7 @@ from .setup import Setup
 from .topology import policy_of
 from .trace import Sink, Trace, describe
 
-_CLAIM = struct.Struct("!IHB")
+_CLAIM = struct.Struct("!IHB")  # block index, seconds, a zero byte
 _INDEX = struct.Struct("!I")
 _LEASE_TAIL = struct.Struct("!II16s")  # xid, seconds, chaddr, after the address
 MAX_VIOLATIONS = 20  # recorded per invariant and run
@@ -164,6 +171,7 @@ class Observer:
         elif command == INQUIRE:
             for callback in self.on_inquire:
                 callback(number, _read_indices(data))
+        # The body is an address (4 bytes) and ``_LEASE_TAIL`` (24); a wide one has 4 bytes more.
         elif command == LEASEACK and len(data) - 4 * (data[14] > WIDE) == HEADER_SIZE + 28:
             self._lease_ack(number, data)
 
@@ -191,6 +199,8 @@ class Observer:
     def _lease_ack(self, number: int, data: bytes) -> None:
         xid, lease_s, chaddr = _LEASE_TAIL.unpack_from(data, HEADER_SIZE + 4)
         self._granters[xid, chaddr] = number
+        # Classic nodes write the address in host byte order, so both orders are tried, and the reading that is a slot
+        # or lies in the pool counts. A high half is big-endian, and is reversed to continue a little-endian low half.
         field = data[HEADER_SIZE : HEADER_SIZE + 4] + data[HEADER_SIZE + 28 :][::-1]
         pool = self.setup.pool
         for order in ("little", "big"):
@@ -272,7 +282,7 @@ class Observer:
 
 
 def _command_of(data: bytes) -> int:
-    """Return a datagram's command, of whichever width."""
+    """Return a datagram's command, without the ``WIDE`` offset."""
     return data[14] % WIDE if len(data) > 14 else 0
 
 

@@ -286,6 +286,8 @@ def _enter_client(namespace: Path, state: Path, directory: Path, tied: bool) -> 
         kernel.make_mount_points("/var/lib", _LEASE_DIRECTORIES)
         for name in _LEASE_DIRECTORIES:
             kernel.mount(str(directory / name), f"/var/lib/{name}", "none", kernel.MS_BIND)
+        # The new /run hides the state directory, which is normally in /run. A descriptor opened beforehand still leads
+        # there, so its /proc/self/fd link is the source for mounting the directory back at its usual path.
         fd = os.open(state, os.O_PATH | os.O_DIRECTORY)
         kernel.mount(processes.MOUNT_MARK, "/run", "tmpfs", 0, "mode=0755")
         with contextlib.suppress(FileExistsError):  # a state directory elsewhere remains visible

@@ -52,7 +52,8 @@ class Restorer(Component):
         self._leases.end_restoring()
         for replicas in self._replica_sets.all():
             if replicas.index not in sets and event.peers and not self._leases.is_unused(replicas.index):
-                # The store of an older version, whose replicas renewed leases without being recorded.
+                # The store of an older version, whose replicas renewed leases without being recorded. The placeholder
+                # NOBODY stands for them as a member that has just gone down, so that their renewals are waited out.
                 self._replica_sets.update(replicas, StoredMember(NOBODY, 0, DOWN, now))
         if self._table.ours:
             self._context.log(logging.INFO, "resumed", blocks=len(self._table.ours), leases=len(self._leases))
@@ -67,7 +68,8 @@ class Restorer(Component):
     ) -> None:
         leased = [row for row in rows if row.state == LEASED.value]
         if claim is not None:
-            # A claim covers its leases, as far as its 16 bits allow.
+            # The announced claim outlasted these leases, even if the stored claim ends earlier. That is not certain for
+            # very long leases: a claim is for twice the lease time, and its field of 16 bits ends at 65535 s.
             ends = [row.expires_at + CLAIM_MARGIN_S for row in leased if row.granted_s <= LONGEST_GRANT_S // 2]
             claim = StoredBlock(index, max(claim.promised_until, max(ends, default=LONG_AGO)))
         is_shared = stored is not None and len(stored.members) > 1
@@ -86,7 +88,11 @@ class Restorer(Component):
         self._republish(leased, now, is_shared=is_shared)
 
     def _republish(self, leased: list[StoredLease], now: float, *, is_shared: bool) -> None:
-        """Send the restored leases that no replica has stored, or that have only now got a stamp."""
+        """Send the restored leases that no replica has stored, or that have only now got a stamp.
+
+        A *stamp* identifies this node's latest stored grant, so that members can tell whether a release came after that
+        grant (``grant_order.py``). Rows of older versions have none.
+        """
         for row in leased:
             is_stamped_anew = is_shared and row.stamp == NO_STAMP  # the members need the stamp before a release
             if is_stamped_anew:
@@ -108,12 +114,15 @@ class Restorer(Component):
         if lease.state is LEASED:
             lease.expires_at = row.latest_end(now)
             lease.granted_s = row.granted_s
-            # The first grant after a clean stop must wait for a commit, which records that this process has run.
+            # Renewals that end by ``held_until`` need no write. If the row covers no more, that stays 0: the first
+            # grant after a clean stop must wait for a commit, which records that this process has run.
             if row.held_until > lease.expires_at:
                 lease.held_until = row.held_until
             left_s = min(lease.expires_at - now, lease.term_s or math.inf)
             if left_s > self._context.longest_term_s:
                 self._context.cover_lease(left_s, is_dynamic=self._leases.plan.is_dynamic(row.address))
+            # Over at this node, but the address is not free yet: the client's clock may be slow, or another member may
+            # have renewed the lease.
             if lease.expires_at <= now:
                 lease.state = KEPT
                 lease.expires_at += with_margin_s(row.granted_s) - row.granted_s

@@ -1,6 +1,10 @@
 """End bindings: released, declined, expired, or found in use by another device.
 
-The address becomes free once the members of its replica set agree (``bindings/expiry_agreement.py``).
+The address becomes free once the members of its replica set agree (``bindings/expiry_agreement.py``). There,
+``suspend`` ends a lease at this node: LEASED becomes KEPT, and the address stays its client's. ``release`` also lets
+the address be freed before the lease's expiry.
+
+``ACTIVE`` is OFFERED or LEASED, and ``HELD`` is LEASED or KEPT.
 """
 
 from __future__ import annotations
@@ -104,7 +108,9 @@ class Termination(Component):
         lease = self._leases.at(address)
         client = keys.NO_CHADDR
         until = now
-        if self._authority.node_for(address, now) != SELF:  # transferred since the probe, or offered on belief
+        # This node may not decide about the address: it has passed to another member since the probe, or was offered on
+        # belief, that is, only because the client says that it has the address.
+        if self._authority.node_for(address, now) != SELF:
             if lease is not None and lease.state is OFFERED:
                 self._leases.withdraw_offer(lease)
             return
@@ -139,7 +145,7 @@ class Termination(Component):
 
     def abandon(self, lease: Lease, now: float) -> None:
         """End a binding whose address a conflict probe found unused."""
-        if not lease.ending.is_early:
+        if not lease.ending.is_early:  # else it is released already
             self._agreement.suspend(lease, "released")
             self._agreement.release(lease, now, now)
 
@@ -183,7 +189,9 @@ class Termination(Component):
         self._agreement.run(now)
         while (lease := self._leases.pop_expired(now)) is not None:
             if lease.state is LEASED:
-                if self._replica_sets.at(lease.address).peers:  # or a restart would revive it there
+                # The stored row has slack: it overstates the expiry. After a restart, that row would revive the lease
+                # at the other members.
+                if self._replica_sets.at(lease.address).peers:
                     self._publisher.drop_slack(lease)
                 self._agreement.suspend(lease, "expired")
             elif lease.state is OFFERED:

@@ -1,6 +1,10 @@
 """Relay the claims of unreachable owners (HEARSAY), so that new nodes do not treat their blocks as free.
 
 For each block, only the first two live nodes on the hash ring reply.
+
+A block is *overdue* if its claim has expired, but it stays CLAIMED because the owner may be beyond a partition. It is
+an *orphan* if it has left that state, while its leases may still run. *Silent* covers orphans, overdue blocks of owners
+that are not heard, and blocks whose owner has missed a refresh: nobody can be expected to defend them.
 """
 
 from __future__ import annotations
@@ -48,10 +52,12 @@ class RelayedClaims(Component):
 
     def answer(self, peer: Peer, now: float) -> None:
         """Answer a request for all claims (an empty INQUIRE) from a peer that has started or reconnected."""
-        if not self._claims.is_defended_by_peers:  # a multicast would be sent as one unicast per node
+        # If etcd decides the claims instead of the peers, a multicast would be sent as one unicast per node.
+        if not self._claims.is_defended_by_peers:
             self._announcer.unicast_claims(self._table.ours.values(), peer, now)
         elif self._context.has(Safeguard.SYNC):
-            has_claims = self._table.ours or not self._learning.is_running  # otherwise this node has just started too
+            # A node that has no blocks and is still learning has just started too, and has nothing to announce.
+            has_claims = self._table.ours or not self._learning.is_running
             self._sync.on_peer_request(peer, now)
             if self._sync.is_answered_to_all(peer, now):
                 if has_claims:
@@ -65,7 +71,8 @@ class RelayedClaims(Component):
     def _relay_lost_claims(self, peer: Peer, now: float) -> None:
         """Tell a mesh node that has just started which free blocks a node beyond a partition may still use.
 
-        The blocks are sent as claims that expire at once.
+        The blocks are sent as claims that expire at once. The peer thus remembers each silent owner, and prefers other
+        blocks, but is not kept out of these (``state/silences.py``).
         """
         if self._context.has_partner or now > peer.joined_at + self._context.config.block_timeout_s:
             return

@@ -28,7 +28,9 @@ DELAYS_S = (0.08, 0.08, SLOW_ROUND_TRIP_S)  # timeout of each attempt; afterward
 MAX_LOANS: Final = 1024  # pending requests
 LENDERS: Final = 2  # peers tried in turn for one client
 EXHAUSTED_S: Final = 10.0  # how long a peer without free addresses is skipped
-_LOAN: Final = b"loan"  # keeps a probe's callback apart from that for the same client's own message
+# A probe keeps one callback per client key. With this prefix, a loan does not replace the callback for a message that
+# the same client has sent to this node directly.
+_LOAN: Final = b"loan"
 
 
 @dataclass(slots=True)
@@ -80,6 +82,8 @@ class AddressBorrowing(Component):
 
     def locate(self, request: ClientRequest, scope: ScopeNumber, *, wants_any: bool = False) -> Locate:
         """Build a peer query (LOCATE) for a client's existing address or, with ``wants_any``, for a free one."""
+        # ``near`` names the subnet by one of its addresses. Without it, a peer assumes its own home prefix (``-N``,
+        # scope 0), which is right only if no peer has another home prefix.
         near = self._leases.plan.address_in(scope) if scope or self._peers.other_homes else NO_ADDRESS
         return Locate((WantedClient(request.xid, request.chaddr, request.key),), wants_any, near)
 
@@ -90,6 +94,8 @@ class AddressBorrowing(Component):
 
     def on_found(self, message: Found, peer: Peer, now: float) -> None:
         """Handle a peer's reply to a request to borrow an address: report the address, or try the next peer."""
+        # ``holds_it``: the peer has an address for the client. A lent address is only offered, not yet leased, and so
+        # is reported with ``is_held`` false.
         key = (message.xid, message.chaddr)
         loan = self.pending.get(key)
         if loan is None or peer.address not in loan.lenders:
@@ -129,7 +135,7 @@ class AddressBorrowing(Component):
         if lease is not None and lease.state is OFFERED:
             address: Address | None = lease.address
         elif self._claimer.awaits_safer_block(client.scope, now):
-            address = None
+            address = None  # a silent node may have leased each of the free addresses; a safer block is being claimed
         else:
             address = self._leases.pick_free(client.key, client.scope)
         if address is None or self._context.stopping:

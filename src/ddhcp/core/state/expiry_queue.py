@@ -16,15 +16,19 @@ _heappush: Final = heapq.heappush  # avoids an attribute lookup in compiled code
 
 
 class ExpiryQueue:
-    """A lazily updated heap of binding expiries. ``at`` returns the latest binding of an address."""
+    """A lazily updated heap of binding expiries. ``at`` returns the latest binding of an address.
+
+    Entries are not removed when a binding changes or ends. An entry is *stale*, and is skipped when it comes up, if
+    its time no longer matches the binding's ``scheduled_at``.
+    """
 
     def __init__(self, at: Callable[[Address], Lease | None]) -> None:
         self._at = at
-        self._ends: list[tuple[float, Address]] = []
-        # Bindings wait in time buckets, at a fraction of the memory of a heap entry, until the first of one is due.
-        self._later: dict[int, list[Lease]] = {}
-        self._earliest: dict[int, float] = {}
-        self._later_from: list[tuple[float, int]] = []
+        self._ends: list[tuple[float, Address]] = []  # heap of (time, address), from the buckets that were opened
+        # Bindings wait in time buckets, at a fraction of the memory of a heap entry, until a bucket's first is due.
+        self._later: dict[int, list[Lease]] = {}  # the buckets, by period number
+        self._earliest: dict[int, float] = {}  # the first expiry in each bucket
+        self._later_from: list[tuple[float, int]] = []  # heap of (first expiry, period): when to open which bucket
 
     def add(self, lease: Lease) -> None:
         """Schedule the expiry of a new or changed binding."""
@@ -43,7 +47,7 @@ class ExpiryQueue:
         self._earliest.pop(period, None)
         for lease in self._later.pop(period, []):
             if not lease.scheduled_at or int(lease.scheduled_at) // LATER_PERIOD_S != period:
-                continue
+                continue  # stale
             if int(lease.expires_at) // LATER_PERIOD_S > period and self._at(lease.address) is lease:
                 lease.scheduled_at = 0.0
                 self.add(lease)
@@ -58,7 +62,7 @@ class ExpiryQueue:
             at, address = heapq.heappop(self._ends)
             lease = self._at(address)
             if lease is None or lease.scheduled_at != at:
-                continue
+                continue  # stale
             lease.scheduled_at = 0.0
             if lease.state not in TAKEN:
                 continue

@@ -1,4 +1,12 @@
-"""How the client of a request or of a replicated record relates to the client of a lease (RFC 2131 4.2)."""
+"""How the client of a request or of a replicated record relates to the client of a lease (RFC 2131 4.2).
+
+A *key* names a client: by its client identifier (option 61), or else by its hardware address (``dhcp/keys.py``). A
+lease's ``identity`` is its client's key. A *clone* is a second machine that sends the same identifier, as after a disk
+was copied; its key also contains its MAC address.
+
+``keys.has_identifier`` says whether a key has any identifier, and ``keys.client_id`` returns option 61 as it was sent.
+``keys.distinct_client_id`` is empty also for a clone, and for an identifier that only repeats the hardware address.
+"""
 
 from __future__ import annotations
 
@@ -60,12 +68,13 @@ def relation(lease: Lease | None, key: bytes, chaddr: bytes, reservation: Reserv
 
 
 def _is_same_clone(held: bytes, key: bytes, chaddr: bytes) -> bool:
+    """Return whether one key is the other key's clone form for this ``chaddr``."""
     return held == keys.for_clone(key, chaddr) or key == keys.for_clone(held, chaddr)
 
 
 def is_listed(lease: Lease, reservation: Reservation) -> bool:
     """Return whether a reservation names the client of a lease."""
-    if lease.address < FIRST_SLOT:
+    if lease.address < FIRST_SLOT:  # IPv4; the numbers from there on stand for IPv6 addresses and prefixes
         return reservation.lists(lease.identity, lease.chaddr)
     return is_listed6(lease.binding6, reservation)
 

@@ -1,6 +1,7 @@
 """The checks and adjustments for every edit of the shared configuration: by command, form, file or Kea's API.
 
-The rules look only at new values, so whatever is stored can be written back. All functions are safe in a thread.
+A rule objects only to what an edit changes, so a stored value can always be submitted again, as in an edited export.
+All functions may be called outside the main thread.
 """
 
 from __future__ import annotations
@@ -34,6 +35,7 @@ def as_reserved(address: IPv6Address, followed: Sequence[Prefix]) -> IPv6Address
     reserved by its suffix alone.
     """
     is_followed = any(int(address) in each for each in followed)
+    # ``ANY_LINK`` is ::/64, so its last address is the mask of the 64-bit suffix.
     return IPv6Address(int(address) & ANY_LINK.last) if is_followed else address
 
 
@@ -66,7 +68,9 @@ def with_ranges_in_subnets(current: Values, changes: Changes) -> Changes:
                 found[subnet] = json.dumps(json.loads(current[subnet]) | own)
                 rest = [each for each in rest if each not in inside]
                 found[key] = json.dumps(list(map(str, rest))) if rest else None
-    if len(found) > len(changes):  # without their global ranges, other networks would lease all of their addresses
+    # If ranges have moved into a subnet and no global one is left, keep the stored global ranges. Without any, the
+    # other networks would lease all of their addresses.
+    if len(found) > len(changes):
         return {key: value for key, value in found.items() if key not in keys or value is not None}
     return found
 
@@ -110,7 +114,10 @@ def _require_shared_failover(peers: Sequence[PeerView], current: Values, changes
 
 
 def objections(node: Node, current: Values, changes: Changes) -> Iterator[RequestError]:
-    """Find new reservations that are valid in a file, but of no use to their device."""
+    """Find new reservations that are valid in a file, but of no use to their device.
+
+    Such a reservation has a new name that cannot be a host name, or an address that is withheld from all clients.
+    """
     keys = [key for key in changes if key.removeprefix(IPV6).startswith(RESERVATION)]
     stored_names = {_fields(key, current).get(dhcp.HOST_HOSTNAME.name) for key in keys}
     for key in keys:

@@ -12,7 +12,8 @@ from typing import Any, Final
 
 from . import mmsg
 
-# Of a received message: bytes of control data, flags, bytes of payload.
+# Three fields of a received struct mmsghdr: the size of the control data (N), the flags (i) and the payload's length
+# (I). Each "x" run skips the bytes around them; 4 is the size of the int before the run.
 _RECEIVED: Final = struct.Struct(
     f"@{mmsg.CONTROL_SIZE_AT}xNi{mmsg.LENGTH_AT - mmsg.FLAGS_AT - 4}xI{mmsg.MESSAGE_SIZE - mmsg.LENGTH_AT - 4}x"
 )
@@ -54,7 +55,8 @@ class Slots:
         self.control = bytearray(count * control_size)
         self._headers = bytearray(count * mmsg.MESSAGE_SIZE)
         self._parts = bytearray(count * mmsg.IOVEC_SIZE)
-        # An exported buffer cannot be reallocated.
+        # The headers give the kernel raw addresses. Python cannot move a buffer while a view of it exists, so the pins
+        # are kept. Each pin is (view, address).
         payload = mmsg.pin(self.payload)
         names, control, headers, parts = map(mmsg.pin, (self.names, self.control, self._headers, self._parts))
         self._pins = (payload, names, control, headers, parts)
@@ -74,7 +76,10 @@ class Slots:
         return list(_RECEIVED.iter_unpack(self._headers[: self._used])) if self.read(descriptor) else []
 
     def read(self, descriptor: int) -> int:
-        """Receive up to ``count`` messages, and return their number. Raises OSError."""
+        """Receive up to ``count`` messages, and return their number. Raises OSError.
+
+        Unlike :meth:`receive`, this does not unpack each message's sizes and flags.
+        """
         if self._used:  # the kernel has overwritten the sizes of names and control data
             self._headers[: self._used] = self._pristine[: self._used]
             self._used = 0

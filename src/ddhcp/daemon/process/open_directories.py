@@ -12,7 +12,8 @@ from typing import Final
 
 from ...settings import Settings, schema
 
-# The default of login.defs(5). Services lie outside, and so does "nobody", as which a user namespace shows root.
+# The user IDs of people: UID_MIN to UID_MAX, as login.defs(5) has them by default. Other owners cause no warning:
+# service accounts, and "nobody" (65534), which appears as the owner of root's files inside a user namespace.
 _ORDINARY_USERS: Final = range(1000, 60001)
 
 

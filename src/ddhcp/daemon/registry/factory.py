@@ -56,5 +56,6 @@ def _user(settings: Settings) -> tuple[str, str] | None:
     file = settings[schema.REGISTRY_PASSWORD_FILE]
     if name is None or file is None:
         return None
+    # If the file is missing, the error suggests "cat > FILE": the password is typed in, not generated. Nothing is run.
     password, _ = read_secret(Path(file), "password file", "cat", _MAX_PASSWORD_BYTES)
     return name, password.decode(errors="replace").strip()

@@ -170,7 +170,7 @@ class Dnsmasq:
         if ":" in rest[0]:
             self._service6.ranges.append(parse_range(location, f"dhcp-range={','.join(values)}", sets, requires, rest))
             return
-        first, last, *more = [*rest, ""][: max(2, len(rest))]
+        first, last, *more = [*rest, ""][: max(2, len(rest))]  # pads a lone address with an empty ``last``
         if last == "proxy":
             self.switch_off.keeps_port = True
             self.switch_off.services.add("a PXE proxy")
@@ -244,7 +244,7 @@ class Dnsmasq:
             self.names.learn(address, [value for value in values if value not in addresses])
 
     def _host(self, location: Location, values: list[str]) -> None:
-        host = Host(location, scopes=[[]])
+        host = Host(location, scopes=[[]])  # one list of rules, for the settings on this line
         patterns = list[Condition]()
         foreign = list[str]()
         host.declaration = ",".join(values)
@@ -267,12 +267,14 @@ class Dnsmasq:
             self.model.note(location, value, 'not an Ethernet address; a client identifier needs "id:"', severity)
         if patterns:
             self._wildcard_host(host, all_of(any_of(patterns), negate(KNOWN)))
+        # Without a MAC address or client identifier, dnsmasq recognises the host by the name that it sends.
         if host.identity == NEVER and host.hostname:
             host.called = [host.hostname]
             host.hostname = ""
         if host.identity != NEVER or not patterns:
             self._hosts[host] = addresses6
             for tag in host.tags:
+                # A client has the tag if the reservation that applies to it has the tag.
                 self._set_tag(tag, Atom(Test.TAG, tag))
 
     def _host_address6(self, location: Location, value: str) -> list[IPv6Address]:
@@ -287,11 +289,13 @@ class Dnsmasq:
         return [found]
 
     def _wildcard_host(self, host: Host, condition: Condition) -> None:
+        """Apply the tags and rules of a dhcp-host with a MAC wildcard to all clients that meet ``condition``."""
         if host.address or host.hostname:
             raise ValueError("hosts that match a wildcard cannot share an address or name")
         for tag in (*host.tags, "known"):
             self._set_tag(tag, condition)
         self._service.flags.append(Tagged(host.location, [], restrict(host.scopes[0], condition)))
+        # ``host6`` is called only to translate the rules for DHCPv6.
         self._service6.flags.append(Tagged(host.location, [], restrict(host6(host, [], []).scopes[0], condition)))
 
     # --- tags ---
@@ -387,6 +391,7 @@ class Dnsmasq:
         taken_over = SubnetBuilder6(self._service6, self._service, model, self.host_network).build()
         self._complete_hosts()
         self.switch_off.lines |= {f"{each.location}: {each.text}": address for each, address in taken_over}
+        # An IPv6 range that neither ddhcp nor radvd takes over stays with dnsmasq.
         if len({id(each) for each, _ in taken_over}) < len(self._service6.ranges):
             self.switch_off.services.add("IPv6")
         if self._service.has_dns:
@@ -400,7 +405,7 @@ class Dnsmasq:
         return names[-1].decode() if names else ""
 
     def keeps_ipv6(self, location: Location, statement: str, cause: str) -> None:
-        """Report an IPv6 setting of a front end that stays with the old server."""
+        """Report an IPv6 setting that stays with the old server, for a front end such as OpenWrt's configuration."""
         self.model.note(location, statement, cause, Severity.OPERATION)
         self.switch_off.services.add("IPv6")
 
@@ -462,6 +467,7 @@ class Dnsmasq:
 
 def _host_field(host: Host, value: str) -> bool:
     """Apply a field of a dhcp-host line. Return False if it is a hardware address of another kind than Ethernet."""
+    # A MAC address has five colons or five hyphens. Before the form with colons, "01-" is the hardware type Ethernet.
     mac = hardware(value.removeprefix("01-") if ":" in value else value) if 5 in map(value.count, ":-") else None
     if mac is not None:
         host.macs.append(mac)

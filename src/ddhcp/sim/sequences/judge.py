@@ -28,11 +28,18 @@ class Promise:
 
 
 class Judge:
-    """Records leases, and reports the broken promises P1 (renewal), P2 (duplicates) and P3 (waits).
+    """Records leases, and reports broken promises.
+
+    P1: a server that has stored a running lease renews it. P2: no address is leased to two clients at once. P3: no wait
+    outlasts its reason.
 
     ``misled``: the servers that lack something which only a partner can tell them. They were declared down, have lost
     their disk, or counted as stopped when an address was reserved.
-    ``excused``: how much harm no protocol could have avoided.
+    ``is_blind``: a server has had to answer without such knowledge (:meth:`note_blind`). For the rest of the run,
+    breaches of P1 and P2 are excused.
+    ``excused``: the number of breaches that are not reported, because no protocol could have avoided them.
+
+    A server has *evidence* of a data loss if its disk is damaged, or is empty although a partner is configured.
     """
 
     def __init__(self, observer: Observer) -> None:

@@ -27,8 +27,12 @@ def network_options(
 ) -> dict[int, GivenOption]:
     """Return the options of all clients in ``network``, by code.
 
+    ``network`` is only a prefix; ``subnet`` is its entry in the configuration, if it has one. The subnet's options
+    override the global ones, which override the derived ones (but see :func:`replaced_options`).
+
     ``configured``: the global options; an empty value suppresses an option. Global routers and routes are normally sent
-    only in the network that contains their gateway. With ``is_only_one``, they are sent unfiltered.
+    only in the network that contains their gateway. ``is_only_one``: they are sent unfiltered, because this is the only
+    network, or the routers lie outside all networks on purpose.
     """
     found = {
         c.OPT_SUBNET_MASK: GivenOption(_mask(network), FROM_NETWORK),

@@ -33,13 +33,15 @@ async def _usage(queries: Queries) -> dict[int, list[int]]:
     states: dict[int, Counter[str]] = defaultdict(Counter)
 
     async def count() -> replies.Leases:
-        await collect(queries)
+        """Fill ``states`` from the leases of all servers, one page of addresses at a time."""
+        await collect(queries)  # has the node ask its peers for their leases
         after = FIRST_CURSORS[4]
         for _ in range(MAX_STEPS):
             page = await queries.command(commands.LEASES, everywhere=True, count=True, after=after, limit=MAX_PAGE)
+            # This page has only totals by state. They suffice if all of its addresses lie in one subnet.
             if page["next"] and (number := subnets.holding(after, page["next"])):
                 states[number].update(page["states"])
-            else:  # only rows tell the subnets of a page apart, and they cost ten times as much
+            else:  # the last page, or one that spans subnets: fetch its rows, which cost ten times as much
                 page = await queries.command(commands.LEASES, everywhere=True, after=after, limit=MAX_PAGE)
                 for row in page["leases"]:
                     states[subnets.id_at(row["address"])][row["state"]] += 1
@@ -48,7 +50,7 @@ async def _usage(queries: Queries) -> dict[int, list[int]]:
             after = page["next"]
         return page
 
-    await queries.scan(count())
+    await queries.scan(count())  # limits how many such scans run at once
     return {
         number: [row["size"], states[number]["leased"] + states[number]["declined"], states[number]["declined"]]
         for number, row in subnets.rows.items()
