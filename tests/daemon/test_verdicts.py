@@ -364,6 +364,15 @@ def test_only_the_smaller_side_of_a_split_mesh_warns_and_not_for_ever(monkeypatc
     assert Host(mesh, 0).status()["health"] == "ok"
 
 
+def test_a_mesh_node_that_is_cut_off_alone_names_the_split_as_the_one_cause():
+    mesh = VirtualSwarm(3, CONFIG)
+    mesh.run_for(60)
+    mesh.cut = lambda sender, receiver: 0 in (sender, receiver)
+    mesh.run_for(1200)
+    (entry,) = Host(mesh, 0).status()["attention"]
+    assert entry["text"].startswith("2 of 2 other nodes are out of reach")
+
+
 def test_a_mesh_node_that_must_borrow_addresses_serves_new_devices():
     mesh = VirtualSwarm(3, replace(CONFIG, pool=Pool(0x0A000000, 26, 32)))
     mesh.run_for(60)

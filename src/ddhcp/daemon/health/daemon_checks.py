@@ -256,7 +256,7 @@ def _peers(
             "(swarm.routed-port)."
         )
         explained = "No other server runs, so there is no failover. Start the server that is off, or add one."
-        yield finding("no-peers", explained if is_peer_off else unexplained)
+        yield finding("no-peers", explained if is_peer_off else unexplained, causes=("mesh-split",))
     peer_names = {peer.address: peer.name for peer in heard}
     addresses: dict[bytes, set[NodeIdentity]] = {node.node_id: {address}} if address != UNKNOWN else {}
     for peer in heard:

@@ -18,12 +18,12 @@ COUNTED_FOR_S: Final = 7 * 86400.0
 
 
 def island_problems(peers: Sequence[PeerView], view: RedundancyView) -> Iterator[Problem]:
-    """Yield a warning if half of the mesh or more is silent. A node that reaches no peer reports "no-peers" instead."""
+    """Yield a warning if several nodes are silent, and they are half of the mesh or more."""
     partners = {peer.address for peer in view.peers if peer.is_partner}
     recent = [x for x in peers if x.is_ours and x.address not in partners and x.heard_ago_s < COUNTED_FOR_S]
     reached = [peer for peer in recent if peer.state == "up"]
     silent = [x for x in recent if x.state == "silent" and x.heard_ago_s > MISSING_AFTER * (x.refresh_s or 0)]
-    if reached and len(silent) > len(reached):
+    if len(silent) > max(1, len(reached)):
         names = listed([peer.name or str(address_text(peer.address)) for peer in silent])
         yield finding(
             "mesh-split",
