@@ -253,6 +253,18 @@ def test_a_node_with_another_block_size_keeps_off_and_both_sides_report_it(nodes
     assert not any(rivals(mesh))
 
 
+def test_a_node_with_another_block_size_names_the_true_end_of_its_listening() -> None:
+    mesh = settled(2, [0, 1], SMALL)
+    odd = mesh.nodes[start_with_block_size(mesh, 2)]
+    mesh.live(10)
+    learning = odd._components.learning
+    assert learning.is_running
+    ends_at = mesh.now + learning.left_s(mesh.now)
+    while learning.is_running:
+        mesh.run_for(1)
+    assert mesh.now == pytest.approx(ends_at, abs=1)
+
+
 def test_a_node_that_claims_the_whole_pool_with_another_block_size_stops_nobody() -> None:
     mesh = settled(2, [0, 1], SMALL)
     mesh.cut = lambda sender, receiver: receiver == 2

@@ -79,7 +79,8 @@ class Learning(Component):
         if not self.is_running:
             return 0.0
         is_settled = self._known == (len(self._peers), len(self._table.known))
-        soon = self._check_at + (0 if is_settled else QUIET_S) if self._peers.are_all_ddhcp() else math.inf
+        may_end_early = self._peers.are_all_ddhcp() and not self._other_sizes.yields
+        soon = self._check_at + (0 if is_settled else QUIET_S) if may_end_early else math.inf
         return max(0.0, min(self._latest_end(), max(soon, self._earliest_end())) - now)
 
     def deadline(self) -> float:
