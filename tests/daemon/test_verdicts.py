@@ -258,6 +258,21 @@ def test_a_restored_pair_names_its_wait_and_is_not_redundant(site):
     assert site.is_offered(GUESTS)
 
 
+def test_a_restored_server_is_at_no_time_redundant_without_its_partner():
+    lan = VirtualLan()
+    lan.arrive(1)
+    disk = lan.disks[0].copy()
+    lan.kill(0)
+    lan.kill(1)
+    for row in rollback_rows(disk.start_event(), lan.now):
+        disk.apply(row)
+    lan.restart(0, disk)
+    server = Host(lan, 0)
+    for _ in range(15):
+        assert not server.status()["failover"]["redundant"]
+        lan.run_for(1)
+
+
 def test_the_finding_about_an_unanswered_device_ends_with_the_wait(site):
     site.restore(0)
     site.wait(120)

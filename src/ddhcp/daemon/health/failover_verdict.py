@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import TYPE_CHECKING, Final
 
+from ...core.inspection.redundancy import UNCONFIRMED
 from ...core.views import RedundancyView
 from ...settings import Settings
 from .findings import FAILING, WARNING
@@ -29,13 +30,13 @@ class FailoverVerdict:
 
     def as_json(self, view: RedundancyView, replicas: int, *, is_ready: bool) -> replies.Failover:
         """Return the status's "failover" object."""
-        if objection := self._objection(replicas, is_ready=is_ready):
+        if objection := self._objection(view, replicas, is_ready=is_ready):
             severity = FAILING if self._unserved else WARNING
             return {"redundant": False, "level": severity, "headline": _NOT_REDUNDANT, "text": objection}
         level, headline, text = self._grade(view)
         return {"redundant": True, "level": level, "headline": headline, "text": text}
 
-    def _objection(self, replicas: int, *, is_ready: bool) -> str:
+    def _objection(self, view: RedundancyView, replicas: int, *, is_ready: bool) -> str:
         if self._unserved:
             return self._share(self._unserved, "no server")
         if not replicas:
@@ -44,6 +45,9 @@ class FailoverVerdict:
             return self._share(self._single, "only one server")
         if self._withheld:
             return self._share(self._withheld, "no server that could serve new devices alone")
+        # After a start, a stored partner counts as up until it has had the time to answer.
+        if {peer.phase for peer in view.peers if peer.is_partner and peer.state == "up"} == {UNCONFIRMED}:
+            return "This server has not reached a partner since it returned."
         return "" if is_ready else "This server is starting, stopping or failing."
 
     def _grade(self, view: RedundancyView) -> tuple[str | None, str, str]:
