@@ -180,6 +180,15 @@ def test_the_finding_of_a_check_outlives_the_server_that_ran_it(lan, delay_s):
     assert check(lan, at=1) == "none"
 
 
+def test_a_check_says_nothing_against_a_server_whose_address_has_changed_since(lan):
+    compare(lan)
+    assert check(lan, reaching=BOTH) == "redundant"
+    lan.feed(1, e.ClientLinkUp(replace(lan.client_link(1), address=0x0A000017)))
+    lan.servers[1].api.cluster.evidence.addresses = lambda: ["10.0.0.23"]
+    compare(lan)
+    assert [states(lan, LAN, at)[1]["cellar"] for at in BOTH] == ["proven"] * 2
+
+
 def test_a_link_without_ipv4_is_not_called_unserved_while_it_has_dhcp6(lan):
     state = replace(lan.servers[0].daemon_state(), clients_missing=("eth3", "eth4"), dhcp6=Dhcp6Status(up=("eth3",)))
     lan.servers[0].daemon_state = lambda: state

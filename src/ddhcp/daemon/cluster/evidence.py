@@ -123,7 +123,7 @@ class Evidence:
         self._trial_requests: Requests[m.ReportReply] = Requests(round_trips, TRIAL_TIMEOUTS_S, measures=False)
         self._due_at = 0.0
         self._collected_at = -math.inf  # when the latest round began
-        self._served_since: dict[tuple[str, tuple[str, ...]], float] = {}  # by network and interfaces
+        self._served_since: dict[object, float] = {}  # by network, interfaces and their IPv4 addresses
         self._unready_since: dict[str, float] = {}  # by network
         self._tried: dict[Link, tuple[float, list[Answer]]] = {}
         self._with_router: set[str] = set()  # the interfaces on which a router answered in the last trial
@@ -270,8 +270,21 @@ class Evidence:
     def _used(self) -> list[SubnetReach]:
         return [subnet for subnet in self._node.subnets.reach.subnets() if subnet.key is not None]
 
+    def _served(self) -> dict[object, SubnetReach]:
+        """Return the subnets to report on. Evidence against this node counts only while a subnet's key stays the same.
+
+        A DHCPv4 reply to a trial is recognised by its address, so a trial says nothing about a later address.
+        """
+        addresses = {link.name: link.addresses for link in self._node.client_links()[0]}
+        found: dict[object, SubnetReach] = {}
+        for subnet in self._used():
+            if subnet.is_served or subnet.takes_any_relay:
+                own = () if subnet.is_ipv6 else tuple(map(addresses.get, subnet.links))
+                found[subnet.network, tuple(subnet.links), own] = subnet
+        return found
+
     def _report(self, now: float) -> Report:
-        served = {(x.network, tuple(x.links)): x for x in self._used() if x.is_served or x.takes_any_relay}
+        served = self._served()
         self._served_since = {key: self._served_since.get(key, now) for key in served}
         reach = self._node.subnets.reach
         unready = reach.unready([x for x in served.values() if x.is_served], now) if reach.has_partners else ()
