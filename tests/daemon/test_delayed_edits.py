@@ -268,6 +268,15 @@ def test_a_raised_lease_time_applies_after_the_advised_command(site, outage):
     assert site.renew(clients) == {86400}
 
 
+def test_opening_the_only_subnet_raises_no_time(site):
+    subnet = 'dhcp.lease-time = "2h"\n[[subnet]]\nnetwork = "10.0.0.0/24"\n'
+    site.attic.ask("config-apply", toml=f"{subnet}reservations-only = true", prune=True)
+    site.suffer("dead")
+    warning = site.edit("config-apply", toml=subnet)
+    assert "new addresses may be unusable" in warning
+    assert "Lease and lead times" not in warning
+
+
 def test_a_raised_lead_time_waits_for_a_missing_partner(site):
     assert "warning" not in site.attic.ask("config-set", values={"lead-time": "30m"}, dry_run=True)
     site.suffer("dead")

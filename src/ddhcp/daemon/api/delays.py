@@ -56,9 +56,10 @@ def effects_of(before: AppliedConfig, after: AppliedConfig) -> Effects:
     added = AddressSet()
     # Most edits change one reservation, and need no address plans.
     if not after.policy.differs_only_in_plain_hosts(before.policy) or _bounds(before) != _bounds(after):
-        old_terms = _terms(before)
+        old_terms = _terms(before)  # partners store a term for a subnet without ranges too
         known_s = max(old_terms.values(), default=0)
-        raises_times |= any(term_s > old_terms.get(subnet, known_s) for subnet, term_s in _terms(after).items())
+        in_use = [x for x in after.plan.scope_numbers if after.plan.size_of(x)]
+        raises_times |= any(_term_s(after, x) > old_terms.get(_network(after.plan, x), known_s) for x in in_use)
         raises_times |= any(_outlasts(host, old.get(x), x, after) for x, host in edited.items())
         added = _added(before.plan, after.plan)
     return Effects(
@@ -89,9 +90,13 @@ def _term_s(applied: AppliedConfig, scope: ScopeNumber) -> int:
 def _terms(applied: AppliedConfig) -> dict[object, int]:
     """Return the longest dynamic lease of each subnet."""
     plan = applied.plan
-    return {
-        plan.network6_of(x) or plan.network_of(x): _term_s(applied, x) for x in plan.scope_numbers if plan.size_of(x)
-    }
+    # Where scopes share a network, one with addresses decides, as in the core.
+    scopes = sorted(plan.scope_numbers, key=lambda x: (plan.size_of(x) > 0, _term_s(applied, x)))
+    return {_network(plan, x): _term_s(applied, x) for x in scopes}
+
+
+def _network(plan: AddressPlan, scope: ScopeNumber) -> object:
+    return plan.network6_of(scope) or plan.network_of(scope)
 
 
 def _outlasts(host: Reservation, former: Reservation | None, address: Address, applied: AppliedConfig) -> bool:
