@@ -241,6 +241,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: No free address"
           description: "A subnet or prefix pool is full, and no other on its link has room. Enlarge the range, or shorten the leases."
+      - alert: DdhcpReservationsMissing
+        expr: ddhcp_problem{name="reservations-missing"} == 1
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }}: No device is admitted"
+          description: "Every served subnet admits only devices with a reservation, and there is none. Reserve addresses, or remove reservations-only or only from a subnet."
       - alert: DdhcpRelayDropped
         expr: ddhcp_problem{name="relay-dropped"} == 1
         for: 5m

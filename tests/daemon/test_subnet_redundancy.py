@@ -13,7 +13,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from ddhcp.core import events as e
-from ddhcp.core.policy import AddressRange, Network, Profile, Subnet, Subnet6
+from ddhcp.core.policy import AddressRange, ClientClass, Network, Profile, Reservation, Subnet, Subnet6
 from ddhcp.daemon.cluster import reports
 from ddhcp.daemon.health.daemon_checks import DaemonState
 from ddhcp.daemon.health.subnet_redundancy import EVIDENCE_LASTS_S
@@ -277,6 +277,37 @@ def test_a_subnet_without_a_server_is_reported_unless_it_has_nothing_to_lease(la
     assert [judged(lan, network)["state"] for network in (FAR, "10.21.0.0/24")] == ["none", "unused"]
     (text,) = warnings(lan, "subnet-unserved")
     assert f"serve {FAR}. attic has no client interface there" in text
+
+
+HOME = Subnet(Network(0x0A000000, 24))
+ONLY_KNOWN = replace(HOME, only=("known",))
+NEEDS_RESERVATION = f"a device needs a reservation in {HOME.network} (`reservations-only` or `only`)"
+
+
+@pytest.mark.first_case_quick
+@pytest.mark.parametrize("subnet", [replace(HOME, is_dynamic=False), ONLY_KNOWN])
+def test_a_pair_that_admits_no_device_says_so_and_why(lan, subnet):
+    lan.edit(subnets=(subnet,), subnets6=(), serves_prefix=False)
+    status = lan.servers[0].ask("status")
+    assert status["devices"]["text"] == f"No device gets an address: {NEEDS_RESERVATION}, and there is none."
+    assert (status["health"], status["failover"]["headline"]) == ("warning", "Nothing to lease")
+    assert NEEDS_RESERVATION in warnings(lan, "reservations-missing")[0]
+    lan.servers[0].http("/redundantz", status=503)
+    lan.edit(reservations=(Reservation((bytes(5) + b"\1",), address=0x0A0000F0),))
+    assert lan.servers[0].ask("status")["devices"]["text"] == "Devices with a reservation get their addresses."
+    assert not warnings(lan, "reservations-missing")
+
+
+@pytest.mark.slow
+def test_the_sentence_about_devices_names_a_subnet_for_some_classes(lan):
+    lan.edit(
+        subnets=(replace(HOME, only=("phones",)),), classes=(ClientClass("phones", (b"snom",)),), serves_prefix=False
+    )
+    text = lan.servers[0].ask("status")["devices"]["text"]
+    assert text == f"Known and new devices get addresses, but need a certain class in {HOME.network}."
+    lan.edit(subnets6=())
+    text = lan.servers[0].ask("status")["devices"]["text"]
+    assert text == "Only devices with a reservation or of certain classes get addresses."
 
 
 def test_a_dead_partner_is_absent_and_a_retired_one_is_not_listed(lan):

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Final
 from ...console.durations import at_most, is_endless
 from ...core import Node
 from ...core.views import RedundancyView
+from .admission import Admission
 from .findings import FAILING, WARNING, Impact
 from .occurrences import Problem, listed
 from .redundancy import labels
@@ -32,7 +33,12 @@ _REACHED: Final = (PROVEN, UNPROVEN, UNREADY)
 
 
 def device_service(
-    node: Node, found: Sequence[Problem], view: RedundancyView, judged: Iterable[Judgement], now: float
+    node: Node,
+    found: Sequence[Problem],
+    view: RedundancyView,
+    judged: Iterable[Judgement],
+    admitted: Admission,
+    now: float,
 ) -> replies.DeviceService:
     """Return the status's "devices" object."""
     running = [peer for peer in view.peers if peer.is_partner and peer.is_running]
@@ -43,6 +49,8 @@ def device_service(
         served = UNKNOWN if node.subnets.reach.has_partners else NONE  # its own fault may hide a partner
         text = "Devices get no addresses from this server, and no partner is in contact."
         return _answer(served, served, FAILING, text, {})
+    if admitted.is_closed:
+        return _answer(NONE, NONE, WARNING, f"No device gets an address: {admitted.cause}, and there is none.", {})
     subnets = [each for each in judged if each.count(*_REACHED)]
     if not subnets:
         return _answer(NONE, NONE, WARNING, "No device gets an address, as no subnet is served.", {})
@@ -70,7 +78,7 @@ def device_service(
     else:
         new = known
     if new == ALL:
-        sentences = [_about_full_service(node, now)]
+        sentences = [_about_full_service(node, admitted, now)]
     is_doubtful = Impact.WRONG_ANSWERS in impacts
     if is_doubtful:
         sentences.append("Some may get a wrong address or wrong settings.")
@@ -78,12 +86,15 @@ def device_service(
     return _answer(known, new, level, " ".join(sentences), waits)
 
 
-def _about_full_service(node: Node, now: float) -> str:
+def _about_full_service(node: Node, admitted: Admission, now: float) -> str:
+    if admitted.by_class and not admitted.is_open:
+        return "Only devices with a reservation or of certain classes get addresses."
     has_ranges = any(each.size for each in node.subnets.usage(now)) or node.subnets.room.ipv6(now)
-    if not has_ranges:
+    if not has_ranges or (admitted.by_reservation and not admitted.is_open):
         return "Devices with a reservation get their addresses."
-    if closed := node.subnets.reservations_only():
-        return f"Known and new devices get addresses, but need a reservation in {listed(list(map(str, closed)))}."
+    limits = {"a reservation": admitted.by_reservation, "a certain class": admitted.by_class}
+    if needs := [f"{what} in {listed(networks)}" for what, networks in limits.items() if networks]:
+        return f"Known and new devices get addresses, but need {', and '.join(needs)}."
     return "Known and new devices get addresses."
 
 

@@ -16,6 +16,7 @@ if TYPE_CHECKING:
     from ...control_protocol import replies
 
 _NOT_REDUNDANT: Final = "Not redundant"
+_NOTHING_TO_LEASE: Final = "Nothing to lease"
 
 
 class FailoverVerdict:
@@ -28,8 +29,13 @@ class FailoverVerdict:
         self._withheld = [each for each in self._used if each.is_withheld]
         self.lacking = len(self._unserved) + len(self._single) + len(self._withheld)
 
-    def as_json(self, view: RedundancyView, replicas: int, *, is_ready: bool) -> replies.Failover:
-        """Return the status's "failover" object."""
+    def as_json(
+        self, view: RedundancyView, replicas: int, *, is_ready: bool, is_closed: bool = False
+    ) -> replies.Failover:
+        """Return the status's "failover" object. ``is_closed``: the configuration admits no device."""
+        if is_closed:
+            text = "Every device needs a reservation, and there is none."
+            return {"redundant": False, "level": WARNING, "headline": _NOTHING_TO_LEASE, "text": text}
         if objection := self._objection(view, replicas, is_ready=is_ready):
             severity = FAILING if self._unserved else WARNING
             return {"redundant": False, "level": severity, "headline": _NOT_REDUNDANT, "text": objection}
@@ -53,7 +59,7 @@ class FailoverVerdict:
     def _grade(self, view: RedundancyView) -> tuple[str | None, str, str]:
         """Return level, headline and text. The headline is "Redundant" only if no subnet is unproven."""
         if not self._used:
-            return None, "Nothing to lease", "No subnet has a range or a reserved address."
+            return None, _NOTHING_TO_LEASE, "No subnet has a range or a reserved address."
         if view.unreplicated:
             return WARNING, "Degraded", f"Too few copies for {counted(view.unreplicated, 'lease')}."
         up = [peer for peer in view.peers if peer.state == "up"]

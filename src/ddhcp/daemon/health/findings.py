@@ -280,6 +280,13 @@ STATUS_FINDINGS: Final = (
         Impact.SOME_DEVICES,
     ),
     Finding(
+        "reservations-missing",
+        "No device is admitted",
+        "Every served subnet admits only devices with a reservation, and there is none.",
+        "Reserve addresses, or remove `reservations-only` or `only` from a subnet.",
+        Impact.SOME_DEVICES,
+    ),
+    Finding(
         "subnet-not-redundant",
         "Subnet not redundant",
         "This server has a running partner, but only one server can serve a subnet.",

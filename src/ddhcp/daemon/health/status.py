@@ -15,6 +15,7 @@ from ..cluster.reports import Complaint, LocalSetting
 from ..logs.recent import RecentEvents
 from ..process.open_directories import open_directory_warnings
 from ..rows import address_text
+from .admission import admission
 from .config_status import config_problems, config_status, rotation_problems
 from .daemon_checks import problems
 from .device_service import device_service
@@ -106,6 +107,9 @@ class Health:
         found += [*disagreements(node, now), *setting_problems(node, self._cluster.evidence, now)]
         found += [*rival_problems(node, now), *own_address_problems(node, daemon.addresses)]
         found += self.subnets.problems(self._host.shared_config.effective.settings, now)
+        judged = self.subnets.judgements(now).values()
+        admitted = admission(node, judged)
+        found += admitted.problems()
         found += service_problems(node, redundancy, now)
         found += redundancy_problems(redundancy, inspect.forecast.takeover(now))
         found += island_problems(peers, redundancy)
@@ -122,7 +126,6 @@ class Health:
         found.sort(key=lambda problem: problem.level != FAILING)
         wait = inspect.wait(now)
         margin_s = inspect.promise_margin_s(now)
-        judged = self.subnets.judgements(now).values()
         failover = FailoverVerdict(judged, self._host.shared_config.effective.settings)
         level = worst_level(found)
         is_ready = not (level == FAILING or totals.is_learning or totals.is_stopping)
@@ -138,8 +141,10 @@ class Health:
             "client_address": inspect.client_address(inspect.address) or None,
             "health": level,
             "ready": is_ready,
-            "devices": device_service(node, found, redundancy, judged, now),
-            "failover": failover.as_json(redundancy, node.config.replicas, is_ready=is_ready),
+            "devices": device_service(node, found, redundancy, judged, admitted, now),
+            "failover": failover.as_json(
+                redundancy, node.config.replicas, is_ready=is_ready, is_closed=admitted.is_closed
+            ),
             "attention": entries(found),
             "problems": [problem.as_json() for problem in found],
             "learning": totals.is_learning,

@@ -27,6 +27,8 @@ def stop_safety(node: Node, view: RedundancyView, judged: Iterable[Judgement]) -
             "safe": True,
             "reason": "Other servers have all leases. Devices that reach only this server wait for its return.",
         }
+    if not served:
+        return {"safe": True, "reason": "This server has nothing to lease."}
     reason = "Other servers have all leases, and serve every subnet."
     if unproven := _without_other(served, PROVEN):
         reason += f" No client or check has yet shown that for {listed(unproven)}."
