@@ -14,6 +14,8 @@ NETNS_JOBS ?= 4
 FLOOD_TEST := tests/netns/test_client_flood.py
 # These only compute, and have no timeouts, so .ci/run lets them fill the pauses of the others.
 MODEL_TESTS := tests/model tests/sim tests/core
+# test-compiled runs these on the compiled build, so test-packages does not repeat their slow tests on the sources.
+COMPILED_TESTS := tests/dhcp tests/dhcp6 tests/swarm tests/daemon tests/scenarios
 PYTEST_ARGS ?=
 PYTEST := $(BIN)/python -m pytest --dist worksteal
 # test_outbox.py subclasses a compiled class, which mypyc forbids. The effect runner's tests cover the outbox.
@@ -141,9 +143,9 @@ test: venv-dev ## run the quick tests, with real DHCP clients in network namespa
 	@tools/unpack test || echo "Going on with the programs that this machine has."
 	@PYTHONPATH=tests $(BIN)/python -m support.quick_tests $(JOBS) $(NETNS_JOBS) $(PYTEST_ARGS)
 
-test-all: test test-slow test-compiled test-newest ## run all tests: also packages, browser, emulators, other servers (as root)
+test-all: test test-slow test-newest ## run all tests: also packages, browser, emulators, other servers (as root)
 
-test-slow: test-network test-emulated test-models test-packages test-flood ## run only the tests marked slow (as root)
+test-slow: test-network test-emulated test-models test-packages test-compiled test-flood ## run the tests marked slow (as root)
 
 # These need no build, so .ci/run compiles while they wait for their timers.
 test-network: venv-dev build/automation.stamp
@@ -159,11 +161,12 @@ test-models: compiled
 	@tools/unpack test slow
 	@PYTHONPATH=$(CURDIR)/build/compiled $(PYTEST) -n $(JOBS) $(ON_COMPILED) -m "slow and not interpreted" \
 		$(MODEL_TESTS) $(PYTEST_ARGS)
-	@$(PYTEST) -n $(JOBS) -m "slow and interpreted" $(MODEL_TESTS) $(PYTEST_ARGS)
+	@$(PYTEST) -n $(JOBS) -m "slow and interpreted" $(MODEL_TESTS) $(COMPILED_TESTS) $(PYTEST_ARGS)
 
 test-packages: venv-dev deb pages compiled build/wheels.stamp build/roots.stamp build/newest-python build/image.stamp
 	@tools/unpack test slow
-	@$(PYTEST) -n $(JOBS) -m "slow and not netns and not emulated" $(addprefix --ignore ,$(MODEL_TESTS)) $(PYTEST_ARGS)
+	@$(PYTEST) -n $(JOBS) -m "slow and not netns and not emulated" $(PYTEST_ARGS) \
+		$(addprefix --ignore ,$(MODEL_TESTS) $(COMPILED_TESTS))
 	@$(PYTEST) -n $(NETNS_JOBS) -m "slow and netns" --ignore tests/netns $(PYTEST_ARGS)
 
 test-flood: venv-dev
@@ -184,7 +187,7 @@ test-compiled: compiled ## run the tests of the core, the codecs and the daemon 
 	@$(PYTEST) -n $(JOBS) $(ON_COMPILED) $(PYTEST_ARGS) \
 		-m "not interpreted and not slow" tests/core
 	@$(PYTEST) -n $(JOBS) $(ON_COMPILED) $(PYTEST_ARGS) \
-		-m "not interpreted" tests/dhcp tests/dhcp6 tests/swarm tests/daemon tests/scenarios
+		-m "not interpreted" $(COMPILED_TESTS)
 
 check: lint types site test sim ## format, lint, strict types, manual, quick tests, a short simulation
 
