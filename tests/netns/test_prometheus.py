@@ -152,7 +152,8 @@ def test_the_dashboard_has_data_and_an_alert_fires(watched: tuple[Mesh, Promethe
     send_malformed_packet(0)
     wait_until(lambda: empty() == set(), TIMEOUT_S, "an answer to every question")
     wait_until(lambda: prometheus.values('sum(ddhcp_leases{state="leased"})') == [1], TIMEOUT_S, "the lease")
-    assert set(prometheus.alerts("ddhcp").values()) == {"inactive"}
+    active = {name for name, state in prometheus.alerts("ddhcp").items() if state != "inactive"}
+    assert active <= {"DdhcpNoRouterAdvertisement"}  # these links have no router, which is noticed after 12 s
 
     mesh.nodes[1].process.kill()
     wait_until(lambda: prometheus.alerts("ddhcp")["DdhcpDown"] == "pending", TIMEOUT_S, "the alert to be pending")
