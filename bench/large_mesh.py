@@ -1,6 +1,6 @@
 """Confirm the evaluation's single events with real daemons, and print each as a line of JSON. Run as root.
 
-"traffic" has the default timers, and takes 11 minutes. "island" has short ones, and takes 4.
+"traffic" has the default timers, and takes 14 minutes. "island" has short ones, and takes 4.
 """
 
 from __future__ import annotations
@@ -125,6 +125,8 @@ def _set_ports(nodes: Iterable[int], *change: str) -> None:
 def traffic(options: argparse.Namespace) -> None:
     """Count a round of renewals, one node's diskless reboot, and the death of a tenth of the nodes."""
     with _populated(options, DEFAULT_LEASE_TIME_S) as mesh:
+        mesh.live(DEFAULT_LEASE_TIME_S / 2)
+        mesh.report("before the first renewals are replicated")
         mesh.live(DEFAULT_LEASE_TIME_S / 2)
         idle_per_s = mesh.report("renewals")
 

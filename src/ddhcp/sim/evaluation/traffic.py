@@ -59,6 +59,8 @@ class Traffic:
 
 
 def _type_of(data: bytes) -> str:
+    if not data:
+        return "group test"  # real daemons check with an empty datagram whether multicasts arrive
     if is_enveloped(data):
         data = open_envelope(data)[0]
     command = data[_COMMAND_AT]
