@@ -2,7 +2,8 @@
 
 Nor does a wait outlast every lease that a lost server did grant, or could have granted after its last contact. The
 wait for an ended binding may also cover a lease that a later ACK has shortened, whoever granted it: that ACK may have
-been lost, and with the server the only record of the longer lease.
+been lost, and with the server the only record of the longer lease. A server need not store a renewal, so its crash
+counts as a renewal of its running leases (``store.renewal-slack``).
 
 A history leaves out one situation under "Limits" in failover.md: a server that starts alone with a stale or empty
 store. DDHCP_HISTORY_SEEDS=FIRST-LAST selects other seeds.
@@ -28,6 +29,7 @@ YEAR_S = 365 * 86400
 TRANSMISSION_S = 5  # by which an instant gets later when servers tell it to each other
 EARLY_CONSENT = 12168  # the seed in which a new disk consents to a claim before it is told of its loss
 LONG_WAITS = (50006, 50037, 50435)  # a loss dated too late; the terms of the new store; a term that was never agreed
+UNSTORED_RENEWAL = 80420  # the seed in which a wait ends with a renewal that a crash may have hidden
 FIRST_SEED, LAST_SEED = map(int, os.environ.get("DDHCP_HISTORY_SEEDS", "0-39").split("-"))
 
 
@@ -41,6 +43,7 @@ class JudgedLan(VirtualLan):
     def __init__(self, **settings):
         self.last_end = {}  # by server: of the leases that it has granted
         self.ends = {}  # by address: of its latest lease
+        self.grants = {}  # by server and address: when the latest lease began, and its seconds
         self.shortened_end = 0.0
         self.lost = set()
         self.could_grant_s = {"dynamic": 0, "any": 0}
@@ -56,6 +59,15 @@ class JudgedLan(VirtualLan):
             if ends_at < self.ends.get(message.yiaddr, 0):
                 self.shortened_end = max(self.shortened_end, self.ends[message.yiaddr])
             self.ends[message.yiaddr] = ends_at
+            self.grants[server, message.yiaddr] = self.now, message.lease_time_s
+
+    def restart(self, number, disk=None, **options):
+        is_crash = number not in self.stopped and disk is None
+        for (server, _), (granted_at, seconds) in self.grants.items():
+            if is_crash and server == number and self.now < granted_at + seconds:
+                renewed_at = min(self.now, granted_at + self.nodes[number].config.renewal_slack_s)
+                self.last_end[number] = max(self.last_end[number], renewed_at + with_margin(seconds))
+        super().restart(number, disk, **options)
 
     def note_lost(self, server):
         """Note the settings with which a server may serve unheard."""
@@ -205,7 +217,9 @@ class History:
         lan.run_for(30)
 
 
-@pytest.mark.parametrize("seed", sorted({*range(FIRST_SEED, LAST_SEED + 1), EARLY_CONSENT, *LONG_WAITS}))
+@pytest.mark.parametrize(
+    "seed", sorted({*range(FIRST_SEED, LAST_SEED + 1), EARLY_CONSENT, *LONG_WAITS, UNSTORED_RENEWAL})
+)
 def test_no_address_is_leased_twice_and_no_wait_is_too_long(seed):
     history = History(seed)
     lan, rng = history.lan, history.rng
