@@ -86,9 +86,10 @@ class ClaimSync(Component):
         if now < self._request_at:
             return
         replies, heard = self._count_replies()
-        if 0 < replies < heard:  # without any reply, all peers have just started
+        is_incomplete = 0 < replies < heard  # without any reply, all peers have just started
+        if is_incomplete:
             self._incomplete_after = self._requests
-        if self._requests >= self._requests_needed(replies, heard):
+        if self._requests >= self._requests_needed(replies, is_incomplete=is_incomplete):
             self._request_at = math.inf
             return
         # Version 0.1 joins only the classic group, and at startup the peers' versions are unknown.
@@ -103,9 +104,9 @@ class ClaimSync(Component):
         heard = [peer for peer in self._peers if economises(peer) and peer.heard_at >= self._began_at]
         return sum(peer.claims_at >= self._began_at or peer.has_left for peer in heard), len(heard)
 
-    def _requests_needed(self, replies: int, heard: int) -> int:
+    def _requests_needed(self, replies: int, *, is_incomplete: bool) -> int:
         """Return how many requests this round needs. A peer that is heard but has not replied shows packet loss."""
-        if 0 < replies < heard:
+        if is_incomplete:
             return MAX_REQUESTS
         if self._incomplete_after > 1:  # with such loss, further peers may not have been heard at all
             return min(MAX_REQUESTS, self._incomplete_after + REQUESTS_PER_ROUND)
