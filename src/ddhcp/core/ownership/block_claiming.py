@@ -3,6 +3,8 @@
 In order of preference: this node's former blocks, whose clients it remembers; never used blocks of its own share; other
 never used blocks; the blocks that have been free for longest. Blocks whose arbiters are unreachable are skipped. Blocks
 and addresses that a silent node may be using are *doubted*, and come last (``state/silences.py``).
+
+A mesh node that has heard nobody does not know its share, and prefers the blocks nearest to its points on the ring.
 """
 
 from __future__ import annotations

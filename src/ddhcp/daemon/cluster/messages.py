@@ -87,8 +87,8 @@ class ClientsRequest:
 class Client:
     """A lease as reported by the node that holds it.
 
-    For a DHCPv6 lease, ``address`` is its slot (its number in the lease table), ``mac`` is the start of the binding's
-    digest, and ``client_id`` is its ``holder_key`` followed by the IAID.
+    A DHCPv6 lease uses three fields differently. ``address`` is the lease's slot: its number in the lease table.
+    ``mac`` is the start of the binding's digest. ``client_id`` is the binding's ``holder_key``, followed by the IAID.
     """
 
     address: Address

@@ -1,8 +1,8 @@
 """Store the swarm key that a rotation is replacing.
 
 One command must end a rotation on all servers, but the service cannot write to /etc. So the new key goes into the key
-file at the start of the rotation, and the former key is kept beside the lease store, where the daemon can delete it. If
-that file is lost, the server accepts fewer keys, never more.
+file at the start of the rotation. The former key is kept beside the lease store, where the daemon can delete it. If the
+former key's file is lost, the server accepts fewer keys, never more.
 """
 
 from __future__ import annotations

@@ -68,9 +68,9 @@ class ProbeSender(Component):
     def add(self, link: str, address: Address, *, is_idle: bool = False) -> None:
         """Queue a probe for :meth:`send`.
 
-        The probe is an ordinary ARP request, unless it is idle or the link is unnumbered. The reason: an access point
-        may delay the broadcast until a client has been given the address, and that client would take a probe in the
-        form of RFC 5227 for a conflict (section 2.1.1).
+        The probe is an ordinary ARP request, unless it is idle or the link is unnumbered. An access point may delay
+        the broadcast until a client has been given the address. If the probe had the form of RFC 5227, that client
+        would then report a conflict (section 2.1.1).
         """
         self._queue.append(ProbeAddress(link, address, ANSWER_WINDOW_S, not is_idle and link not in self.unnumbered))
 
