@@ -21,7 +21,7 @@ import block_states
 
 from ddhcp.core.policy import OWN_OPTIONS6
 from ddhcp.daemon.cli import build_parser
-from ddhcp.daemon.health.findings import CHECK_FINDINGS, STATUS_FINDINGS, Finding
+from ddhcp.daemon.health.findings import CHECK_FINDINGS, STATUS_FINDINGS, FindingType
 from ddhcp.daemon.logs.catalogue import EVENTS, FIELD_SETS, LogEvent
 from ddhcp.dhcp6 import options as options6
 from ddhcp.settings.render import abbreviate, example, option_table, reference
@@ -84,7 +84,7 @@ def _event_row(event: LogEvent, usual: Mapping[str, str]) -> str:
     return f"| `{event.name}` | {meaning} | {fields} |"
 
 
-def finding_table(findings: Iterable[Finding]) -> str:
+def finding_table(findings: Iterable[FindingType]) -> str:
     """Generate a table of findings for docs/how-to/metrics.md."""
     rows = ["| name | severity | impact | cause | remedy |", "| --- | --- | --- | --- | --- |"]
     for each in findings:

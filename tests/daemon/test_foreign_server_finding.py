@@ -11,7 +11,7 @@ from ddhcp.core import NodeConfig, Pool
 from ddhcp.core import events as e
 from ddhcp.core.membership.foreign_servers import MAX_SERVERS, MAX_WINS, WIN_LASTS_S
 from ddhcp.daemon.alerts.episodes import Episodes
-from ddhcp.daemon.health.rivals import rival_problems
+from ddhcp.daemon.health.rivals import rival_findings
 from ddhcp.dhcp import constants as c
 from ddhcp.dhcp6 import constants as c6
 from support.dhcp6 import NA, ia
@@ -254,4 +254,4 @@ def test_a_mesh_node_with_its_own_address_is_no_foreign_server():
     """Such a node is a failover partner, so the status rightly warns that it misses the clients of the others."""
     mesh = Mesh((1, 1, 2))
     for step in day_of_roaming(mesh):
-        assert not [problem for node in mesh.nodes for problem in rival_problems(node, mesh.now)], step
+        assert not [problem for node in mesh.nodes for problem in rival_findings(node, mesh.now)], step

@@ -16,7 +16,7 @@ from ddhcp.daemon.api.arguments import RequestError
 from ddhcp.daemon.api.failover_commands import declare_peer_down, retire_peer
 from ddhcp.daemon.cluster.evidence import ASK_EVERY_S, Evidence
 from ddhcp.daemon.cluster.requests import RoundTrips
-from ddhcp.daemon.health.redundancy import redundancy_problems
+from ddhcp.daemon.health.redundancy import redundancy_findings
 from support.managed_lan6 import ManagedLan6, Server
 from support.virtual_lan import VirtualLan
 
@@ -113,7 +113,7 @@ def test_the_advised_commands_work_for_a_server_that_was_reinstalled_under_its_n
     evidence = Evidence(node, lambda peer, message: None, RoundTrips())
 
     def warnings():
-        found = redundancy_problems(node.inspect.redundancy(lan.now), node.inspect.forecast.takeover(lan.now))
+        found = redundancy_findings(node.inspect.redundancy(lan.now), node.inspect.forecast.takeover(lan.now))
         return " ".join(each.text for each in found)
 
     for _ in range(ghosts):

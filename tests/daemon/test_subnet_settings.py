@@ -14,7 +14,7 @@ from ddhcp.console.errors import StartError
 from ddhcp.core import Node, Pool
 from ddhcp.core import events as e
 from ddhcp.daemon.core_config import node_config, pool_network
-from ddhcp.daemon.health.subnets import subnet_problems, subnet_rows
+from ddhcp.daemon.health.subnets import subnet_findings, subnet_rows
 from ddhcp.daemon.links.client_link import client_link
 from ddhcp.daemon.links.interfaces import Interface
 from ddhcp.settings.loader import parse
@@ -39,7 +39,7 @@ def started(text: str, *links: str) -> Node:
 
 
 def problems(node: Node) -> str:
-    return " ".join(problem.text for problem in subnet_problems(node, node.inspect.redundancy(1.0), 1.0))
+    return " ".join(problem.text for problem in subnet_findings(node, node.inspect.redundancy(1.0), 1.0))
 
 
 @pytest.mark.parametrize(

@@ -394,8 +394,8 @@ class Components(State):
 
     def _review_ledger(self, now: float) -> None:
         self.losses.review(now)
-        if self.ledger.have_holds_changed:
-            self.ledger.have_holds_changed = False
+        if self.ledger.have_waits_changed:
+            self.ledger.have_waits_changed = False
             self.supervisor.review_all()
         self.channels.send_ledger(now)
 

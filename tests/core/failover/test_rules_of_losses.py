@@ -86,7 +86,7 @@ def test_the_verdict_on_a_server_that_is_declared_down(absence, fields, loss):
     node.losses.on_down(partner(node, A, is_unreachable=True), EARLIER, NOW)
     assert verdict(row.loss) == verdict(loss)
     assert row.has_our_share == (absence == "stop")
-    assert node.ledger.have_holds_changed == (loss is not COVERED)
+    assert node.ledger.have_waits_changed == (loss is not COVERED)
 
 
 def add_third_server(node, lost, server, fate):
@@ -175,7 +175,7 @@ def test_the_operator_and_a_handover_end_holds():
     node = tables()
     lost = partner_row(node, A, loss=WORST)
     running = partner_row(node, B)
-    node.losses.end_holds()
+    node.losses.end_waits()
     assert (lost.loss, running.loss) == (NOTHING_MISSING, None)
     node.losses.on_replaced_after_handover(partner(node, B))
     assert running.loss is NOTHING_MISSING
@@ -226,7 +226,7 @@ def test_a_node_whose_store_is_told_to_be_lost_begins_a_new_row():
 def test_a_new_store_holds_its_share_before_and_after_it_is_told_of_its_predecessor():
     node = tables()
     node.losses.on_own_store_lost(EARLIER, NOW, is_rolled_back=False)
-    assert node.ledger.have_holds_changed
+    assert node.ledger.have_waits_changed
     review(node)
     (row,) = node.ledger.lost_stores(SELF)
     assert (verdict(row.loss), row.has_our_share) == (verdict(Loss(EARLIER)), True)

@@ -113,7 +113,7 @@ def test_the_margin_follows_the_last_grant_or_else_the_term():
 )
 def test_the_length_of_a_hold(loss, lease, ends_at):
     node = tables()
-    assert node.times.hold_ends_at(partner_row(node, A), loss, BLOCK, lease) == ends_at
+    assert node.times.wait_ends_at(partner_row(node, A), loss, BLOCK, lease) == ends_at
 
 
 @pytest.mark.parametrize(
@@ -122,7 +122,7 @@ def test_the_length_of_a_hold(loss, lease, ends_at):
 def test_short_leases_shorten_the_hold_only_in_a_subnet_that_is_known(serves, index, held_s):
     node = tables(serves=serves)
     row = partner_row(node, A, seconds=TERMS | {AT_HOME: 60})
-    assert node.times.hold_ends_at(row, Loss(NOW), index) == end(NOW, held_s)
+    assert node.times.wait_ends_at(row, Loss(NOW), index) == end(NOW, held_s)
 
 
 @pytest.mark.parametrize(

@@ -10,7 +10,7 @@ import pytest
 from ddhcp.core import Node, Pool, dotted
 from ddhcp.core import events as e
 from ddhcp.core.membership.rivals import MAX_RIVALS, MAX_UNANSWERED, REJECTION_LASTS_S, SELECTION_LASTS_S
-from ddhcp.daemon.health.rivals import rival_problems
+from ddhcp.daemon.health.rivals import rival_findings
 from ddhcp.dhcp import constants as c
 from ddhcp.sim.disk import Disk
 from ddhcp.swarm import Key, KeyRing, SwarmCodec
@@ -79,7 +79,7 @@ def test_both_servers_name_the_other_and_the_cause_until_it_is_repaired(split):
         lan.run_for(wait_s)
         assert lan.causes() == [[cause] for cause in causes]
     for number, node in enumerate(lan.nodes):
-        (problem,) = rival_problems(node, lan.now)
+        (problem,) = rival_findings(node, lan.now)
         assert f"Server {dotted(FIRST_SERVER + 1 - number)} " in problem.text
         assert node.inspect.redundancy(lan.now).lease_cap_s is None
     lan.partition(False)
@@ -112,9 +112,9 @@ def test_a_server_behind_a_firewall_is_reported_although_every_client_selects_it
 def test_a_server_with_another_key_means_duplicates_only_once_it_has_leases():
     lan = Lan({"keys": ONE}, {"keys": TWO})
     lan.run_for(180)
-    assert [each.name for each in rival_problems(lan.nodes[0], lan.now)] == ["key-mismatch"]
+    assert [each.name for each in rival_findings(lan.nodes[0], lan.now)] == ["key-mismatch"]
     assert lan.arrive(1, at=1)
-    assert [each.name for each in rival_problems(lan.nodes[0], lan.now)] == ["other-server"]
+    assert [each.name for each in rival_findings(lan.nodes[0], lan.now)] == ["other-server"]
 
 
 def test_a_restart_does_not_silence_the_warning():
@@ -131,7 +131,7 @@ def test_servers_in_other_networks_are_told_to_name_each_other():
     lan = Lan({}, {}, cut=deaf(0, 1), prefix_len=32)
     lan.arrive(1)
     lan.run_for(10)
-    (problem,) = rival_problems(lan.nodes[0], lan.now)
+    (problem,) = rival_findings(lan.nodes[0], lan.now)
     assert 'swarm.peers = ["10.0.0.3"], and allow UDP port 1236' in problem.text
 
 

@@ -61,7 +61,7 @@ class Losses(Component):
 
     def ends_at(self, node: NodeIdentity) -> float:
         """Return when the last hold of a server's free addresses ends."""
-        ends = [self._times.hold_ends_at(row, row.loss, None) for row in self._ledger.of(node) if row.loss is not None]
+        ends = [self._times.wait_ends_at(row, row.loss, None) for row in self._ledger.of(node) if row.loss is not None]
         return max(ends, default=LONG_AGO)
 
     # --- verdicts ---------------------------------------------------------------------------------
@@ -162,7 +162,7 @@ class Losses(Component):
             elif row.is_stand_in and loss.certainty == GUESSED and is_confirmed:  # the only verdict of version 0.6
                 self._set_loss(row, Loss(loss.at, certainty=WITNESSED))
 
-    def end_holds(self) -> None:
+    def end_waits(self) -> None:
         """Take the operator's word that no lease is missing."""
         for row in self._ledger.rows.values():
             if row.loss is not None:
@@ -170,7 +170,7 @@ class Losses(Component):
 
     def _set_loss(self, row: Row, loss: Loss | None) -> None:
         row.loss = loss
-        self._ledger.have_holds_changed = True
+        self._ledger.have_waits_changed = True
         self._ledger.note_changed()
 
     # --- lost stores ------------------------------------------------------------------------------

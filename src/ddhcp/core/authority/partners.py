@@ -440,7 +440,7 @@ class Partners(Component):
 
     def end_waits(self, now: float) -> None:
         """Stop allowing for unknown leases of the peers that are down or have taken over."""
-        self._losses.end_holds()
+        self._losses.end_waits()
         for peer in self._peers:
             self._set_takeover_rank(peer, TOGETHER)
             if peer.is_down and peer.gone_at > now:

@@ -1,6 +1,6 @@
 """How long this node withholds addresses on which leases may run that it does not know, and why.
 
-A *hold* is the time after the loss of a server in which its unknown leases may run (``FailoverTimes.hold_ends_at``).
+A *hold* is the time after the loss of a server in which its unknown leases may run (``FailoverTimes.wait_ends_at``).
 ``losses.py`` records the losses, and this module says which of them apply to which addresses. The rules that act on a
 wait and the views that show it read one value.
 
@@ -137,7 +137,7 @@ class Waits(Component):
         """Return the hold for one store, with its reason; endless while its server may run."""
         if loss is None:
             return Wait(UNREPLICATED, math.inf)
-        ends_at = self._times.hold_ends_at(row, loss, index, lease)
+        ends_at = self._times.wait_ends_at(row, loss, index, lease)
         if lease is not None:
             return Wait(RENEWALS, ends_at)
         is_covered = self._times.leases_end_at(row, index, loss.uncovered_until) < ends_at

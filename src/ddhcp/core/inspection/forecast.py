@@ -143,7 +143,7 @@ class ForecastInspection(Component):
                 return math.inf
             alone_until = self._losses.alone_until_timer(peer.address, down_at)
             loss = Loss(down_at, alone_until, lacks_copy=len(missing) > 1)
-            ends_at = self._times.hold_ends_at(self._ledger.present(peer.address), loss, index)
+            ends_at = self._times.wait_ends_at(self._ledger.present(peer.address), loss, index)
             if is_unclaimed and not self._standing.is_back_from_stop:  # a partner's share ends with its last claim
                 ends_at = min(ends_at, max(down_at, Peers.active_until(peer, self._context.silence_s)))
             ends.append(ends_at)
@@ -267,7 +267,7 @@ class ForecastInspection(Component):
     ) -> float:
         """Return the hold that follows from the terms of these servers, if they are lost now."""
         loss = Loss(now, lacks_copy=len(nodes) > 1 or not self._standing.state.is_confirmed)
-        ends = [self._times.hold_ends_at(self._ledger.present(node), loss, index, lease) for node in nodes]
+        ends = [self._times.wait_ends_at(self._ledger.present(node), loss, index, lease) for node in nodes]
         return max([now, *ends]) - now
 
     def _missing_partners(self) -> list[Peer]:

@@ -66,7 +66,7 @@ class FailoverTimes:
 
     # --- the hold ---------------------------------------------------------------------------------
 
-    def hold_ends_at(self, row: Row | None, loss: Loss, index: BlockIndex | None, lease: Lease | None = None) -> float:
+    def wait_ends_at(self, row: Row | None, loss: Loss, index: BlockIndex | None, lease: Lease | None = None) -> float:
         """Return when the last lease ends that a lost server can have granted unknown to the others.
 
         ``row``: None if the server has sent no terms. ``index``: None for any block. ``lease``: the binding in
@@ -212,7 +212,7 @@ class FailoverTimes:
         self._context.longest_term_s = self._configured.seconds[LONGEST]
         self.assume_from([x.stored() for x in self._leases if x.term_s > self.agreed_s(LONGEST, x.address)], now)
         self._ledger.needs_review = True
-        self._ledger.have_holds_changed = True
+        self._ledger.have_waits_changed = True
 
     def agreed_s(self, kind: int, address: Address) -> int:
         """Return a term for an address as every partner has stored it."""

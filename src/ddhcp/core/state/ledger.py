@@ -102,7 +102,7 @@ class Ledger:
         self.version = 0  # counts the changes that the partners need
         self.is_unsaved = False
         self.needs_review = False
-        self.have_holds_changed = False  # so the blocks need a review too
+        self.have_waits_changed = False  # so the blocks need a review too
         self.leases_end_at = LONG_AGO  # after this, no row withholds a free address
 
     def note_changed(self) -> None:
@@ -137,7 +137,7 @@ class Ledger:
         row.loss = Loss(lost_at)
         row.is_replaced = row.has_our_share = True
         self.add(row)
-        self.have_holds_changed = True
+        self.have_waits_changed = True
 
     def has_room_for(self, row: Row) -> bool:
         """Return whether a row may be added.

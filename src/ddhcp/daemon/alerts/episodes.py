@@ -12,7 +12,7 @@ from typing import Final
 
 from ..health.findings import FAILING, FINDINGS
 from ..health.muted import UNKNOWN_WHILE_MUTED
-from ..health.occurrences import Problem
+from ..health.occurrences import Finding
 
 RELEARN_S: Final = 90.0  # after a restart, no standing finding ends for this long, as its evidence may return
 NEW_DEVICE: Final = "new-device"  # the name of the one alert that is no finding, and so never ends
@@ -72,7 +72,7 @@ class Episodes:
         for each in alerts:
             self._episodes[each.key] = _Episode(each, now, has_begun=True, is_sent=is_sent, kept_until=now + RELEARN_S)
 
-    def observe(self, problems: Iterable[Problem], delay_s: float, now: float, unix_time: float) -> Changes:
+    def observe(self, problems: Iterable[Finding], delay_s: float, now: float, unix_time: float) -> Changes:
         """Compare the current findings, worst first, with the earlier ones."""
         present = _as_alerts(problems, unix_time)
         changes = Changes()
@@ -114,7 +114,7 @@ class Episodes:
             changes.to_send.append(ended)
 
 
-def _as_alerts(problems: Iterable[Problem], unix_time: float) -> dict[Key, Alert]:
+def _as_alerts(problems: Iterable[Finding], unix_time: float) -> dict[Key, Alert]:
     """Make one alert for each subject of each finding."""
     present: dict[Key, Alert] = {}
     for each in problems:

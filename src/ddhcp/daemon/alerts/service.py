@@ -17,7 +17,7 @@ from ...store import stored_files
 from ...system.clock import boot_time
 from ..api.arguments import RequestError
 from ..health.findings import FINDINGS
-from ..health.occurrences import Problem, finding
+from ..health.occurrences import Finding, finding
 from ..health.redundancy import label
 from ..health.status import Health
 from ..hooks import Hooks
@@ -97,7 +97,7 @@ class Alerts:
         """The URLs to which alerts are sent. They are secrets."""
         return [each.url for each in self._destinations]
 
-    def problems(self) -> Iterator[Problem]:
+    def findings(self) -> Iterator[Finding]:
         """Report why messages do not arrive."""
         if self._file_error:
             text = f"The URLs for alerts cannot be used: {self._file_error}. Then run `ddhcpctl test-alert`."
@@ -129,7 +129,7 @@ class Alerts:
         self._send(now)
         self._save()
 
-    def _partners_down(self, now: float) -> Iterator[Problem]:
+    def _partners_down(self, now: float) -> Iterator[Finding]:
         """Return a "peer-missing" finding for each partner that has been declared down.
 
         The status no longer warns of such a partner. Without this finding, the alert would end as if the partner had

@@ -1,5 +1,5 @@
 """Judge the health of a server and its partners, and say what the result means for devices.
 
 A finding is a named fault or risk, such as "pool-full". ``findings.py`` defines each one, and an occurrence at run time
-is a ``Problem``. ``status.py`` collects the problems from the other modules.
+is a ``Finding``. ``status.py`` collects the problems from the other modules.
 """

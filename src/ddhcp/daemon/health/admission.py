@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 
 from ...core import Node
 from ...core.policy import KNOWN
-from .occurrences import Problem, finding, listed
+from .occurrences import Finding, finding, listed
 from .subnet_redundancy import Judgement
 
 
@@ -30,7 +30,7 @@ class Admission:
         """Why no device gets an address, if ``is_closed``."""
         return f"a device needs a reservation in {listed(self.by_reservation)} (`reservations-only` or `only`)"
 
-    def problems(self) -> Iterator[Problem]:
+    def findings(self) -> Iterator[Finding]:
         """Report a configuration that admits no device."""
         if self.is_closed:
             text = f"Nothing is reserved, but {self.cause}. Reserve addresses, or remove that setting."

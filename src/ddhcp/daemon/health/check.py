@@ -19,7 +19,7 @@ from ..cluster.reports import Offered, Trial
 from ..links.other_servers import THIS_MACHINE
 from ..runtime.deferred import Deferred
 from .findings import FAILING, WARNING
-from .occurrences import MAX_NAMED, Problem, finding, listed, worst_level
+from .occurrences import MAX_NAMED, Finding, finding, listed, worst_level
 from .rivals import acceptance
 from .subnet_redundancy import Judgement, SubnetRedundancy, is_from
 from .subnets import node_name
@@ -39,7 +39,7 @@ class Check:
     """Runs a trial on this node and its peers. ``problems()`` returns this node's own health problems."""
 
     def __init__(
-        self, node: Node, evidence: Evidence, redundancy: SubnetRedundancy, problems: Callable[[], list[Problem]],
+        self, node: Node, evidence: Evidence, redundancy: SubnetRedundancy, problems: Callable[[], list[Finding]],
         clock: Callable[[], float],
     ) -> None:  # fmt: skip
         self._node = node
@@ -131,14 +131,14 @@ class Check:
         reported = (each.server for each in self._node.service.foreign_servers(now))
         return [each.replace(":", "") for each in (*accepted, *reported)]
 
-    def _problems_of_peers(self, trials: Mapping[NodeIdentity, Trial], own: list[Problem]) -> Iterator[Problem]:
+    def _problems_of_peers(self, trials: Mapping[NodeIdentity, Trial], own: list[Finding]) -> Iterator[Finding]:
         said = {problem.text for problem in own}
         for peer, trial in trials.items():
             for each in trial.problems if peer != NO_PEER else ():
                 if each.text not in said and each.name not in _JUDGED_HERE:
                     said.add(each.text)
                     # Without remedies, which would have to run on the peer.
-                    yield Problem(
+                    yield Finding(
                         each.name,
                         FAILING if each.is_failing else WARNING,
                         f"On {self._name(peer)}: {each.text}",
@@ -146,7 +146,7 @@ class Check:
                         server=self._name(peer),
                     )
 
-    def _conflicts(self, trials: Mapping[NodeIdentity, Trial]) -> Iterator[Problem]:
+    def _conflicts(self, trials: Mapping[NodeIdentity, Trial]) -> Iterator[Finding]:
         for peer, trial in trials.items():
             for each in trial.conflicts[:MAX_NAMED]:
                 yield finding(
@@ -157,7 +157,7 @@ class Check:
 
     def _resolvers_on_one_server(
         self, trials: Mapping[NodeIdentity, Trial], reports: Reports, judged: Mapping[str, Judgement]
-    ) -> Iterator[Problem]:
+    ) -> Iterator[Finding]:
         shared = {network for network, each in judged.items() if len(each.servers) > 1}
         for peer, dated in reports.items():
             elsewhere = {x for other, each in reports.items() if other != peer for x in each.report.identifiers}
@@ -175,7 +175,7 @@ class Check:
                 )
 
 
-def _lacking(offered: list[Offered]) -> Iterator[Problem]:
+def _lacking(offered: list[Offered]) -> Iterator[Finding]:
     if networks := list(dict.fromkeys(each.network for each in offered if each.lacks_router)):
         yield finding(
             "no-router",
@@ -197,7 +197,7 @@ def _lacking(offered: list[Offered]) -> Iterator[Problem]:
         )
 
 
-def _silent_routers(trials: Mapping[NodeIdentity, Trial]) -> Iterator[Problem]:
+def _silent_routers(trials: Mapping[NodeIdentity, Trial]) -> Iterator[Finding]:
     """Report the routers that answer none of the servers on their link."""
     asked = [each for trial in trials.values() for each in trial.routers]
     silent = {each.address for each in asked} - {each.address for each in asked if each.has_answered}
@@ -211,7 +211,7 @@ def _silent_routers(trials: Mapping[NodeIdentity, Trial]) -> Iterator[Problem]:
         )
 
 
-def _failing_resolvers(trials: Mapping[NodeIdentity, Trial]) -> Iterator[Problem]:
+def _failing_resolvers(trials: Mapping[NodeIdentity, Trial]) -> Iterator[Finding]:
     """Report the DNS servers that fail for every DHCP server that asked them.
 
     A DNS server that works for some is not reported: the others may merely have no route to it.
@@ -231,7 +231,7 @@ def _failing_resolvers(trials: Mapping[NodeIdentity, Trial]) -> Iterator[Problem
 
 def _foreign_servers(
     node: Node, reports: Reports, known: list[str], name_of: Callable[[NodeIdentity], str]
-) -> Iterator[Problem]:
+) -> Iterator[Finding]:
     ours = [each for dated in reports.values() for each in dated.report.identifiers]
     found = {
         f"a program on {name_of(peer)} itself" if answer.source == THIS_MACHINE else answer.source: subnet.network

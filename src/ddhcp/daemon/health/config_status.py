@@ -12,7 +12,7 @@ from ..cluster.key_rotation import KeyRotation
 from ..shared_config import entries
 from ..shared_config.manager import ConfigManager
 from ..shared_config.records import IPV6
-from .occurrences import Problem, finding
+from .occurrences import Finding, finding
 
 if TYPE_CHECKING:
     from ...control_protocol import replies
@@ -41,7 +41,7 @@ def config_status(node: Node, manager: ConfigManager) -> replies.KeyAndConfig:
     }
 
 
-def config_problems(manager: ConfigManager) -> list[Problem]:
+def config_findings(manager: ConfigManager) -> list[Finding]:
     """Return health warnings about unsaved, rejected or conflicting shared configuration entries."""
     found = []
     if manager.save_error:
@@ -68,7 +68,7 @@ def config_problems(manager: ConfigManager) -> list[Problem]:
     return found
 
 
-def rotation_problems(rotation: KeyRotation) -> list[Problem]:
+def rotation_findings(rotation: KeyRotation) -> list[Finding]:
     """Warn while a key rotation is unfinished, so that the former key is still accepted."""
     text = "The former key is still accepted. Once every server has the new key, run: ddhcp rotate-key --finish"
     return [finding("rotation-unfinished", text)] if rotation.is_unfinished else []

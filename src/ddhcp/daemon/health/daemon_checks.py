@@ -17,7 +17,7 @@ from ..links.own_addresses import OwnAddress
 from ..logs.recent import RecentEvents
 from ..rows import UNKNOWN, address_text
 from .findings import FAILING, SHORTAGES, Impact
-from .occurrences import MAX_NAMED, Problem, counted, finding, listed
+from .occurrences import MAX_NAMED, Finding, counted, finding, listed
 
 DISPUTED_WITHIN_S = 600.0  # how long a lost block is reported
 REPLACED_WITHIN_S = 86400.0  # how long a corrupt store is reported, unless a peer refills it
@@ -61,7 +61,7 @@ class DaemonState:
     client_faults: Mapping[str, str] = field(default_factory=dict)  # why each of ``clients_missing`` is unusable
 
 
-def problems(
+def daemon_findings(
     node: NodeView,
     address: NodeIdentity,
     totals: Totals,
@@ -71,7 +71,7 @@ def problems(
     others: Sequence[str] = (),
     registry: RegistryView | None = None,
     is_peer_off: bool = False,
-) -> list[Problem]:
+) -> list[Finding]:
     """Run the health checks and return the problems, worst first.
 
     ``others``: the parameters of other swarms on the server link. ``is_peer_off``: a peer was stopped, declared down
@@ -93,7 +93,7 @@ def problems(
     return sorted(found, key=lambda problem: problem.level != FAILING)
 
 
-def _links(daemon: DaemonState) -> Iterable[Problem]:
+def _links(daemon: DaemonState) -> Iterable[Finding]:
     if not daemon.server_link_up:
         why = daemon.server_link_error or "check `ip link` and its IPv6 address"
         yield finding(
@@ -149,7 +149,7 @@ def _links(daemon: DaemonState) -> Iterable[Problem]:
         )
 
 
-def _dhcp6(status: Dhcp6Status) -> Iterable[Problem]:
+def _dhcp6(status: Dhcp6Status) -> Iterable[Finding]:
     for name, why in status.down.items():
         yield finding(
             "dhcp6-link-down", f"DHCPv6 is not served on {name}: {why}.", is_failing=not status.up, subjects=[name]
@@ -165,7 +165,7 @@ def _dhcp6(status: Dhcp6Status) -> Iterable[Problem]:
         yield finding("routes-failing", f"Routes to delegated prefixes are out of step ({status.route_error}).")
 
 
-def _store(daemon: DaemonState) -> Iterable[Problem]:
+def _store(daemon: DaemonState) -> Iterable[Finding]:
     if daemon.is_broken:
         yield finding(
             "rebuilding",
@@ -186,7 +186,7 @@ def _store(daemon: DaemonState) -> Iterable[Problem]:
         )
 
 
-def _replaced_store(daemon: DaemonState, peers: list[PeerView]) -> Iterable[Problem]:
+def _replaced_store(daemon: DaemonState, peers: list[PeerView]) -> Iterable[Finding]:
     if daemon.was_store_corrupt and daemon.uptime_s < REPLACED_WITHIN_S and not any(peer.is_ours for peer in peers):
         yield finding(
             "store-replaced",
@@ -195,7 +195,7 @@ def _replaced_store(daemon: DaemonState, peers: list[PeerView]) -> Iterable[Prob
         )
 
 
-def _registry(registry: RegistryView | None) -> Iterable[Problem]:
+def _registry(registry: RegistryView | None) -> Iterable[Finding]:
     if registry is None:
         return
     if registry.problem:
@@ -219,7 +219,7 @@ def _registry(registry: RegistryView | None) -> Iterable[Problem]:
         )
 
 
-def _waiting(totals: Totals) -> Iterable[Problem]:
+def _waiting(totals: Totals) -> Iterable[Finding]:
     if totals.clients_waiting and not totals.is_learning and totals.blocks[BlockState.FREE] == 0:
         yield finding(
             "clients-waiting",
@@ -236,7 +236,7 @@ def _peers(
     others: Sequence[str],
     daemon: DaemonState,
     is_peer_off: bool,
-) -> Iterable[Problem]:
+) -> Iterable[Finding]:
     # With long leases a healthy peer announces rarely, so it counts until it is overdue by its own schedule.
     limit_s = SILENT_AFTER * node.block_timeout_s
     heard = [peer for peer in peers if peer.heard_ago_s <= limit_s or (peer.is_ours and peer.state == "up")]
@@ -271,7 +271,7 @@ def _peers(
             )
 
 
-def _disputes(recent: RecentEvents) -> Iterable[Problem]:
+def _disputes(recent: RecentEvents) -> Iterable[Finding]:
     lost = recent.count_since("block-lost", time.time() - DISPUTED_WITHIN_S)
     if lost:
         yield finding(
@@ -281,7 +281,7 @@ def _disputes(recent: RecentEvents) -> Iterable[Problem]:
         )
 
 
-def _hooks(daemon: DaemonState) -> Iterable[Problem]:
+def _hooks(daemon: DaemonState) -> Iterable[Finding]:
     if daemon.hook_error is not None:
         yield finding("hook-failing", f"The hook command cannot be run: {daemon.hook_error}.")
     if daemon.hooks_dropped:
@@ -292,7 +292,7 @@ def _hooks(daemon: DaemonState) -> Iterable[Problem]:
         )
 
 
-def _http(daemon: DaemonState) -> Iterable[Problem]:
+def _http(daemon: DaemonState) -> Iterable[Finding]:
     for error in daemon.http_file_errors:
         yield finding(
             "http-file-ignored",
@@ -302,7 +302,7 @@ def _http(daemon: DaemonState) -> Iterable[Problem]:
         )
 
 
-def _names(daemon: DaemonState) -> Iterable[Problem]:
+def _names(daemon: DaemonState) -> Iterable[Finding]:
     if daemon.ddns_error is not None:
         yield finding(
             "ddns-failing",

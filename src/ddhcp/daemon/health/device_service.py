@@ -16,7 +16,7 @@ from ...core import Node
 from ...core.views import RedundancyView
 from .admission import Admission
 from .findings import FAILING, WARNING, Impact
-from .occurrences import Problem, listed
+from .occurrences import Finding, listed
 from .redundancy import labels
 from .subnet_redundancy import PROVEN, UNPROVEN, UNREADY, Judgement
 
@@ -34,7 +34,7 @@ _REACHED: Final = (PROVEN, UNPROVEN, UNREADY)
 
 def device_service(
     node: Node,
-    found: Sequence[Problem],
+    found: Sequence[Finding],
     view: RedundancyView,
     judged: Iterable[Judgement],
     admitted: Admission,

@@ -9,15 +9,15 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from .findings import FAILING, FINDINGS
-from .occurrences import Problem, worst_level
+from .occurrences import Finding, worst_level
 
 if TYPE_CHECKING:
     from ...control_protocol import replies
 
 
-def entries(found: Sequence[Problem]) -> list[replies.Attention]:
+def entries(found: Sequence[Finding]) -> list[replies.Attention]:
     """Return the status's "attention" list: failing entries first; within a level, those with a command first."""
-    groups: dict[Problem, list[Problem]] = {}
+    groups: dict[Finding, list[Finding]] = {}
     for each in found:
         cause = _first_cause(each, found)
         consequences = groups.setdefault(cause, [])
@@ -27,7 +27,7 @@ def entries(found: Sequence[Problem]) -> list[replies.Attention]:
     return sorted(rows, key=lambda row: (row["level"] != FAILING, not row["remedies"]))
 
 
-def _first_cause(problem: Problem, found: Sequence[Problem]) -> Problem:
+def _first_cause(problem: Finding, found: Sequence[Finding]) -> Finding:
     for name in (*problem.causes, *FINDINGS[problem.name].follows):
         for each in found:
             is_elsewhere = each.subnets and problem.subnets and set(each.subnets).isdisjoint(problem.subnets)
@@ -36,7 +36,7 @@ def _first_cause(problem: Problem, found: Sequence[Problem]) -> Problem:
     return problem
 
 
-def _entry(cause: Problem, consequences: list[Problem]) -> replies.Attention:
+def _entry(cause: Finding, consequences: list[Finding]) -> replies.Attention:
     definition = FINDINGS[cause.name]
     texts = [cause.as_json()["text"]]
     remedies = dict.fromkeys(cause.remedies)

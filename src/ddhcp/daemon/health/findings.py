@@ -27,7 +27,7 @@ class Impact(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Finding:
+class FindingType:
     """The definition of a finding. :func:`.occurrences.finding` reports an occurrence, with its particulars."""
 
     name: str
@@ -50,7 +50,7 @@ SHORTAGES: Final = ("pool-full", *WAITS, *_LOST_CONTACT)  # why no address is le
 
 STATUS_FINDINGS: Final = (
     # --- partners and other servers
-    Finding(
+    FindingType(
         "peer-missing",
         "Server unreachable",
         "A partner, or a server with copies of leases, is unreachable.",
@@ -59,14 +59,14 @@ STATUS_FINDINGS: Final = (
         lacks_remedy=True,
         page="how-to/two-servers.md#when-a-server-stays-down",
     ),
-    Finding(
+    FindingType(
         "peer-partitioned",
         "Partner cut off",
         "A partner runs on the client network, but does not replicate leases.",
         "Check the cable, key and firewall of the server link.",
         Impact.FAILOVER,
     ),
-    Finding(
+    FindingType(
         "leases-unreplicated",
         "Leases not replicated",
         "Leases are stored on fewer reachable servers than intended (`swarm.replicas`).",
@@ -74,7 +74,7 @@ STATUS_FINDINGS: Final = (
         Impact.FAILOVER,
         follows=(*_LOST_CONTACT, *WAITS),
     ),
-    Finding(
+    FindingType(
         "no-peers",
         "No other server",
         "No other server has been seen for three times `claiming.block-timeout`.",
@@ -84,7 +84,7 @@ STATUS_FINDINGS: Final = (
         is_quiet=True,
         page="how-to/troubleshooting.md#the-servers-do-not-discover-each-other",
     ),
-    Finding(
+    FindingType(
         "mesh-split",
         "Much of the mesh out of reach",
         "Half or more of the mesh nodes that ran in the last week are silent.",
@@ -93,7 +93,7 @@ STATUS_FINDINGS: Final = (
         is_quiet=True,
         page="how-to/mesh.md#islands-and-wrong-flags",
     ),
-    Finding(
+    FindingType(
         "peers-unanswered",
         "Listed servers silent",
         "None of the servers in `swarm.peers` has answered.",
@@ -101,14 +101,14 @@ STATUS_FINDINGS: Final = (
         Impact.FAILOVER,
         follows=_LOST_CONTACT,
     ),
-    Finding(
+    FindingType(
         "peer-unresolved",
         "Server name not resolved",
         "A host name in `swarm.peers` cannot be resolved; its last addresses stay in use.",
         "Correct the name, or give an IP address.",
         Impact.FAILOVER,
     ),
-    Finding(
+    FindingType(
         "server-link-down",
         "Server interface down",
         "The server interface is down or unusable.",
@@ -116,7 +116,7 @@ STATUS_FINDINGS: Final = (
         Impact.FAILOVER,
         level=FAILING,
     ),
-    Finding(
+    FindingType(
         "routed-port-closed",
         "Routed port closed",
         "`swarm.peers` is set, but `swarm.routed-port` cannot be opened.",
@@ -125,14 +125,14 @@ STATUS_FINDINGS: Final = (
         lacks_remedy=True,
         level=FAILING,
     ),
-    Finding(
+    FindingType(
         "multicast-filtered",
         "Multicast filtered",
         "Other servers answer by unicast, but their multicasts do not arrive.",
         "Let UDP port 1234 to `ff02::1234` and `ff02::1235` pass.",
         Impact.FAILOVER,
     ),
-    Finding(
+    FindingType(
         "other-server",
         "Range shared with a foreign server",
         "A server that is no partner leases from the same range.",
@@ -140,14 +140,14 @@ STATUS_FINDINGS: Final = (
         Impact.WRONG_ANSWERS,
         page="how-to/troubleshooting.md#another-server-leases-from-the-same-range",
     ),
-    Finding(
+    FindingType(
         "key-mismatch",
         "Server with another key",
         "A server's messages are rejected for their key, and it is not known to lease addresses.",
         "Join that server with the present token, or stop it.",
         Impact.FAILOVER,
     ),
-    Finding(
+    FindingType(
         "other-dhcp-server",
         "Foreign DHCP server",
         "A DHCP server that is no partner has won a client in the last hour, or answers `check`.",
@@ -156,28 +156,28 @@ STATUS_FINDINGS: Final = (
         page="how-to/troubleshooting.md#a-foreign-dhcp-server",
         names_clients=True,
     ),
-    Finding(
+    FindingType(
         "other-swarm",
         "Incompatible servers",
         "All other servers have an incompatible block size or prefix.",
         "Give all the same `block-bits` and `network`.",
         Impact.WRONG_ANSWERS,
     ),
-    Finding(
+    FindingType(
         "equal-node-ids",
         "Duplicate node ID",
         "Classic servers share a node ID, and may own the same block.",
         "Upgrade those servers.",
         Impact.WRONG_ANSWERS,
     ),
-    Finding(
+    FindingType(
         "plans-differ",
         "Servers configured differently",
         "Another server configures a common subnet differently, or a partner has another lease time.",
         "Make both configurations agree.",
         Impact.WRONG_ANSWERS,
     ),
-    Finding(
+    FindingType(
         "settings-differ",
         "Partners set up differently",
         "Partners differ in alerts, DNS answers, tokens, TLS or failover settings, or one overrides a shared value.",
@@ -185,7 +185,7 @@ STATUS_FINDINGS: Final = (
         Impact.FAILOVER,
         page="how-to/setup.md#what-each-server-needs",
     ),
-    Finding(
+    FindingType(
         "disputes",
         "Block lost",
         "A block was lost to another server's claim in the last ten minutes.",
@@ -193,7 +193,7 @@ STATUS_FINDINGS: Final = (
         Impact.NONE,
     ),
     # --- waits
-    Finding(
+    FindingType(
         "unconfirmed",
         "Waiting for partners",
         "After a long absence, this server waits for its partners.",
@@ -203,7 +203,7 @@ STATUS_FINDINGS: Final = (
         is_quiet=True,
         page="reference/failover.md#states",
     ),
-    Finding(
+    FindingType(
         "recovering",
         "Recovering leases",
         "This server may lack leases, so new clients wait.",
@@ -212,7 +212,7 @@ STATUS_FINDINGS: Final = (
         lacks_remedy=True,
         is_quiet=True,
     ),
-    Finding(
+    FindingType(
         "takeover-pending",
         "Takeover pending",
         "The free addresses of a server that was declared down are not usable yet.",
@@ -223,7 +223,7 @@ STATUS_FINDINGS: Final = (
         is_quiet=True,
     ),
     # --- clients and subnets
-    Finding(
+    FindingType(
         "clients-unanswered",
         "Clients get no reply",
         "Clients have sent three messages and waited ten seconds without a reply.",
@@ -232,7 +232,7 @@ STATUS_FINDINGS: Final = (
         failing_if="most clients get none",
         page="how-to/metrics.md#unserved-clients",
     ),
-    Finding(
+    FindingType(
         "clients-refused",
         "Clients refused",
         "Clients got three NAKs and no lease since.",
@@ -241,14 +241,14 @@ STATUS_FINDINGS: Final = (
         failing_if="this server refuses most of its own offers",
         page="how-to/metrics.md#unserved-clients",
     ),
-    Finding(
+    FindingType(
         "clients-waiting",
         "Clients wait for an address",
         "Clients wait for an address, and no block is left to claim.",
         "Enlarge the range, or shorten the leases.",
         Impact.NEW_DEVICES,
     ),
-    Finding(
+    FindingType(
         "pool-full",
         "No free address",
         "A subnet or prefix pool is full, and no other on its link has room.",
@@ -256,7 +256,7 @@ STATUS_FINDINGS: Final = (
         Impact.NEW_DEVICES,
         failing_if="all of one family are",
     ),
-    Finding(
+    FindingType(
         "pool-nearly-full",
         "Few free addresses",
         "A subnet or prefix pool is 90% full. Those of one link count together.",
@@ -264,7 +264,7 @@ STATUS_FINDINGS: Final = (
         Impact.NEW_DEVICES,
         follows=("pool-full",),
     ),
-    Finding(
+    FindingType(
         "addresses-contested",
         "Address with two clients",
         "Two clients hold one address, as after two networks were joined.",
@@ -272,21 +272,21 @@ STATUS_FINDINGS: Final = (
         Impact.WRONG_ANSWERS,
         page="how-to/troubleshooting.md#another-server-leases-from-the-same-range",
     ),
-    Finding(
+    FindingType(
         "subnet-unserved",
         "Subnet not served",
         "No server is known to serve a configured subnet.",
         "Give a server an interface there, or list the relay agent in `relays`.",
         Impact.SOME_DEVICES,
     ),
-    Finding(
+    FindingType(
         "reservations-missing",
         "No device is admitted",
         "Every served subnet admits only devices with a reservation, and there is none.",
         "Reserve addresses, or remove `reservations-only` or `only` from a subnet.",
         Impact.SOME_DEVICES,
     ),
-    Finding(
+    FindingType(
         "subnet-not-redundant",
         "Subnet not redundant",
         "This server has a running partner, but only one server can serve a subnet.",
@@ -295,7 +295,7 @@ STATUS_FINDINGS: Final = (
         follows=_LOST_CONTACT,
         page="how-to/troubleshooting.md#would-failover-work",
     ),
-    Finding(
+    FindingType(
         "relay-dropped",
         "Relay agent rejected",
         "Messages from a relay agent were rejected in the last ten minutes.",
@@ -304,7 +304,7 @@ STATUS_FINDINGS: Final = (
         page="how-to/relays.md",
     ),
     # --- interfaces
-    Finding(
+    FindingType(
         "client-link-down",
         "Client interface down",
         "A client interface is missing, down or has no IPv4 address, or another program has port 67 there.",
@@ -312,7 +312,7 @@ STATUS_FINDINGS: Final = (
         Impact.THIS_SERVER,
         failing_if="no interface is served",
     ),
-    Finding(
+    FindingType(
         "interface-held-back",
         "Interface left to a foreign server",
         "A foreign DHCP server answers on an interface that `auto-interfaces` found.",
@@ -320,14 +320,14 @@ STATUS_FINDINGS: Final = (
         Impact.NONE,
         page="how-to/vlans.md#what-is-served",
     ),
-    Finding(
+    FindingType(
         "interface-unserved",
         "Interface without a subnet",
         "No subnet matches a client interface; for DHCPv6, only while an IPv6 subnet is served nowhere.",
         "Add a subnet for the interface.",
         Impact.SOME_DEVICES,
     ),
-    Finding(
+    FindingType(
         "policy-missing",
         "Waiting for the configuration",
         "This server waits for a subnet of a client interface (`swarm.wait-for-policy`).",
@@ -335,14 +335,14 @@ STATUS_FINDINGS: Final = (
         Impact.THIS_SERVER,
         failing_if="all interfaces wait",
     ),
-    Finding(
+    FindingType(
         "own-address",
         "Server address unreliable",
         "This server's address in a subnet comes from DHCP, is leased to a client, is deprecated, or is gone.",
         "Give the server a static address outside the ranges.",
         Impact.FAILOVER,
     ),
-    Finding(
+    FindingType(
         "dhcp6-link-down",
         "DHCPv6 not served",
         "IPv6 is disabled on a client interface, or port 547 is taken.",
@@ -350,7 +350,7 @@ STATUS_FINDINGS: Final = (
         Impact.SOME_DEVICES,
         failing_if="DHCPv6 is served nowhere",
     ),
-    Finding(
+    FindingType(
         "no-router-advertisement",
         "DHCPv6 not advertised",
         "No router advertisement announces DHCPv6 on a link.",
@@ -358,7 +358,7 @@ STATUS_FINDINGS: Final = (
         Impact.SOME_DEVICES,
         page="how-to/ipv6.md#router-advertisements",
     ),
-    Finding(
+    FindingType(
         "prefix-pool-lost",
         "Prefix pool without a prefix",
         "A prefix pool does not fit the present prefix of its link, so routers get dead prefixes or none.",
@@ -366,7 +366,7 @@ STATUS_FINDINGS: Final = (
         Impact.WRONG_ANSWERS,
         page="how-to/ipv6.md#a-prefix-that-changes",
     ),
-    Finding(
+    FindingType(
         "routes-failing",
         "Prefix routes failing",
         "A route to a delegated prefix cannot be added or removed.",
@@ -375,7 +375,7 @@ STATUS_FINDINGS: Final = (
         lacks_remedy=True,
     ),
     # --- storage and configuration
-    Finding(
+    FindingType(
         "store-failing",
         "Leases cannot be stored",
         "Leases cannot be written to disk, so clients get no replies from this server.",
@@ -383,7 +383,7 @@ STATUS_FINDINGS: Final = (
         Impact.THIS_SERVER,
         level=FAILING,
     ),
-    Finding(
+    FindingType(
         "disk-nearly-full",
         "Disk nearly full",
         "The disk of the lease store has less than 10% and less than 256 MiB free.",
@@ -391,14 +391,14 @@ STATUS_FINDINGS: Final = (
         Impact.NONE,
         follows=("store-failing",),
     ),
-    Finding(
+    FindingType(
         "store-replaced",
         "Lease store replaced",
         "The lease store was corrupt at startup, less than a day ago, and no partner has restored its leases.",
         "Start the partner, and check the disk.",
         Impact.WRONG_ANSWERS,
     ),
-    Finding(
+    FindingType(
         "rebuilding",
         "Internal error",
         "After an internal error, this server waits to read its lease store again.",
@@ -406,7 +406,7 @@ STATUS_FINDINGS: Final = (
         Impact.THIS_SERVER,
         level=FAILING,
     ),
-    Finding(
+    FindingType(
         "registry-away",
         "etcd unavailable",
         "etcd is unavailable.",
@@ -415,7 +415,7 @@ STATUS_FINDINGS: Final = (
         lacks_remedy=True,
         failing_if="this server's claims have expired",
     ),
-    Finding(
+    FindingType(
         "registry-degraded",
         "etcd degraded",
         "etcd refuses writes, or an endpoint belongs to another etcd cluster.",
@@ -423,7 +423,7 @@ STATUS_FINDINGS: Final = (
         Impact.NEW_DEVICES,
         lacks_remedy=True,
     ),
-    Finding(
+    FindingType(
         "peers-unreachable",
         "Registered servers silent",
         "Servers are registered in etcd, but no message arrives from them.",
@@ -431,28 +431,28 @@ STATUS_FINDINGS: Final = (
         Impact.FAILOVER,
         follows=_LOST_CONTACT,
     ),
-    Finding(
+    FindingType(
         "rotation-unfinished",
         "Key rotation unfinished",
         "This server has a new key, and still accepts the former one.",
         "Give the new key to every server, and run `ddhcp rotate-key --finish`.",
         Impact.NONE,
     ),
-    Finding(
+    FindingType(
         "config-not-saved",
         "Configuration not saved",
         "The shared configuration is in force, but cannot be written to this server's disk.",
         "Free or replace the disk.",
         Impact.FAILOVER,
     ),
-    Finding(
+    FindingType(
         "config-rejected",
         "Shared settings ignored",
         "Entries of the shared configuration are invalid on this server, and are ignored.",
         "Correct the entries that `ddhcpctl config status` lists.",
         Impact.WRONG_ANSWERS,
     ),
-    Finding(
+    FindingType(
         "config-conflict",
         "Edit discarded",
         "One of two concurrent edits was discarded.",
@@ -460,14 +460,14 @@ STATUS_FINDINGS: Final = (
         Impact.NONE,
         page="how-to/shared-configuration.md#concurrent-edits",
     ),
-    Finding(
+    FindingType(
         "reservations-overruled",
         "Reservation not in force",
         "A shared reservation conflicts with this server's file or another reservation.",
         "Remove one of the two.",
         Impact.WRONG_ANSWERS,
     ),
-    Finding(
+    FindingType(
         "own-reservations-invalid",
         "Reservation in a server's file not in force",
         "A reservation in this server's own file is invalid, or its shared subnet or class was removed.",
@@ -476,7 +476,7 @@ STATUS_FINDINGS: Final = (
         lacks_remedy=True,
     ),
     # --- other services
-    Finding(
+    FindingType(
         "alerts-failing",
         "Alerts not delivered",
         "A message could not be delivered, or `alerts.url-file` is unusable.",
@@ -484,7 +484,7 @@ STATUS_FINDINGS: Final = (
         Impact.NONE,
         page="how-to/alerts.md",
     ),
-    Finding(
+    FindingType(
         "hook-failing",
         "Hook cannot be run",
         "The hook command cannot be started.",
@@ -493,14 +493,14 @@ STATUS_FINDINGS: Final = (
         lacks_remedy=True,
         page="reference/hooks.md",
     ),
-    Finding(
+    FindingType(
         "hooks-dropped",
         "Hook too slow",
         "A slow hook has missed calls in the last ten minutes.",
         "Make the hook return at once.",
         Impact.NONE,
     ),
-    Finding(
+    FindingType(
         "dns-not-answered",
         "DNS not answered",
         "This machine lacks an address of `names.listen`, or cannot listen there.",
@@ -508,7 +508,7 @@ STATUS_FINDINGS: Final = (
         Impact.NONE,
         page="how-to/names.md",
     ),
-    Finding(
+    FindingType(
         "names-failing",
         "Hosts file not written",
         "The hosts file cannot be written.",
@@ -516,7 +516,7 @@ STATUS_FINDINGS: Final = (
         Impact.NONE,
         page="how-to/names.md",
     ),
-    Finding(
+    FindingType(
         "ddns-failing",
         "DNS updates failing",
         "Dynamic DNS updates fail.",
@@ -525,7 +525,7 @@ STATUS_FINDINGS: Final = (
         lacks_remedy=True,
         page="how-to/names.md",
     ),
-    Finding(
+    FindingType(
         "http-file-ignored",
         "Token or certificate unusable",
         "An edited token or certificate file is unusable, so its earlier content stays in force.",
@@ -538,57 +538,59 @@ STATUS_FINDINGS: Final = (
 
 # Only ``check`` looks for these.
 CHECK_FINDINGS: Final = (
-    Finding(
+    FindingType(
         "address-conflict",
         "Server address in use",
         "Another host has a server's IPv4 address.",
         "Give one of the two another address.",
         Impact.WRONG_ANSWERS,
     ),
-    Finding("no-router", "No router", "The clients of a subnet get no router.", "Set `routers`.", Impact.WRONG_ANSWERS),
-    Finding(
+    FindingType(
+        "no-router", "No router", "The clients of a subnet get no router.", "Set `routers`.", Impact.WRONG_ANSWERS
+    ),
+    FindingType(
         "router-outside-subnet",
         "Router outside the subnet",
         "Clients get a router outside their network.",
         "Correct `routers`.",
         Impact.WRONG_ANSWERS,
     ),
-    Finding(
+    FindingType(
         "router-silent",
         "Router silent",
         "No host answers ARP for a router's address.",
         "Start the router, or correct `routers`.",
         Impact.WRONG_ANSWERS,
     ),
-    Finding(
+    FindingType(
         "no-dns-server",
         "No DNS server",
         "The clients of a subnet get no DNS server.",
         "Set `dns-servers`.",
         Impact.WRONG_ANSWERS,
     ),
-    Finding(
+    FindingType(
         "dns-failing",
         "DNS server failing",
         "A DNS server of the clients does not resolve `example.com`.",
         "Repair that server, or correct `dns-servers`.",
         Impact.WRONG_ANSWERS,
     ),
-    Finding(
+    FindingType(
         "dns-not-redundant",
         "DNS not redundant",
         "All DNS servers of the clients run on one DHCP server.",
         "Add a second one to `dns-servers`.",
         Impact.FAILOVER,
     ),
-    Finding(
+    FindingType(
         "directory-writable",
         "Directory open to others",
         "Other users can write to a directory with a server's settings, secrets or leases.",
         "Let only the directory's owner write to it, and inspect its files.",
         Impact.NONE,
     ),
-    Finding(
+    FindingType(
         "not-checked",
         "Server not checked",
         "A server has just failed, or is older than version 0.5.",
@@ -597,4 +599,4 @@ CHECK_FINDINGS: Final = (
     ),
 )
 
-FINDINGS: Final[Mapping[str, Finding]] = {each.name: each for each in (*STATUS_FINDINGS, *CHECK_FINDINGS)}
+FINDINGS: Final[Mapping[str, FindingType]] = {each.name: each for each in (*STATUS_FINDINGS, *CHECK_FINDINGS)}

@@ -12,12 +12,12 @@ from typing import Final
 from ...core.state.peers import MISSING_AFTER
 from ...core.views import PeerView, RedundancyView
 from ..rows import address_text
-from .occurrences import Problem, finding, listed
+from .occurrences import Finding, finding, listed
 
 COUNTED_FOR_S: Final = 7 * 86400.0
 
 
-def island_problems(peers: Sequence[PeerView], view: RedundancyView) -> Iterator[Problem]:
+def island_findings(peers: Sequence[PeerView], view: RedundancyView) -> Iterator[Finding]:
     """Yield a warning if several nodes are silent, and they are half of the mesh or more."""
     partners = {peer.address for peer in view.peers if peer.is_partner}
     recent = [x for x in peers if x.is_ours and x.address not in partners and x.heard_ago_s < COUNTED_FOR_S]

@@ -17,7 +17,7 @@ from ..cluster.evidence import Evidence
 from ..cluster.reports import LocalSetting, Report
 from ..shared_config.manager import ConfigManager
 from .config_status import HOST_KEYS
-from .occurrences import Problem, counted, finding, listed
+from .occurrences import Finding, counted, finding, listed
 from .subnets import node_name
 
 ON: Final = "on"
@@ -100,7 +100,7 @@ def values_in(report: Report) -> dict[str, str]:
     return {each.key: each.value for each in _settings_in(report) if each.value != _OVERRIDDEN}
 
 
-def setting_problems(node: Node, evidence: Evidence, now: float) -> list[Problem]:
+def setting_findings(node: Node, evidence: Evidence, now: float) -> list[Finding]:
     """Report the settings that differ between this server and its partners.
 
     A missing partner is compared by its last report, since its failure has not removed the difference.
@@ -118,7 +118,7 @@ def setting_problems(node: Node, evidence: Evidence, now: float) -> list[Problem
     return list(islice(_differences(by_key), MAX_DIFFERENCES))
 
 
-def _differences(by_key: Mapping[str, Described]) -> Iterator[Problem]:
+def _differences(by_key: Mapping[str, Described]) -> Iterator[Finding]:
     for key, described in by_key.items():
         if difference := _difference([(name, each) for name, each in described if each.value != _OVERRIDDEN]):
             text = f"{key} differs: {difference}. {_REMEDIES.get(key, 'Make the servers agree')}."

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final
 
-from .occurrences import Problem
+from .occurrences import Finding
 
 MUTED: Final = "This server cannot write to its disk, and sends nothing to its partners until the disk is repaired."
 
@@ -34,6 +34,6 @@ UNKNOWN_WHILE_MUTED: Final = frozenset(
 )
 
 
-def known_while_muted(problems: Iterable[Problem]) -> list[Problem]:
+def known_while_muted(problems: Iterable[Finding]) -> list[Finding]:
     """Leave out the findings that would blame a partner or the link for the disk."""
     return [each for each in problems if each.name not in UNKNOWN_WHILE_MUTED]

@@ -1,4 +1,4 @@
-"""Build a ``Problem``: one occurrence of a finding that ``findings.py`` defines. Also the helpers for its text."""
+"""Build a ``Finding``: one occurrence of a finding that ``findings.py`` defines. Also the helpers for its text."""
 
 from __future__ import annotations
 
@@ -16,13 +16,13 @@ MAX_NAMED = 4  # subnets, peers or clients in one message
 
 
 @dataclass(frozen=True, slots=True)
-class Problem:
+class Finding:
     """An occurrence of a finding. ``name``: the finding's name in the catalogue. ``text``: the cause and remedy.
 
     ``example`` names clients, so it is left out of the ``summary``, which is shown without a token. ``subjects``: the
     servers, interfaces or subnets concerned; alerts follow each separately. ``remedies`` and ``subnets``: the commands
     and networks that the text names. ``server``: in a check, the peer that has the problem. ``causes``: further
-    findings under which the status lists this problem. Unlike ``Finding.follows``, they do not merge its alert into
+    findings under which the status lists this problem. Unlike ``FindingType.follows``, they do not merge its alert into
     theirs.
     """
 
@@ -62,12 +62,12 @@ def finding(
     subnets: Iterable[str] = (),
     impact: Impact | None = None,
     causes: tuple[str, ...] = (),
-) -> Problem:
+) -> Finding:
     """Return an occurrence of the finding ``name``. ``is_failing``: the finding's ``failing_if`` condition holds.
 
     ``impact`` overrides the catalogue's impact, for a caller that knows better how devices are affected.
     """
-    return Problem(
+    return Finding(
         name,
         FAILING if is_failing else FINDINGS[name].level,
         text,
@@ -91,7 +91,7 @@ def listed(names: Sequence[str], total: int = 0) -> str:
     return ", ".join(names[:MAX_NAMED]) + (f" and {more:,} more" if more > 0 else "")
 
 
-def worst_level(problems: Iterable[Problem]) -> str:
+def worst_level(problems: Iterable[Finding]) -> str:
     """Return the worst level among ``problems``: "ok", "warning" or "failing"."""
     levels = {problem.level for problem in problems}
     return FAILING if FAILING in levels else WARNING if WARNING in levels else "ok"

@@ -9,10 +9,10 @@ from itertools import islice
 from ...core import Node
 from ...primitives.identifiers import Address
 from ..links.own_addresses import OwnAddress
-from .occurrences import MAX_NAMED, Problem, finding
+from .occurrences import MAX_NAMED, Finding, finding
 
 
-def own_address_problems(node: Node, addresses: Sequence[OwnAddress]) -> Iterator[Problem]:
+def own_address_findings(node: Node, addresses: Sequence[OwnAddress]) -> Iterator[Finding]:
     """Report the subnets in which this node lacks an address that it can keep."""
     by_subnet: dict[str, list[OwnAddress]] = {}
     for each in addresses:

@@ -20,9 +20,9 @@ from ...core.views import RedundancyView, ReplicaPeerView
 from ...primitives.identifiers import NodeIdentity
 from ..rows import address_text
 from .muted import MUTED
-from .occurrences import Problem, finding, listed
+from .occurrences import Finding, finding, listed
 from .remedies import Remedy
-from .waits import time_left, wait_problems, wait_rows
+from .waits import time_left, wait_findings, wait_rows
 
 if TYPE_CHECKING:
     from ...control_protocol import replies
@@ -144,7 +144,7 @@ def _remedy(peer: ReplicaPeerView, view: RedundancyView) -> Remedy | None:
     return Remedy(commands.PEER_DOWN, label(peer))
 
 
-def redundancy_problems(view: RedundancyView, takeover: Takeover) -> Iterator[Problem]:
+def redundancy_findings(view: RedundancyView, takeover: Takeover) -> Iterator[Finding]:
     """Yield the failover health warnings: missing peers, unreplicated leases, and the waits that are running."""
     yield from _missing_peers(view, takeover)
     if view.unreplicated:
@@ -154,7 +154,7 @@ def redundancy_problems(view: RedundancyView, takeover: Takeover) -> Iterator[Pr
         has_copies = len(missing) < len(view.peers)
         where = "on fewer servers than intended" if has_copies else "on this server only"
         yield finding("leases-unreplicated", f"{view.unreplicated} of {view.leases} leases are {where}. {remedy}")
-    yield from wait_problems(view, takeover_needs(view))
+    yield from wait_findings(view, takeover_needs(view))
     if not view.waits and (elsewhere := partners_waits(view)):
         yield finding("takeover-pending", f"Some addresses of a server that is down are withheld, as {elsewhere}.")
     if view.unreached:
@@ -166,7 +166,7 @@ def redundancy_problems(view: RedundancyView, takeover: Takeover) -> Iterator[Pr
         )
 
 
-def _missing_peers(view: RedundancyView, takeover: Takeover) -> Iterator[Problem]:
+def _missing_peers(view: RedundancyView, takeover: Takeover) -> Iterator[Finding]:
     unreachable = [peer for peer in view.peers if peer.state == "unreachable"]
     if cut_off := [peer for peer in unreachable if peer.is_running]:
         yield finding(

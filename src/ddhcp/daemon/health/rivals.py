@@ -13,7 +13,7 @@ from ...core import Node, dotted
 from ...core.membership.foreign_servers import MAX_WINS, ForeignServerView, server_text
 from ...core.membership.rivals import RivalView
 from .device_names import device_text
-from .occurrences import MAX_NAMED, Problem, counted, finding, listed
+from .occurrences import MAX_NAMED, Finding, counted, finding, listed
 from .remedies import Remedy
 
 _PORTS = "UDP ports 1234 and 1235"
@@ -36,7 +36,7 @@ _CAUSES = {
 }
 
 
-def rival_problems(node: Node, now: float) -> Iterator[Problem]:
+def rival_findings(node: Node, now: float) -> Iterator[Finding]:
     """Yield one problem for each of the first few rivals, and for each foreign server."""
     for rival in node.service.rivals(now)[:MAX_NAMED]:
         if rival.is_leasing:
@@ -53,7 +53,7 @@ def acceptance(node: Node, server: str) -> Remedy:
     return Remedy(commands.CONFIG_SET, server, ",".join([*accepted, server]))
 
 
-def _foreign(found: ForeignServerView, accept: Remedy) -> Problem:
+def _foreign(found: ForeignServerView, accept: Remedy) -> Finding:
     server = f"The DHCPv6 server with the DUID {found.server}" if ":" in found.server else f"Server {found.server}"
     won = len(found.devices)
     names = [device_text(x.hex(":").upper(), name.decode(errors="replace")) for x, name in found.devices[:MAX_NAMED]]

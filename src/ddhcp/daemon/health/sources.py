@@ -8,7 +8,7 @@ from typing import Protocol
 from ..runtime.deferred import Deferred
 from ..shared_config.manager import ConfigManager
 from .daemon_checks import DaemonState
-from .occurrences import Problem
+from .occurrences import Finding
 
 
 class Daemon(Protocol):
@@ -30,7 +30,7 @@ class AlertSender(Protocol):
     def urls(self) -> list[str]:
         """The URLs to which alerts are sent. They are secrets."""
 
-    def problems(self) -> Iterable[Problem]:
+    def findings(self) -> Iterable[Finding]:
         """Report why alerts cannot be delivered."""
 
     def send_test(self) -> Deferred[dict[str, str]]:

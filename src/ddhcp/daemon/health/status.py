@@ -16,24 +16,24 @@ from ..logs.recent import RecentEvents
 from ..process.open_directories import open_directory_warnings
 from ..rows import address_text
 from .admission import admission
-from .config_status import config_problems, config_status, rotation_problems
-from .daemon_checks import problems
+from .config_status import config_findings, config_status, rotation_findings
+from .daemon_checks import daemon_findings
 from .device_service import device_service
 from .entries import entries
 from .failover_verdict import FailoverVerdict
 from .findings import FAILING
-from .islands import island_problems
-from .local_settings import Tokens, describe, setting_problems
+from .islands import island_findings
+from .local_settings import Tokens, describe, setting_findings
 from .muted import known_while_muted
-from .occurrences import Problem, finding, worst_level
-from .own_address import own_address_problems
-from .redundancy import is_off, redundancy_problems, redundancy_status
-from .rivals import rival_problems
+from .occurrences import Finding, finding, worst_level
+from .own_address import own_address_findings
+from .redundancy import is_off, redundancy_findings, redundancy_status
+from .rivals import rival_findings
 from .sources import AlertSender, Daemon
 from .stop_safety import stop_safety
 from .subnet_redundancy import SubnetRedundancy
-from .subnets import disagreements, subnet_problems
-from .unserved_clients import service_problems
+from .subnets import disagreements, subnet_findings
+from .unserved_clients import service_findings
 
 if TYPE_CHECKING:
     from ...control_protocol import replies
@@ -67,7 +67,7 @@ class Health:
         """Return this server's problems in the form that is sent to a peer that runs ``check``."""
         return [Complaint(x.name, x.level == FAILING, x.text, list(x.subnets)) for x in self._findings_for_check()]
 
-    def _findings_for_check(self) -> list[Problem]:
+    def _findings_for_check(self) -> list[Finding]:
         warnings = open_directory_warnings(self._host.shared_config.effective.local)
         return [*self.findings(), *(finding("directory-writable", text) for text in warnings)]
 
@@ -84,11 +84,11 @@ class Health:
         """Return the answer to ``status``."""
         return self._collect(self._clock())[0]
 
-    def findings(self) -> list[Problem]:
+    def findings(self) -> list[Finding]:
         """Return the findings of the status, worst first."""
         return self._collect(self._clock())[1]
 
-    def _collect(self, now: float) -> tuple[replies.Status, list[Problem]]:
+    def _collect(self, now: float) -> tuple[replies.Status, list[Finding]]:
         node = self._node
         inspect = node.inspect
         pool = node.subnets.pool
@@ -100,19 +100,21 @@ class Health:
         others = inspect.other_swarms(now)
         redundancy = inspect.redundancy(now)
         is_peer_off = any(map(is_off, redundancy.peers)) if redundancy.peers else bool(inspect.retired())
-        found = problems(view, inspect.address, totals, peers, daemon, self._recent, others, registry, is_peer_off)
+        found = daemon_findings(
+            view, inspect.address, totals, peers, daemon, self._recent, others, registry, is_peer_off
+        )
         usage = node.subnets.usage(now)
-        found += rotation_problems(self._cluster.rotation)
-        found += config_problems(self._host.shared_config) + subnet_problems(node, redundancy, now)
-        found += [*disagreements(node, now), *setting_problems(node, self._cluster.evidence, now)]
-        found += [*rival_problems(node, now), *own_address_problems(node, daemon.addresses)]
-        found += self.subnets.problems(self._host.shared_config.effective.settings, now)
+        found += rotation_findings(self._cluster.rotation)
+        found += config_findings(self._host.shared_config) + subnet_findings(node, redundancy, now)
+        found += [*disagreements(node, now), *setting_findings(node, self._cluster.evidence, now)]
+        found += [*rival_findings(node, now), *own_address_findings(node, daemon.addresses)]
+        found += self.subnets.findings(self._host.shared_config.effective.settings, now)
         judged = self.subnets.judgements(now).values()
         admitted = admission(node, judged)
-        found += admitted.problems()
-        found += service_problems(node, redundancy, now)
-        found += redundancy_problems(redundancy, inspect.forecast.takeover(now))
-        found += island_problems(peers, redundancy)
+        found += admitted.findings()
+        found += service_findings(node, redundancy, now)
+        found += redundancy_findings(redundancy, inspect.forecast.takeover(now))
+        found += island_findings(peers, redundancy)
         ipv6 = None
         if totals.ipv6 is not None:
             from .status6 import ignored_clients, ipv6_status
@@ -120,7 +122,7 @@ class Health:
             ipv6, ipv6_problems = ipv6_status(node, totals.ipv6, daemon.dhcp6.routes, redundancy, now)
             found += [*ipv6_problems, *ignored_clients(node, self._recent, now)]
         if self.alerts is not None:
-            found += self.alerts.problems()
+            found += self.alerts.findings()
         if inspect.is_muted:
             found = known_while_muted(found)
         found.sort(key=lambda problem: problem.level != FAILING)

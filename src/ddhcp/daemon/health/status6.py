@@ -11,10 +11,10 @@ from ...core.inspection.prefix_pools import prefix_pool_faults
 from ...core.ipv6.prefix import BITS
 from ...core.views import RedundancyView, SlotTotals
 from ..logs.recent import RecentEvents
-from .occurrences import MAX_NAMED, Problem, finding, listed
+from .occurrences import MAX_NAMED, Finding, finding, listed
 from .subnets import exhaustion
 from .subnets6 import usage_fields
-from .unserved_clients import service_problems
+from .unserved_clients import service_findings
 
 if TYPE_CHECKING:
     from ...control_protocol import replies
@@ -24,7 +24,7 @@ IGNORED_WITHIN_S = 600.0  # how long a message that matched no subnet is reporte
 
 def ipv6_status(
     node: Node, totals: SlotTotals, routes: int, redundancy: RedundancyView, now: float
-) -> tuple[replies.Status6, list[Problem]]:
+) -> tuple[replies.Status6, list[Finding]]:
     """Return the status's "ipv6" object, and the health problems of DHCPv6."""
     by_subnet = node.subnets.ipv6.usage(now)
     usage = [pool for pools in by_subnet for pool in pools]
@@ -44,12 +44,12 @@ def ipv6_status(
     }
     return status, [
         *exhaustion(node, redundancy, now, ipv6=True),
-        *service_problems(node, redundancy, now, ipv6=True),
+        *service_findings(node, redundancy, now, ipv6=True),
         *(finding("prefix-pool-lost", text) for text in prefix_pool_faults(node.config.policy)[:MAX_NAMED]),
     ]
 
 
-def ignored_clients(node: Node, recent: RecentEvents, now: float) -> Iterator[Problem]:
+def ignored_clients(node: Node, recent: RecentEvents, now: float) -> Iterator[Finding]:
     """Report the relays and interfaces whose clients have recently been ignored."""
     ignored = recent.since("dhcp6-client-ignored", time.time() - IGNORED_WITHIN_S)
     places = {(each.get("relay"), str(each["link"])): None for each in ignored if each["reason"] == "no-subnet"}

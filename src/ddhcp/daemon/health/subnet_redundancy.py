@@ -24,7 +24,7 @@ from ..cluster.evidence import SETTLE_S, TRIAL_S, Dated, Evidence
 from ..cluster.reports import NEVER, Answer, SubnetReport
 from .findings import WAITS
 from .muted import MUTED
-from .occurrences import MAX_NAMED, Problem, counted, finding, listed
+from .occurrences import MAX_NAMED, Finding, counted, finding, listed
 from .subnets import node_name
 
 if TYPE_CHECKING:
@@ -393,7 +393,7 @@ class SubnetRedundancy:
             "none": found[NONE],
         }
 
-    def problems(self, settings: Settings, now: float) -> Iterator[Problem]:
+    def findings(self, settings: Settings, now: float) -> Iterator[Finding]:
         """Report the subnets without a server, and those that a running partner is meant to serve but cannot."""
         if self._node.inspect.totals().is_learning:  # it may not know its peers yet
             return
@@ -417,7 +417,7 @@ def single_by_accident(judged: Iterable[Judgement], settings: Settings) -> list[
     return [x for x in judged if x.state == SINGLE and x.subnet.network not in on_purpose]
 
 
-def _grouped(name: str, lead: str, judged: list[Judgement]) -> Iterator[Problem]:
+def _grouped(name: str, lead: str, judged: list[Judgement]) -> Iterator[Finding]:
     by_cause: dict[str, list[str]] = {}
     for each in judged:
         by_cause.setdefault(each.text, []).append(each.subnet.network)

@@ -11,7 +11,7 @@ from ...core.pool import dotted
 from ...core.views import RedundancyView
 from ...primitives.identifiers import NodeIdentity
 from ..rows import address_text
-from .occurrences import MAX_NAMED, Problem, counted, finding, listed
+from .occurrences import MAX_NAMED, Finding, counted, finding, listed
 from .waits import ended_wait_text
 
 if TYPE_CHECKING:
@@ -53,7 +53,7 @@ def subnet_rows(node: Node, redundancy: Mapping[str, replies.SubnetRedundancy], 
     ]
 
 
-def subnet_problems(node: Node, redundancy: RedundancyView, now: float) -> list[Problem]:
+def subnet_findings(node: Node, redundancy: RedundancyView, now: float) -> list[Finding]:
     """Report exhausted subnets, unserved interfaces and dropped relays."""
     return [*exhaustion(node, redundancy, now), *_unserved(node), *_relays(node, now)]
 
@@ -74,7 +74,7 @@ def cure_for(node: Node, rooms: Sequence[Room], redundancy: RedundancyView) -> s
     return ended_wait_text(redundancy, subnets) or "Enlarge the range or shorten the leases"
 
 
-def exhaustion(node: Node, redundancy: RedundancyView, now: float, *, ipv6: bool = False) -> Iterator[Problem]:
+def exhaustion(node: Node, redundancy: RedundancyView, now: float, *, ipv6: bool = False) -> Iterator[Finding]:
     """Report the subnets and prefix pools of one family that are full, or nearly so.
 
     The pools of one link are added up, since a client there can get an address from any of them.
@@ -103,7 +103,7 @@ def _listed(node: Node, rooms: Sequence[Room]) -> str:
     return f"{named} and {counted(more, 'more subnet')}" if more else named
 
 
-def _unserved(node: Node) -> Iterator[Problem]:
+def _unserved(node: Node) -> Iterator[Finding]:
     names = node.subnets.unserved_links()
     if names and not node.config.policy.has_relays:
         yield finding(
@@ -112,7 +112,7 @@ def _unserved(node: Node) -> Iterator[Problem]:
         )
 
 
-def _relays(node: Node, now: float) -> Iterator[Problem]:
+def _relays(node: Node, now: float) -> Iterator[Finding]:
     for address, link, reason in node.subnets.dropped_relays(now)[-MAX_NAMED:]:
         relay = dotted(address)
         network = node.subnets.network_at(address)
@@ -126,7 +126,7 @@ def _relays(node: Node, now: float) -> Iterator[Problem]:
         )
 
 
-def disagreements(node: Node, now: float) -> Iterator[Problem]:
+def disagreements(node: Node, now: float) -> Iterator[Finding]:
     """Report the peers whose subnets are configured differently."""
     differences = node.subnets.differences()
     if not differences:

@@ -15,7 +15,7 @@ from ...core.views import RedundancyView
 from ...primitives.identifiers import Address
 from ..rows import mac_text
 from .findings import SHORTAGES, Impact
-from .occurrences import MAX_NAMED, Problem, counted, finding, listed
+from .occurrences import MAX_NAMED, Finding, counted, finding, listed
 from .redundancy import label, partners_waits
 from .remedies import Remedy
 from .subnets import cure_for, networks_of, room_of
@@ -47,7 +47,7 @@ _REFUSALS = {
 }
 
 
-def service_problems(node: Node, redundancy: RedundancyView, now: float, *, ipv6: bool = False) -> Iterator[Problem]:
+def service_findings(node: Node, redundancy: RedundancyView, now: float, *, ipv6: bool = False) -> Iterator[Finding]:
     """Yield the problems of one family's clients that go unserved or share an address."""
     view = node.service.view(now, ipv6=ipv6)
     if view.unanswered is not None:
@@ -60,7 +60,7 @@ def service_problems(node: Node, redundancy: RedundancyView, now: float, *, ipv6
 
 def _unanswered(
     node: Node, found: Unserved, rooms: Sequence[Room], redundancy: RedundancyView, *, ipv6: bool
-) -> Problem:
+) -> Finding:
     """Say why clients get no reply, and what helps."""
     what, who = ("lease for", "DHCPv6 client") if ipv6 else ("reply to", "client")
     subnets: list[str] = []
@@ -124,7 +124,7 @@ def _unusable(free: int, redundancy: RedundancyView) -> tuple[str, list[Remedy]]
     )
 
 
-def _refused(node: Node, found: Unserved, *, ipv6: bool) -> Problem:
+def _refused(node: Node, found: Unserved, *, ipv6: bool) -> Finding:
     what, who = ("refusals of", "DHCPv6 client") if ipv6 else ("NAKs to", "client")
     cause = _REFUSALS.get(found.reason, "the address is not available")
     return finding(
@@ -151,7 +151,7 @@ def _address(node: Node, address: Address) -> str:
     return dotted(address) if address < FIRST_SLOT else str(node.inspect.slots.prefix_at(address))
 
 
-def _contested(node: Node, found: Sequence[ContestedAddress]) -> Problem:
+def _contested(node: Node, found: Sequence[ContestedAddress]) -> Finding:
     clients = [f"{_client(node, x.chaddr) or 'a client'} ({_address(node, x.address)})" for x in found[:MAX_NAMED]]
     left = at_most(max(each.left_s for each in found))
     return finding(

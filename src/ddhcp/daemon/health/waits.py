@@ -20,7 +20,7 @@ from ...core.views import RedundancyView, ReplicaPeerView, WaitView
 from ...primitives.identifiers import Address
 from ..rows import address_text, leased_text, node_text
 from .muted import MUTED
-from .occurrences import MAX_NAMED, Problem, finding, listed
+from .occurrences import MAX_NAMED, Finding, finding, listed
 from .remedies import Remedy
 
 if TYPE_CHECKING:
@@ -183,7 +183,7 @@ def verdict_text(view: RedundancyView) -> str | None:
     return " ".join(filter(None, [*texts, takeover_text(view)])) or None
 
 
-def wait_problems(view: RedundancyView, needed: list[str]) -> Iterator[Problem]:
+def wait_findings(view: RedundancyView, needed: list[str]) -> Iterator[Finding]:
     """Yield a warning for each kind of withheld addresses. ``needed``: the missing partners that delay a takeover."""
     if waits := _for(view, ALL_FREE):
         yield _wait_finding(
@@ -201,7 +201,7 @@ def wait_problems(view: RedundancyView, needed: list[str]) -> Iterator[Problem]:
         yield _wait_finding("recovering", f"{describe_waits(waits)} Known leases are renewed.", view, OWN_FREE)
 
 
-def _wait_finding(name: str, text: str, view: RedundancyView, *kinds: str) -> Problem:
+def _wait_finding(name: str, text: str, view: RedundancyView, *kinds: str) -> Finding:
     """Return the finding for the waits of ``kinds``.
 
     It offers ``end-wait`` only if ``text`` says when that is safe. The text does so if the longest wait of some kind
