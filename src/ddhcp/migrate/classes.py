@@ -1,4 +1,12 @@
-"""Express client match conditions as [[class]] tables, with helper classes where one table cannot hold a condition."""
+"""Express client match conditions as [[class]] tables, with helper classes where one table cannot hold a condition.
+
+A reader describes a group of clients as a Boolean expression (a *condition*), but one [[class]] table can only say that
+all of its criteria hold. A part that fits no criterion therefore gets a *helper class* of its own, to which the table
+refers in ``all-of``, ``any-of`` or ``none-of``.
+
+Example: "vendor class PXEClient and not user class iPXE" becomes a helper class "iPXE", and a class with ``vendor-class
+= ["PXEClient"]`` and ``none-of = ["iPXE"]``.
+"""
 
 from __future__ import annotations
 
@@ -33,8 +41,9 @@ _MAX_NAME = 48  # characters of a generated name
 class Classes:
     """Generates the [[class]] tables, and keeps them in order in ``tables``.
 
-    A host's *tag* marks membership by reservation. ``tags`` maps each tag to the class that such reservations must
-    list. ``tests_known``: some table refers to the built-in class "known".
+    A *tag* is a label on an imported reservation, such as the "printers" of dnsmasq's ``dhcp-host=...,set:printers``.
+    It becomes a class without criteria, which those reservations list; ``tags`` maps each tag to that class's name.
+    ``tests_known`` says whether some table refers to the built-in class "known", of the clients with a reservation.
     """
 
     def __init__(
@@ -42,15 +51,17 @@ class Classes:
     ) -> None:
         """Start an empty list of client classes.
 
-        ``labels``: the imported server's class names. ``declared``: matches the hosts with a reservation in any subnet.
-        ``taken``: the names of other classes.
+        ``labels`` has the old server's class name for each condition. ``declared`` is the condition that a client has a
+        reservation in any subnet. ``host_tags`` are the tags of all reservations, and ``taken`` are class names in use.
         """
         self._declared = declared
         self._host_tags = host_tags
         self._labels = {declared: "declared hosts"} | {self.simplify(x): name for x, name in labels.items()}
         self._names: dict[Condition, str] = {KNOWN: policy.KNOWN}
         self._taken = {policy.KNOWN, *taken}
-        self._with_ranges: dict[tuple[Condition, ...], Table] = {}  # subnets with the same restrictions share these
+        # The classes that have ranges. The order of classes decides which range is tried first, so two subnets share a
+        # class only if their ranges have the same conditions in the same order. That sequence is the key.
+        self._with_ranges: dict[tuple[Condition, ...], Table] = {}
         self.tables: list[Table] = []
         self.tags: dict[str, str] = {}
         self.tests_known = False
@@ -74,9 +85,9 @@ class Classes:
         """Append a client class to the generated configuration and return its TOML table."""
         criteria: Table = {}
         tag = str(condition.field) if isinstance(condition, Atom) and condition.test is Test.TAG else None
-        if condition in self._names:
+        if condition in self._names:  # a class with this condition exists, so the new class just refers to it
             criteria = {"all-of": [self.name_of(condition)]}
-        elif condition == ALWAYS:
+        elif condition == ALWAYS:  # written as "known or not known"
             criteria = {"any-of": [policy.KNOWN, self.name_of(negate(KNOWN))]}
         elif tag is None:
             for part in operands(condition, "and"):
@@ -112,6 +123,7 @@ class Classes:
             criteria.setdefault("none-of", []).append(self.name_of(negate(part)))
             return
         groups = _by_field(operands(part, "or"))
+        # Choose the criterion's key, and the table that gets the key: the class itself, or its ``sends``.
         table = criteria
         values = list[object]()
         if len(groups) > 1:
@@ -121,12 +133,13 @@ class Classes:
             table = criteria.setdefault("sends", {}) if is_option else criteria
         else:
             key = "all-of"
-        if key == "all-of" or key in table:
+        if key == "all-of" or key in table:  # a key can appear only once, so a second use needs a helper class
             criteria.setdefault("all-of", []).append(self.name_of(part))
         else:
             table[key] = values or [self.name_of(any_of(group)) for group in groups]
 
     def _label(self, condition: Condition) -> str:
+        """Suggest a class name: the old server's name, or else a description such as "not iPXE"."""
         if condition in (ALWAYS, KNOWN):
             return "everyone" if condition == ALWAYS else "known hosts"
         if condition in self._labels:
@@ -142,6 +155,7 @@ class Classes:
         return f"{name} {condition.value.hex(':')}".strip()
 
     def _unique(self, label: str) -> str:
+        """Shorten a suggested class name, and number it if the name is in use: "iPXE (2)"."""
         base = name = printable(label)[:_MAX_NAME].strip() or "class"
         number = 1
         while name in self._taken:
@@ -156,10 +170,11 @@ def _is_comparison(atom: Atom) -> bool:
 
 
 def _by_field(alternatives: tuple[Condition, ...]) -> list[list[Condition]]:
-    """Group the alternatives of a match condition that fit into one class criterion."""
+    """Group the operands of an "or" by the field that they compare, so that each group fits into one criterion."""
     groups: dict[object, list[Condition]] = {}
-    for each in alternatives:
-        groups.setdefault(each.field if isinstance(each, Atom) and _is_comparison(each) else each, []).append(each)
+    for alternative in alternatives:
+        key = alternative.field if isinstance(alternative, Atom) and _is_comparison(alternative) else alternative
+        groups.setdefault(key, []).append(alternative)
     return [group[at : at + MAX_NAMES] for group in groups.values() for at in range(0, len(group), MAX_NAMES)]
 
 
@@ -167,10 +182,13 @@ def _criterion(atoms: list[Atom]) -> tuple[str, list[object], bool]:
     """Return the class key and values that match one request field, and whether the key belongs in ``sends``."""
     field = atoms[0].field
     if field in (MAC, CIRCUIT_ID, REMOTE_ID):
-        is_plain = [field == MAC or (each.test is Test.EQUALS and not each.offset) for each in atoms]
-        values = [x.value.hex(":") if plain else match_value(x) for x, plain in zip(atoms, is_plain, strict=True)]
+        values = list[object]()
+        for atom in atoms:
+            needs_no_wildcard = field == MAC or (atom.test is Test.EQUALS and not atom.offset)
+            values.append(atom.value.hex(":") if needs_no_wildcard else match_value(atom))
         return str(field), values, False
-    texts = [each.value.decode("latin-1") for each in atoms if each == Atom(Test.STARTS, field, each.value)]
-    if field == VENDOR_CLASS and len(texts) == len(atoms) and all(x and x.isascii() and x.isprintable() for x in texts):
-        return "vendor-class", list(texts), False
+    prefixes = [atom.value.decode("latin-1") for atom in atoms if atom == Atom(Test.STARTS, field, atom.value)]
+    are_text_prefixes = len(prefixes) == len(atoms) and all(x and x.isascii() and x.isprintable() for x in prefixes)
+    if field == VENDOR_CLASS and are_text_prefixes:
+        return "vendor-class", list(prefixes), False
     return option_key(field) if isinstance(field, int) else field, list(map(match_value, atoms)), True

@@ -1,4 +1,9 @@
-"""Decide on which interfaces ddhcp listens, and through which interface or relay agents each subnet is reached."""
+"""Decide on which interfaces ddhcp listens, and through which interface or relay agents each subnet is reached.
+
+``writer`` needs this for the generated configuration. The old server's files often name no interface, or name those of
+another machine, so the choice also draws on the addresses of this machine. Subnets are on one *link* if the old server
+has them in one shared network.
+"""
 
 from __future__ import annotations
 
@@ -22,15 +27,18 @@ S = TypeVar("S", Subnet, Subnet6)
 
 
 class _Family(Protocol[S]):
+    """The fields that ``ImportModel`` (for DHCPv4) and its part ``Dhcp6`` have in common."""
+
     subnets: list[S]
     interfaces: list[str]
     excluded_interfaces: list[str]
 
 
 class _Interfaces(Generic[S]):
-    """Chooses the client interfaces for one address family. ``wanted``, from ``-c``, overrides the choice.
+    """Chooses the client ``interfaces`` for one address family. ``wanted``, from ``-c``, overrides the choice.
 
-    ``given``: the imported subnets and interface lists. ``here``: this machine's interfaces.
+    ``subnets`` are those that ddhcp will serve. ``given`` has all imported subnets and the old server's interface
+    lists. ``here`` names this machine's interfaces.
     """
 
     def __init__(
@@ -39,14 +47,15 @@ class _Interfaces(Generic[S]):
     ) -> None:  # fmt: skip
         self._model = model
         self._host_network = host_network
-        self._here = here
-        self._given: _Family[S] = given
-        self._members: dict[str, list[S]] = {}
+        self._local_interfaces = here
+        self._imported: _Family[S] = given
+        self._subnets_by_link: dict[str, list[S]] = {}
         for subnet in given.subnets:
-            self._members.setdefault(subnet.link, []).append(subnet)
+            self._subnets_by_link.setdefault(subnet.link, []).append(subnet)
         attached: dict[S, str] = {subnet: self._interface_of(subnet) for subnet in subnets}
         self.interfaces = (list(dict.fromkeys(wanted)) or self._choose(attached)) if subnets else []
-        self.leaves_out_interface = False  # of this machine, in an imported subnet
+        # Whether this machine has an interface in an imported subnet that is not among the chosen interfaces.
+        self.leaves_out_interface = False
         for subnet, name in attached.items():
             if name and name not in self.interfaces and not wanted:
                 self.leaves_out_interface |= name in here
@@ -56,25 +65,33 @@ class _Interfaces(Generic[S]):
             model.note(Location(""), "", "no client interface is known; pass -c IFACE", Severity.SERVICE)
 
     def _interface_of(self, subnet: S) -> str:
-        if subnet.interface in self._here:
+        """Return the interface on a subnet's link, or "" if there is none, as for a subnet behind a relay agent.
+
+        The old server's name is used if this machine has such an interface, or if no address points to another.
+        """
+        if subnet.interface in self._local_interfaces:
             return subnet.interface
-        networks = [subnet.network, *(each.network for each in self._members[subnet.link])]
+        networks = [subnet.network, *(each.network for each in self._subnets_by_link[subnet.link])]
         names = map(self._host_network.interface_in, networks)
         return next(filter(None, names), subnet.interface)
 
     def _choose(self, attached: dict[S, str]) -> list[str]:
-        given = self._given
-        here = self._here
+        """Return the interfaces to listen on. ``attached`` has each served subnet's interface, or ""."""
+        given = self._imported
+        here = self._local_interfaces
         listed: list[str] = [name for name in here if _matches(name, given.interfaces)]
         names = [name for name in attached.values() if name]
-        if set(names) & set(listed):  # else the files are from a machine with other interface names
+        # The old server's list restricts the choice, unless the files are from a machine with other interface names.
+        if set(names) & set(listed):
             names = [name for name in names if _matches(name, given.interfaces)]
-        if not all(attached.values()):  # relayed requests may arrive wherever the old server listened
-            declared: list[str] = [self._host_network.interface_in(subnet.network) for subnet in given.subnets]
-            absent: list[str] = [name for name in given.interfaces if "*" not in name] if listed or not names else []
-            names += [*(listed or filter(None, declared)), *absent]
+        # A subnet without an interface is relayed, and its requests may arrive wherever the old server listened.
+        if not all(attached.values()):
+            in_subnets: list[str] = [self._host_network.interface_in(subnet.network) for subnet in given.subnets]
+            trusts_old_names = listed or not names
+            old_names: list[str] = [name for name in given.interfaces if "*" not in name] if trusts_old_names else []
+            names += [*(listed or filter(None, in_subnets)), *old_names]
         chosen: list[str] = []
-        for name in dict.fromkeys(name.partition(":")[0] for name in names):
+        for name in dict.fromkeys(name.partition(":")[0] for name in names):  # the alias eth0:1 is eth0
             if not _NAME.fullmatch(name) or len(chosen) >= MAX_CLIENT_INTERFACES:
                 cause = f"not an interface name, or beyond the limit of {MAX_CLIENT_INTERFACES} interfaces"
                 self._model.note(Location(""), name, cause, Severity.SERVICE)
@@ -93,7 +110,10 @@ class ClientInterfaces(_Interfaces[Subnet]):
         self._relay_links = {IPv4Network(relay): subnet.link for subnet in subnets for relay in subnet.relays}
 
     def unserved_networks(self, served: list[Subnet]) -> list[IPv4Network]:
-        """Return the networks on client interfaces that the imported server did not serve."""
+        """Return the networks on client interfaces that the imported server did not serve.
+
+        ddhcp would serve such a network by default, so the caller gives each a subnet that leases nothing.
+        """
         candidates = [network for name in self.interfaces for network in self._host_network.networks_on(name)]
         if unknown := [name for name in self.interfaces if not self._host_network.networks_on(name)]:
             step = (
@@ -115,11 +135,12 @@ class ClientInterfaces(_Interfaces[Subnet]):
 
         ISC dhcpd, Kea and dnsmasq accept any relay agent with an address on the link.
         """
-        members = self._members[subnet.link]
+        members = self._subnets_by_link[subnet.link]
         networks = [each.network for each in members]
         for relay, link in self._relay_links.items():
+            # If the old server sends this relay agent's clients to another link, cut its address out of the networks.
             for network in [each for each in networks if link != subnet.link and relay[0] in each]:
-                networks.remove(network)  # an explicit relay address selects another subnet
+                networks.remove(network)
                 networks += sorted(network.address_exclude(relay))
         relays = [*(relay for each in members for relay in each.relays), *networks]
         table: Table = {"relays": list(dict.fromkeys(map(str, relays)))}
@@ -138,11 +159,12 @@ class ClientInterfaces6(_Interfaces[Subnet6]):
         super().__init__(model, host_network, subnets, wanted, given=model.dhcp6, here=host_network.interfaces6)
 
     def subnet_settings(self, subnet: Subnet6, part: IPv6Network) -> Table:
-        """Return the ``relays`` and ``interface`` settings of a part of an imported subnet.
+        """Return the ``relays`` and ``interface`` settings of the [[subnet]] table for ``part``.
 
-        Without a list, ddhcp accepts any relay agent whose link-address is in the part.
+        ``part`` is the imported subnet's network, or a piece of it if delegated prefixes had to be cut out. Without
+        ``relays``, ddhcp accepts any relay agent whose link-address is in ``part``.
         """
-        members = self._members[subnet.link]
+        members = self._subnets_by_link[subnet.link]
         name = self._interface_of(subnet)
         relays = [*(relay for each in members for relay in each.relays), *(each.network for each in members)]
         table: Table = {"relays": list(dict.fromkeys(map(str, relays)))} if relays != [part] else {}

@@ -1,4 +1,9 @@
-"""Boolean expressions for client classification, simplified as they are built."""
+"""Boolean expressions for client classification, simplified as they are built.
+
+The readers translate the old server's classes, tags and ``if`` statements into these *conditions*, and ``classes``
+turns conditions into [[class]] tables. A condition is an :class:`Atom` (one test) or a :class:`Compound`. Simplifying
+keeps the number of classes small: "option 60 starts with PXE, and starts with PXEClient" becomes only the second test.
+"""
 
 from __future__ import annotations
 
@@ -30,7 +35,7 @@ class Test(enum.Enum):
 MAC = "mac-prefix"
 CIRCUIT_ID = "circuit-id"
 REMOTE_ID = "remote-id"
-_PORTS = {"82.1": CIRCUIT_ID, "82.2": REMOTE_ID}
+_NAMED_SUBOPTIONS = {"82.1": CIRCUIT_ID, "82.2": REMOTE_ID}
 
 
 def suboption_field(*codes: int) -> str:
@@ -40,7 +45,7 @@ def suboption_field(*codes: int) -> str:
     """
     path = ".".join(map(str, codes))
     option_place(path)  # checks the codes
-    return _PORTS.get(path, path)
+    return _NAMED_SUBOPTIONS.get(path, path)
 
 
 @dataclass(frozen=True)
@@ -88,6 +93,7 @@ class Compound:
 
 
 Condition = Atom | Compound
+# An "and" of no operands is true, and an "or" of no operands is false.
 ALWAYS: Condition = Compound("and", ())
 NEVER: Condition = Compound("or", ())
 KNOWN = Atom(Test.KNOWN)
@@ -120,20 +126,20 @@ def negate(condition: Condition) -> Condition:
 def any_of(conditions: Iterable[Condition]) -> Condition:
     """Return the logical OR of client match conditions."""
     parts = dict.fromkeys(part for each in conditions for part in operands(each, "or"))
-    if ALWAYS in parts or any(is_negation(part) and negate(part) in parts for part in parts):
+    if ALWAYS in parts or any(is_negation(part) and negate(part) in parts for part in parts):  # "X or not X"
         return ALWAYS
     return next(iter(parts)) if len(parts) == 1 else Compound("or", tuple(parts))
 
 
 def all_of(*conditions: Condition) -> Condition:
     """Return the logical AND of client match conditions, without operands that follow from others."""
-    kept: list[Condition] = []
+    needed: list[Condition] = []
     for part in (part for each in conditions for part in operands(each, "and")):
-        if part == NEVER or any(excludes(part, other) for other in kept):
+        if part == NEVER or any(excludes(part, other) for other in needed):
             return NEVER
-        if not any(implies(other, part) for other in kept):
-            kept = [*(other for other in kept if not implies(part, other)), part]
-    return kept[0] if len(kept) == 1 else Compound("and", tuple(kept))
+        if not any(implies(other, part) for other in needed):
+            needed = [*(other for other in needed if not implies(part, other)), part]
+    return needed[0] if len(needed) == 1 else Compound("and", tuple(needed))
 
 
 def implies(one: Condition, other: Condition) -> bool:
@@ -146,7 +152,7 @@ def implies(one: Condition, other: Condition) -> bool:
         return excludes(one, negate(other))
     if isinstance(one, Compound) and one.operator == "and" and any(implies(part, other) for part in one.parts):
         return True
-    if isinstance(other, Compound):
+    if isinstance(other, Compound):  # only "or" is left
         return set(other.parts).issuperset(operands(one, "or"))
     return isinstance(one, Atom) and _comparable(one, other) and _extends(one, other)
 
@@ -154,13 +160,15 @@ def implies(one: Condition, other: Condition) -> bool:
 def excludes(one: Condition, other: Condition) -> bool:
     """Return True if two client match conditions are provably mutually exclusive."""
     if isinstance(one, Atom) and isinstance(other, Atom):
+        # Two values at the same place contradict each other, unless one test asks for a prefix of the other's value.
         return _comparable(one, other) and one != other and not _extends(one, other) and not _extends(other, one)
     for first, second in ((one, other), (other, one)):
         if is_negation(first) and implies(second, negate(first)):
             return True
     for first, second in ((one, other), (other, one)):
         if isinstance(first, Compound) and first.operator != "not" and first.size * second.size <= MAX_SIZE:
-            return (any if first.operator == "and" else all)(excludes(part, second) for part in first.parts)
+            exclusions = (excludes(part, second) for part in first.parts)
+            return any(exclusions) if first.operator == "and" else all(exclusions)
     return False
 
 

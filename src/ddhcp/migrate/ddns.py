@@ -1,4 +1,8 @@
-"""Convert the imported DHCP server's dynamic DNS settings to the [ddns] table and a TSIG key file."""
+"""Convert the imported DHCP server's dynamic DNS settings to the [ddns] table and a TSIG key file.
+
+The old servers name a DNS server and a key for each zone. ddhcp has one list of servers and one key for all zones, so
+the first key is used, and each zone that does not fit gets a note in the import report.
+"""
 
 from __future__ import annotations
 
@@ -21,10 +25,10 @@ def convert(model: ImportModel, key_file: str) -> tuple[Table, str]:
         return {}, ""
     for location, statement in ddns.unsupported:
         model.note(location, statement, f"dynamic DNS: {NO_EQUIVALENT}", Severity.OPERATION)
-    servers: dict[str, None] = {}
+    servers: dict[str, None] = {}  # an ordered set
     key_name = next((zone.key for zone in ddns.zones if zone.key), "")
     for zone in ddns.zones:
-        if len(servers) < MAX_SERVERS and _is_server(zone):
+        if len(servers) < MAX_SERVERS and _has_valid_server(zone):
             servers[_endpoint(zone)] = None
         if zone.key != key_name or _endpoint(zone) not in servers:
             cause = f"dynamic DNS uses one TSIG key and up to {MAX_SERVERS} servers; check that they cover this zone"
@@ -42,13 +46,14 @@ def convert(model: ImportModel, key_file: str) -> tuple[Table, str]:
     if secret:
         step = "The TSIG key goes into a file of its own. To let the service ddhcp@NAME read it:"
         model.next_steps[step] = [f"chgrp ddhcp {shlex.quote(key_file)}", f"chmod 640 {shlex.quote(key_file)}"]
-        return table | {"key-file": key_file}, f"{algorithm.lower().partition('.')[0]}:{key_name}:{secret}\n"
+        short_algorithm = algorithm.lower().partition(".")[0]  # HMAC-MD5.SIG-ALG.REG.INT becomes hmac-md5
+        return table | {"key-file": key_file}, f"{short_algorithm}:{key_name}:{secret}\n"
     if key_name:
         model.note(ddns.enabled_at, key_name, "the TSIG key was not found; set ddns.key-file", Severity.OPERATION)
     return table, ""
 
 
-def _is_server(zone: Zone) -> bool:
+def _has_valid_server(zone: Zone) -> bool:
     try:
         parse_server(_endpoint(zone))
     except BadValue:
@@ -57,5 +62,6 @@ def _is_server(zone: Zone) -> bool:
 
 
 def _endpoint(zone: Zone) -> str:
+    """Format a zone's DNS server for ``ddns.servers``, with its port unless that is 53."""
     host = f"[{zone.server}]" if ":" in zone.server else zone.server
     return f"{host}:{zone.port}" if zone.port not in (None, 53) else zone.server

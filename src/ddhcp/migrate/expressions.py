@@ -1,4 +1,13 @@
-"""Evaluate the expression languages of ISC dhcpd (dhcp-eval(5)) and Kea to conditions and constants."""
+"""Evaluate the expression languages of ISC dhcpd (dhcp-eval(5)) and Kea to conditions and constants.
+
+The readers call :class:`Dialect` for each class test, ``if`` and computed option. There is no request at import time,
+so an expression that reads the request is evaluated symbolically, to a test that a ddhcp class can make (a
+*condition*). Any expression without such a test raises ValueError. These two both give "option 60 starts with
+PXEClient":
+
+    substring(option vendor-class-identifier, 0, 9) = "PXEClient"     (dhcpd)
+    substring(option[60].hex, 0, 9) == 'PXEClient'                    (Kea)
+"""
 
 from __future__ import annotations
 
@@ -33,9 +42,12 @@ _ETHERNET = b"\1"
 _MAC_SIZE = 6
 _AGENT = {"agent.circuit-id": CIRCUIT_ID, "agent.remote-id": REMOTE_ID}
 _VENDOR_IDENTIFYING = {"vendor": 125, "vendor-class": 124}  # Kea's names
-_DIGITS = {"10": "d", "16": "x"}  # by base
+_DIGITS = {"10": "d", "16": "x"}  # Python's number format for each base of binary-to-ascii()
 _PXE = b"PXEClient:Arch:"  # the fixed start of a boot ROM's vendor class; five digits follow
-_LITERAL_PATTERN = re.compile(rb"(\^?)(\.\*)?([\w :/-]+)(\.\*)?(\$?)")
+# A regular expression that is only a text, perhaps with anchors or ".*" at its ends.
+_LITERAL_PATTERN = re.compile(
+    rb"(?P<start>\^?)(?P<any_before>\.\*)?(?P<text>[\w :/-]+)(?P<any_after>\.\*)?(?P<end>\$?)"
+)
 _UNSUPPORTED = "ddhcp cannot evaluate this expression"
 
 
@@ -122,13 +134,16 @@ class Dialect:
             return _field_equals(left, data, is_kea=self.is_kea)
         if not isinstance(left, tuple):
             return constant(self.data(left) == self.data(right))
+        # With pick-first-value(), a field is compared only if all fields before it are missing.
         missing = [negate(_exists(each)) for each in left]
         return any_of(all_of(*missing[:at], self.equals(each, right)) for at, each in enumerate(left))
 
 
 class _Parser:
+    """A recursive-descent parser that evaluates one expression while it reads it."""
+
     def __init__(self, text: str, dialect: Dialect) -> None:
-        self._tokens: list[str] = _TOKEN.findall(text)[::-1]
+        self._tokens: list[str] = _TOKEN.findall(text)[::-1]  # the next token is the last element
         self._dialect = dialect
         self._nesting = 0
 
@@ -139,6 +154,7 @@ class _Parser:
         return value
 
     def _accept(self, *words: str) -> str:
+        """If the next token is one of ``words``, consume and return it. Otherwise return ""."""
         word = self._tokens[-1].lower().replace(" ", "") if self._tokens else ""
         if word not in words:
             return ""
@@ -151,11 +167,12 @@ class _Parser:
         return self._tokens.pop()
 
     def _expression(self) -> Value:
+        """Read comparisons that are joined by "and" and "or"."""
         self._nesting += 1
         if self._nesting > MAX_NESTING:
             raise ValueError("the expression is nested too deeply")
         value, _ = self._comparison()
-        pending: list[tuple[Truth, str]] = []
+        pending: list[tuple[Truth, str]] = []  # left operands and operators whose right side is not complete yet
         while operator := self._accept("and", "or"):
             right, is_comparison = self._comparison()
             # dhcpd gives "and" no precedence over "or", and groups to the right from an unbracketed comparison on.
@@ -171,6 +188,7 @@ class _Parser:
         return value
 
     def _comparison(self) -> tuple[Value, bool]:
+        """Read ``[not] OPERAND [OPERATOR OPERAND]``. Return the value, and whether there was an operator."""
         is_negated = False
         while self._accept("not"):
             is_negated = not is_negated
@@ -180,20 +198,25 @@ class _Parser:
             value = _matches(value, self._dialect.data(self._operand()))
         elif operator:
             value = self._dialect.equals(value, self._operand())
-        if is_negated != (operator == "!="):
+        if is_negated != (operator == "!="):  # "not" and "!=" cancel each other
             value = Truth(_boolean(value).false, _boolean(value).true)
         return value, bool(operator)
 
     def _join(self, left: Truth, operator: str, right: Truth) -> Truth:
+        """Apply "and" or "or": in Kea with two truth values, and in dhcpd with null as a third."""
         true = all_of(left.true, right.true) if operator == "and" else any_of((left.true, right.true))
         if self._dialect.is_kea:
             return _boolean(true)
         if operator == "and":  # null unless the left side is true (tree.c, evaluate_boolean_expression)
             return Truth(true, all_of(left.true, right.false))
-        is_total = left == _boolean(left.true) or right == _boolean(right.true)
-        return _boolean(true) if is_total else Truth(true, all_of(negate(true), any_of((left.false, right.false))))
+        # dhcpd's "or" is null only if both sides are null.
+        is_never_null = left == _boolean(left.true) or right == _boolean(right.true)
+        if is_never_null:
+            return _boolean(true)
+        return Truth(true, all_of(negate(true), any_of((left.false, right.false))))
 
     def _operand(self) -> Value:
+        """Read a literal, a field of the request, a function call, or an expression in brackets."""
         token = self._next()
         word = token.lower()
         if token == "(":
@@ -222,6 +245,7 @@ class _Parser:
         return named.get(word, token)
 
     def _option(self, keyword: str) -> Value:
+        """Read what follows the keyword of dhcpd's ``option NAME`` or ``exists NAME``, or of one of Kea's forms."""
         if keyword in _VENDOR_IDENTIFYING or self._tokens[-1:] == ["["]:
             return self._kea_option(keyword)
         name = self._next().lower()
@@ -248,6 +272,7 @@ class _Parser:
         return _exists(found) if suffix == ".exists" else found
 
     def _call(self, function: str, arguments: list[Value]) -> Value:
+        """Evaluate a function call. Each case is one supported combination of a function and its argument types."""
         data = self._dialect.data
         match function, arguments:
             case "member", [bytes(name)]:
@@ -262,7 +287,10 @@ class _Parser:
                     return _slice(source, int(start), size)
                 return data(source)[int(start) :][:size]
             case "concat", _ if any(isinstance(each, Template) for each in arguments):
-                return Template(sum((x.parts if isinstance(x, Template) else (data(x),) for x in arguments), ()))
+                parts = list[bytes | str]()
+                for argument in arguments:
+                    parts += argument.parts if isinstance(argument, Template) else (data(argument),)
+                return Template(tuple(parts))
             case "concat", _:
                 return b"".join(map(data, arguments))
             case "encode-int", [str(number), "8" | "16" | "32" as bits]:
@@ -284,6 +312,7 @@ class _Parser:
 
 
 def _boolean(value: Value) -> Truth:
+    """Return a Boolean value as a :class:`Truth`; a plain condition is never null. Raises ValueError."""
     if isinstance(value, Atom | Compound):
         return Truth(value, negate(value))
     if not isinstance(value, Truth):
@@ -296,15 +325,18 @@ def _integer(number: int, bits: int) -> bytes:
 
 
 def _exists(field: Field) -> Condition:
+    """Return the condition that the request has a field, which is written as "starts with no bytes"."""
     # dhcpd configurations test for the parameter request list only to append to it.
     return ALWAYS if field.name in (MAC, _HARDWARE, PARAMETER_LIST) else Atom(Test.STARTS, field.name)
 
 
 def _slice(field: Field, start: int, length: int | None) -> Field:
+    """Apply substring() to a field. Raises ValueError."""
     if field.start or field.length is not None:
         raise ValueError(_UNSUPPORTED)
     if field.separator is None:
         return replace(field, start=start, length=length)
+    # The field is formatted as text, so count the whole bytes in that many characters: "00:11:22" has three.
     size, rest = divmod((length or 0) + len(field.separator), 2 + len(field.separator))
     if start or rest or not size or field.digits != "02x":
         raise ValueError(_UNSUPPORTED)
@@ -317,6 +349,7 @@ def _is_tail(start: str, length: str) -> bool:
 
 
 def _suffix(field: Field, length: int) -> Field:
+    """Select the last ``length`` bytes of a whole field. If the field has a fixed size, count from its start."""
     if field != Field(field.name):
         raise ValueError(_UNSUPPORTED)
     size = {MAC: _MAC_SIZE, _HARDWARE: len(_ETHERNET) + _MAC_SIZE}.get(str(field.name))
@@ -324,6 +357,7 @@ def _suffix(field: Field, length: int) -> Field:
 
 
 def _as_numbers(field: Field, base: str, bits: str, separator: bytes) -> Field:
+    """Apply dhcpd's ``binary-to-ascii(BASE, BITS, SEPARATOR, FIELD)``. Raises ValueError."""
     if base not in _DIGITS or bits not in ("8", "16", "32") or not (separator or field.length == int(bits) // 8):
         raise ValueError(_UNSUPPORTED)  # without a separator, different values give the same text
     return replace(field, separator=separator, digits=_DIGITS[base], width=int(bits) // 8)
@@ -346,6 +380,7 @@ def _unformatted(field: Field, text: str, separator: str) -> bytes | None:
 
 
 def _field_equals(field: Field, given: bytes, *, is_kea: bool) -> Condition:
+    """Return the condition that a field, after any slicing and formatting, equals ``given``."""
     data: bytes | None = given
     if field.separator is not None and given:
         data = _unformatted(field, given.decode("latin-1"), field.separator.decode("latin-1"))
@@ -360,6 +395,8 @@ def _field_equals(field: Field, given: bytes, *, is_kea: bool) -> Condition:
         name = MAC
         data = data if start else data[1:]  # without the hardware type
         start = max(0, start - 1)
+    # A test for the architecture, as in substring(option vendor-class-identifier, 15, 5) = "00007", becomes a test for
+    # the whole prefix "PXEClient:Arch:00007".
     if name == VENDOR_CLASS and 0 < start <= len(_PXE) and re.match(_PXE + rb"000\d\d", _PXE[:start] + data):
         data = _PXE[:start] + data
         start = 0
@@ -380,21 +417,26 @@ def _bytes_test(name: int | str, start: int, data: bytes, *, is_prefix: bool, is
         return Atom(Test.STARTS, MAC, data) if is_possible else NEVER
     if start < 0 and is_prefix:
         return Atom(Test.ENDS, name, data)
-    if start < 0:  # of a shorter value, dhcpd takes all and Kea nothing
+    # ``data`` is shorter than the selected end, so only a short field can match. From a field that is too short, dhcpd
+    # selects everything, and Kea nothing.
+    if start < 0:
         return NEVER if is_kea else Atom(Test.EQUALS, name, data)
     return Atom(Test.STARTS if is_prefix else Test.EQUALS, name, data, start)
 
 
 def _matches(field: Value, pattern: bytes) -> Condition:
-    """Translate a regular expression that consists of literal alternatives into a match condition."""
-    found = []
+    """Translate dhcpd's ``FIELD ~= "^PXE|iPXE"`` into a condition. Each alternative must be a literal text."""
+    tests = []
     for alternative in pattern.split(b"|"):
         parts = _LITERAL_PATTERN.fullmatch(alternative)
         is_whole = isinstance(field, Field) and field == Field(field.name) and field.name not in (MAC, _HARDWARE)
         if parts is None or not isinstance(field, Field) or not is_whole:
             raise ValueError(_UNSUPPORTED)
-        at_start = parts[1] and not parts[2]
-        at_end = parts[5] and not parts[4]
-        tests = (Test.EQUALS, Test.STARTS) if at_start else (Test.ENDS, Test.CONTAINS)
-        found.append(Atom(tests[not at_end], field.name, parts[3]))
-    return any_of(found)
+        at_start = parts["start"] and not parts["any_before"]
+        at_end = parts["end"] and not parts["any_after"]
+        if at_start:
+            test = Test.EQUALS if at_end else Test.STARTS
+        else:
+            test = Test.ENDS if at_end else Test.CONTAINS
+        tests.append(Atom(test, field.name, parts["text"]))
+    return any_of(tests)

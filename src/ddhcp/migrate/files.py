@@ -1,4 +1,8 @@
-"""Read input files of limited size in any common encoding and line ending."""
+"""Read input files of limited size in any common encoding and line ending.
+
+The files for ``ddhcp-import`` are often copies from another machine, or have passed through a Windows editor. So this
+module also finds the files that a configuration includes when they are not at their original paths.
+"""
 
 from __future__ import annotations
 
@@ -37,7 +41,7 @@ def decode(data: bytes, name: str) -> str:
             "in this order: tar --format=ustar -cf ddhcp.backup manifest.json settings.toml leases.sqlite* secret.*"
         )
     encoding = next((encoding for mark, encoding in _BYTE_ORDER_MARKS if data.startswith(mark)), "")
-    if not encoding and b"\0" in data:
+    if not encoding and b"\0" in data:  # in UTF-16 without a byte order mark, every other byte of ASCII text is zero
         if not any(data[1:40:2]):
             encoding = "utf-16-le"
         elif not any(data[:40:2]):
@@ -58,7 +62,8 @@ class Files:
 
     def __init__(self) -> None:
         self._seen: set[Path] = set()
-        self.skipped: set[Path] = set()  # resolved; excluded from a directory, but may still be included by name
+        # The resolved paths that the filter of dnsmasq's conf-dir has excluded. A setting may still name such a file.
+        self.skipped: set[Path] = set()
         self._count = 0
 
     def read(self, path: Path) -> str | None:

@@ -33,10 +33,13 @@ class Format(enum.Enum):
 
 _COMMENTS = re.compile(r"(?:\s+|//[^\n]*|\#[^\n]*|/\*.*?\*/)*", re.DOTALL)
 _LINES = re.MULTILINE | re.ASCII
+# In OpenWrt's files, a line "config TYPE 'NAME'" is followed by options, by another section, or by the file's end.
 _UCI_BODY = r"(?=(?>(?:\s|#.*)*)(?:(?:option|list|config)\s|\Z))"
+# For each format, a line that is typical of it. The first match wins.
 _SIGNATURES = (
     (
         Format.ISC_LEASES,
+        # lease 10.0.0.5 {
         re.compile(r"^(lease\s+[0-9.]+\s*\{|(authoring-byte-order|ia-na|ia-ta|ia-pd)\s|server-duid\s+\")", _LINES),
     ),
     (
@@ -48,6 +51,7 @@ _SIGNATURES = (
     (Format.DNSMASQ_DEFAULTS, re.compile(r"^[^\S\n]*(CONFIG_DIR|DNSMASQ_(OPTS|EXCEPT|INTERFACE))=", _LINES)),
     (
         Format.ISC,
+        # A keyword of dhcpd.conf at the start of a statement, as in "subnet ... {" or "authoritative;".
         re.compile(
             r"^(?:[^\n#=;]*;)*[^\S\n]*(subnet6?|shared-network|group|host|class|pool|option|include|(default|max|min)-lease-time"
             r"|(not\s+)?authoritative|ddns-update-style|key|zone)\b(?!-)[^=;{]*[;{\"]",
@@ -55,14 +59,14 @@ _SIGNATURES = (
         ),
     ),
 )
-# Any long text has a line that could be dhcpd's or dnsmasq's, so a share of its lines has to look like theirs.
-_MIN_ISC_SHARE = 0.25
-_MIN_DNSMASQ_SHARE = 0.5
+# Any long text has a line that could be dhcpd's or dnsmasq's, so a fraction of its lines has to look like theirs.
+_MIN_ISC_FRACTION = 0.25
+_MIN_DNSMASQ_FRACTION = 0.5
 _ISC_LINE = re.compile(r".*[;{},]\s*(\#.*)?")
 _DNSMASQ_LINE = re.compile(r"(--)?[a-z][a-z0-9-]*\s*(=.*|\#.*)?", re.ASCII)
 _DNSMASQ_SERVICE = re.compile(r"^[ \t]*(--)?dhcp-(range|host|option)[ \t]*=", _LINES)
 _XML_ROOT = re.compile(r"^<(pfsense|opnsense|DHCPServer)[\s>]", _LINES)
-_ROUTEROS = re.compile(r"^(\[.{1,80}>)?[ \t]*/ ?ip[ /](dhcp-server|pool|address)\b(?!.*\bprint\b)", _LINES)
+_ROUTEROS_MENU = re.compile(r"^(\[.{1,80}>)?[ \t]*/ ?ip[ /](dhcp-server|pool|address)\b(?!.*\bprint\b)", _LINES)
 _ROUTEROS_TITLE = re.compile(r"^#.{0,60} by RouterOS \d", _LINES)  # also of printed tables
 _ROUTEROS_LEASE = re.compile(r"^ {0,4}\d+ [ A-Z]*+(;;;.*\n *|comment=.* )?address=\S+ +mac-address=", _LINES)
 _BY_HAND = "write the subnets by hand, and load the hosts with ddhcpctl reserve --import"
@@ -89,9 +93,9 @@ _UNREADABLE = {
     r"^[ \t]*(dhcp-local-server|address-assignment) \{": f"a configuration of Junos, which is not imported; {_BY_HAND}",
     r"(?i)^[ \t]*dhcp server \S+ add scope ": "a dump of Windows's netsh; pass the file of Export-DhcpServer -Leases",
 }
-_SEARCHED = 4 << 20  # characters in which other products are recognised; only lease files are longer
-_ANSWER = re.compile(r"\[\s*\{")  # a response of Kea's control agent
-_SETUP_VARIABLES = re.compile(r"^(PIHOLE_INTERFACE|DHCP_START|DHCP_ACTIVE)=", _LINES)
+_SEARCHED_CHARACTERS = 4 << 20  # how far :func:`_appliance` searches; only lease files are longer
+_KEA_RESPONSE = re.compile(r"\[\s*\{")  # a response of Kea's control agent
+_PIHOLE_SETUP_VARS = re.compile(r"^(PIHOLE_INTERFACE|DHCP_START|DHCP_ACTIVE)=", _LINES)
 
 
 def detect(text: str, name: str) -> Format:
@@ -101,21 +105,21 @@ def detect(text: str, name: str) -> Format:
     if odhcpd_leases.is_lease_file(text):
         return Format.ODHCPD_LEASES
     skipped = _COMMENTS.match(text)
-    rest = text[skipped.end() if skipped else 0 :]
-    if not rest:
+    after_comments = text[skipped.end() if skipped else 0 :]
+    if not after_comments:
         return Format.NOTHING
-    if appliance := _appliance(text[:_SEARCHED], rest, name):
+    if appliance := _appliance(text[:_SEARCHED_CHARACTERS], after_comments, name):
         return appliance
-    if rest[0] == "{" or (rest.startswith("[") and _ANSWER.match(rest)) or rest.startswith("<?include"):
+    if after_comments.startswith(("{", "<?include")) or _KEA_RESPONSE.match(after_comments):
         return Format.KEA
-    if dnsmasq_leases.is_lease(rest.partition("\n")[0]):
+    if dnsmasq_leases.is_lease(after_comments.partition("\n")[0]):
         return Format.DNSMASQ_LEASES
-    if _SETUP_VARIABLES.search(text):
+    if _PIHOLE_SETUP_VARS.search(text):
         raise ImportFailed(f"{name} is not Pi-hole's DHCP configuration; pass /etc/dnsmasq.d/02-pihole-dhcp.conf")
     for kind, sign in _SIGNATURES:
-        if sign.search(text) and (kind is not Format.ISC or _share(text, _ISC_LINE) >= _MIN_ISC_SHARE):
+        if sign.search(text) and (kind is not Format.ISC or _matching_fraction(text, _ISC_LINE) >= _MIN_ISC_FRACTION):
             return kind
-    if _DNSMASQ_SERVICE.search(text) or _share(text, _DNSMASQ_LINE) > _MIN_DNSMASQ_SHARE:
+    if _DNSMASQ_SERVICE.search(text) or _matching_fraction(text, _DNSMASQ_LINE) > _MIN_DNSMASQ_FRACTION:
         return Format.DNSMASQ
     raise ImportFailed(
         f"{name} has an unknown format; expected a file of dnsmasq, Pi-hole, OpenWrt, Kea, ISC dhcpd, pfSense, "
@@ -124,10 +128,13 @@ def detect(text: str, name: str) -> Format:
 
 
 def _appliance(text: str, after_comments: str, name: str) -> Format | None:
-    """Recognise the files of appliances. They come first, as they may quote lines of the other formats."""
+    """Recognise the files of firewalls, routers and Windows. Raises :class:`ImportFailed` for ``_UNREADABLE`` ones.
+
+    These files are tested before the other formats, as they may quote lines of those formats.
+    """
     if (after_comments.startswith("<") and not after_comments.startswith("<?include")) or _XML_ROOT.search(text):
         return Format.XML
-    if _ROUTEROS.search(text):
+    if _ROUTEROS_MENU.search(text):
         return Format.ROUTEROS
     if _ROUTEROS_LEASE.search(text):
         return Format.ROUTEROS_LEASES
@@ -137,7 +144,7 @@ def _appliance(text: str, after_comments: str, name: str) -> Format | None:
     return Format.ROUTEROS if _ROUTEROS_TITLE.search(text) else None
 
 
-def _share(text: str, pattern: re.Pattern[str]) -> float:
-    """Return the share of the lines, other than comments, that match."""
+def _matching_fraction(text: str, pattern: re.Pattern[str]) -> float:
+    """Return the fraction of the lines, other than comments, that match."""
     lines = [line for line in map(str.strip, text.split("\n")) if line[:1] not in ("", "#")]
     return len(list(filter(pattern.fullmatch, lines))) / max(1, len(lines))

@@ -1,4 +1,9 @@
-"""Look up the interfaces, addresses and DNS names that an imported configuration depends on."""
+"""Look up the interfaces, addresses and DNS names that an imported configuration depends on.
+
+The old server's files leave some facts to the machine. For example, dnsmasq's ``dhcp-range=10.0.0.100,10.0.0.199``
+takes its subnet mask from an interface, and announces that interface's address as the router. The readers ask
+:class:`HostNetwork` for such facts.
+"""
 
 from __future__ import annotations
 
@@ -25,6 +30,10 @@ class HostNetwork:
     """The interface addresses and DNS resolver of the imported DHCP server's host.
 
     Addresses from ``--address`` or the imported files override those of the local machine.
+
+    ``local`` has only this machine's IPv4 addresses, each with its interface's name. ``surroundings`` has this
+    machine's default gateway and resolvers. ``further_interfaces(networks, listed)`` returns the interfaces that
+    ddhcp's ``auto-interfaces`` would add to the ``listed`` ones.
     """
 
     def __init__(
@@ -36,7 +45,7 @@ class HostNetwork:
     ) -> None:
         self._missing_roles = dict(missing_roles or {})
         self.local = list(addresses)
-        self._all = list(self.local)
+        self._all = list(self.local)  # :meth:`add` puts the old server's addresses first
         self.interfaces = list(dict.fromkeys(name for name, _ in self.local))
         self.resolve = cache(resolve)
         self.addresses6 = list(addresses6)  # with their interfaces
@@ -89,16 +98,16 @@ class HostNetwork:
 
     def networks_on(self, name: str) -> list[IPv4Network]:
         """Return the networks of an interface."""
-        return [each.network for known, each in self._all if known == name]
+        return [address.network for interface, address in self._all if interface == name]
 
     def of_interface(self, name: str) -> IPv4Interface | None:
         """Return the address of an interface."""
-        return next((each for known, each in self._all if known == name), None)
+        return next((address for interface, address in self._all if interface == name), None)
 
 
 def local_host_network() -> HostNetwork:
     """Inspect the interfaces of this machine."""
-    found = []
+    addresses = []
     missing_roles = {}
     mtus = {}
     surroundings = {}
@@ -108,12 +117,12 @@ def local_host_network() -> HostNetwork:
             mtus[name] = interface.mtu if interface is not None else 0
             if interface is None or interface.ipv4 is None or IPv4Interface(interface.ipv4).is_loopback:
                 continue
-            around = surroundings[name] = detect_network_defaults(interface)
+            defaults = surroundings[name] = detect_network_defaults(interface)
             for address in map(IPv4Interface, (interface.ipv4, *interface.more_ipv4)):
-                found.append((name, address))
-                roles = {ROUTERS: around.forwards, DNS_SERVERS: int(address.ip) in around.answers_at}
+                addresses.append((name, address))
+                roles = {ROUTERS: defaults.forwards, DNS_SERVERS: int(address.ip) in defaults.answers_at}
                 missing_roles[address.ip] = {code for code, is_provided in roles.items() if not is_provided}
-    network = HostNetwork(found, missing_roles, _resolve, _local_addresses6())
+    network = HostNetwork(addresses, missing_roles, _resolve, _local_addresses6())
     network.mtus = mtus
     network.surroundings = surroundings
     network.further_interfaces = further_ipv4_interfaces
@@ -125,8 +134,12 @@ def _local_addresses6() -> list[tuple[str, IPv6Interface]]:
         rows = [line.split() for line in _IPV6_ADDRESSES.read_text().splitlines()]
     except OSError:  # IPv6 is disabled
         return []
-    found = [(x[5], IPv6Interface((int(x[0], 16), int(x[2], 16)))) for x in rows if not int(x[4], 16) & _TRANSIENT]
-    return [(name, address) for name, address in found if not address.is_loopback]
+    addresses = [
+        (name, IPv6Interface((int(digits, 16), int(length, 16))))
+        for digits, _, length, _, flags, name, *_ in rows
+        if not int(flags, 16) & _TRANSIENT
+    ]
+    return [(name, address) for name, address in addresses if not address.is_loopback]
 
 
 def _resolve(name: str) -> list[IPv4Address]:

@@ -1,4 +1,8 @@
-"""Look up host names in files with the format of /etc/hosts."""
+"""Look up host names in files with the format of /etc/hosts.
+
+dnsmasq takes a reservation's address from such a file if its ``dhcp-host`` line has only a name, so the import must do
+the same.
+"""
 
 from __future__ import annotations
 
@@ -24,23 +28,23 @@ class HostNames:
     def learn(self, address: str, names: list[str]) -> None:
         """Add the names of an address to the host name lookup table, unless it is malformed."""
         try:
-            known = ip_address(address)
+            parsed = ip_address(address)
         except ValueError:
             return
         for name in names:
-            if isinstance(known, IPv4Address):
-                self._addresses.setdefault(_plain(name), known)
+            if isinstance(parsed, IPv4Address):
+                self._addresses.setdefault(_normalised(name), parsed)
             else:
-                self._addresses6.setdefault(_plain(name), known)
+                self._addresses6.setdefault(_normalised(name), parsed)
 
     def address_of(self, name: str, domain: str = "") -> IPv4Address | None:
         """Look up the address of a host name, with or without its domain."""
-        return self._addresses.get(_plain(name)) or self._addresses.get(_plain(f"{name}.{domain}"))
+        return self._addresses.get(_normalised(name)) or self._addresses.get(_normalised(f"{name}.{domain}"))
 
     def address6_of(self, name: str, domain: str = "") -> IPv6Address | None:
         """Look up the IPv6 address of a host name, with or without its domain."""
-        return self._addresses6.get(_plain(name)) or self._addresses6.get(_plain(f"{name}.{domain}"))
+        return self._addresses6.get(_normalised(name)) or self._addresses6.get(_normalised(f"{name}.{domain}"))
 
 
-def _plain(name: str) -> str:
+def _normalised(name: str) -> str:
     return name.lower().rstrip(".")

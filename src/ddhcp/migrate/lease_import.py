@@ -1,4 +1,9 @@
-"""Write imported leases to the store as this node's own, with claims on their address blocks."""
+"""Write imported leases to the store as this node's own, with claims on their address blocks.
+
+``ddhcp-import`` does this before the daemon's first start, so that clients keep their addresses. ddhcp's nodes divide
+the addresses into *blocks*, and a node grants leases only in a block that it has *claimed*. So each block with an
+active lease is stored as claimed by this node. An expired lease is stored only if its block is claimed anyway.
+"""
 
 from __future__ import annotations
 
@@ -50,17 +55,17 @@ def import_leases(
     """
     counts = (LeaseCounts(), LeaseCounts())
     now = boot_time()
-    to_boot = wall_minus_boot()
+    wall_offset = wall_minus_boot()
     families = (
-        (_row(lease, config, *_state(lease, now, to_boot)) for lease in leases),
-        (_row6(lease, config, *_state(lease, now, to_boot)) for lease in leases6),
+        (_row(lease, config, *_state(lease, now, wall_offset)) for lease in leases),
+        (_row6(lease, config, *_state(lease, now, wall_offset)) for lease in leases6),
     )
     store = SqliteStore(path, config.pool.including(config.policy.slot_spans()))
     try:
-        known = {lease.address: lease for lease in store.load().leases if lease.expires_at > now}
+        stored = {lease.address: lease for lease in store.load().leases if lease.expires_at > now}
         effects: list[StoreEffect] = []
-        for rows, result in zip(families, counts, strict=True):
-            effects += _writes(list(_admitted(rows, known, result)), config, result)
+        for rows, family_counts in zip(families, counts, strict=True):
+            effects += _writes(list(_admitted(rows, stored, family_counts)), config, family_counts)
         store.commit(effects)
     finally:
         store.close()
@@ -75,43 +80,54 @@ def start_with(leases: Iterable[Lease], config: NodeConfig, ends_at: float) -> S
 
 
 def _admitted(
-    rows: Iterable[StoredLease | None], known: dict[Address, StoredLease], result: LeaseCounts
+    rows: Iterable[StoredLease | None], stored: dict[Address, StoredLease], counts: LeaseCounts
 ) -> Iterator[StoredLease]:
+    """Yield the rows to store, and count the others in ``counts``. A row is None if no subnet has its address.
+
+    ``stored`` has the unexpired leases that are already in the store.
+    """
     for row in rows:
         if row is None:
-            result.elsewhere += 1
-        elif (other := known.get(row.address)) and other.identity != row.identity and other.expires_at > row.expires_at:
-            result.kept += 1
+            counts.elsewhere += 1
+            continue
+        other = stored.get(row.address)
+        if other and other.identity != row.identity and other.expires_at > row.expires_at:
+            counts.kept += 1
         else:
             yield row
 
 
-def _writes(rows: list[StoredLease], config: NodeConfig, result: LeaseCounts) -> list[StoreEffect]:
+def _writes(rows: list[StoredLease], config: NodeConfig, counts: LeaseCounts) -> list[StoreEffect]:
+    """Return the store's writes for the claims, and for the leases in claimed blocks. Count those leases."""
     expiries = _claim_expiries(rows, config)
     rows = [row for row in rows if config.pool.index_of(row.address) in expiries]
-    result.running = sum(row.state == "leased" for row in rows)
-    result.remembered = len(rows) - result.running
+    counts.running = sum(row.state == "leased" for row in rows)
+    counts.remembered = len(rows) - counts.running
     return [*(SaveBlock(StoredBlock(index, until)) for index, until in expiries.items()), *map(SaveLease, rows)]
 
 
-def _state(lease: Lease | Lease6, now: float, to_boot: float) -> tuple[str, float]:
-    """Return the state of a lease's record, and its expiry in boot time."""
-    ends_at = now + INFINITE_S if lease.ends_at is None else lease.ends_at - to_boot
+def _state(lease: Lease | Lease6, now: float, wall_offset: float) -> tuple[str, float]:
+    """Return the state of a lease's record, and its expiry in seconds since boot, which is the core's clock."""
+    ends_at = now + INFINITE_S if lease.ends_at is None else lease.ends_at - wall_offset
     if lease.is_declined:
         return "declined", ends_at
     return "leased" if ends_at > now else "expired", ends_at
 
 
 def _row6(lease: Lease6, config: NodeConfig, state: str, ends_at: float) -> StoredLease | None:
+    """Convert a DHCPv6 lease. Its *slot* is the number that stands for its address in the lease table."""
     slot = stored_slot(lease, config.policy.slots)
     return None if slot is None else record(lease, slot, state, ends_at)
 
 
 def _row(lease: Lease, config: NodeConfig, state: str, ends_at: float) -> StoredLease | None:
+    """Convert a DHCPv4 lease. Return None if its address is outside the configured networks."""
+    # In the lease table, the numbers from FIRST_SLOT on stand for IPv6 addresses.
     if int(lease.address) >= FIRST_SLOT or Address(int(lease.address)) not in config.pool:
         return None
     chaddr = lease.hardware.ljust(_CHADDR_BYTES, b"\0")
     options = {c.OPT_CLIENT_ID: lease.client_id} if lease.client_id else {}
+    # Build the request that the client would send, so that the lease gets the key under which the core will look.
     request = Message(htype=lease.hardware_type, hlen=len(lease.hardware), chaddr=chaddr, options=options)
     client = binding_identity(request, ignore_client_id=config.policy.ignore_client_id)
     return StoredLease(Address(int(lease.address)), client, chaddr, state, ends_at, lease.hostname)

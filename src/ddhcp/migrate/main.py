@@ -1,4 +1,8 @@
-"""The ``ddhcp-import`` command."""
+"""The ``ddhcp-import`` command.
+
+It reads the old server's files into an ``ImportModel``, and converts the configuration among them, or else loads an
+existing ddhcp.toml. Then it imports the leases into the lease store, or compares ddhcp's replies with a packet capture.
+"""
 
 from __future__ import annotations
 
@@ -140,13 +144,14 @@ def main(arguments: Sequence[str] | None = None) -> int:
 
 
 def _run(given: argparse.Namespace, progress: output.Progress) -> int:
+    """Do the import that the arguments ask for, print its result, and return the exit status."""
     files = list(map(Path, given.files))
     captures = list(filter(is_capture, files))
     host_network = _host_network(given)
     model = ImportModel(progress=progress.update)
     model.dhcp6.is_wanted = not isinstance(given.network, IPv4Network)
     has_settings = read_all([each for each in files if each not in captures], model, host_network, time.time())
-    found = len(model.leases) + len(model.dhcp6.leases)
+    lease_count = len(model.leases) + len(model.dhcp6.leases)
     generated = None
     with progress.waiting("checking the configuration"):
         if has_settings and not given.keep_config:
@@ -155,7 +160,7 @@ def _run(given: argparse.Namespace, progress: output.Progress) -> int:
         elif given.output.exists() or given.keep_config:
             settings = load(given.output)
         else:
-            if found:
+            if lease_count:
                 what = "only leases"
             elif captures:
                 what = "only captures"
@@ -174,16 +179,17 @@ def _run(given: argparse.Namespace, progress: output.Progress) -> int:
     if generated is not None and not given.dry_run:
         _save(given, generated)
     report_leases6(model, config, time.time())
-    if found and not given.dry_run and result.comparison is None:  # during a comparison the old server still runs
+    if lease_count and not given.dry_run and result.comparison is None:  # during a comparison the old server still runs
         result.store = _store_path(settings, config, given.output, _absolute_path(given.store))
         result.is_service_store = result.store == _service_store(given.output)
-        with progress.waiting(f"writing {found} leases"):
+        with progress.waiting(f"writing {lease_count} leases"):
             result.counts = import_leases(model.leases.values(), model.dhcp6.leases.values(), config, result.store)
     print(json.dumps(result.document()) if given.json else "\n".join(result.lines()))
     return 1 if result.comparison is not None and result.comparison.differences else 0
 
 
 def _host_network(given: argparse.Namespace) -> HostNetwork:
+    """Return what is known of the old server's addresses: this machine's, and those of ``--address``."""
     host_network = local_host_network()
     if is_read_by_running_dnsmasq(list(map(Path, given.files))):
         host_network.adopt_local_addresses()
@@ -240,7 +246,8 @@ def _config(settings: Settings) -> NodeConfig:
         network = pool_network(settings, ())
     if network is None:
         raise ImportFailed("the configuration has no subnet for the leases; add a [[subnet]]")
-    return node_config(settings, network.supernet(new_prefix=min(network.prefixlen, 32 - settings[schema.BLOCK_BITS])))
+    block_prefix_len = 32 - settings[schema.BLOCK_BITS]  # the network must have room for one address block
+    return node_config(settings, network.supernet(new_prefix=min(network.prefixlen, block_prefix_len)))
 
 
 def _store_path(settings: Settings, config: NodeConfig, output: Path, wanted: str) -> Path:

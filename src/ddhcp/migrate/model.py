@@ -1,4 +1,10 @@
-"""The server-independent model of an imported DHCP configuration. Plain values, no I/O."""
+"""The server-independent model of an imported DHCP configuration. Plain values, no I/O.
+
+The readers fill one :class:`ImportModel` from the files of the *old server*, and ``writer`` turns it into ddhcp.toml. A
+*condition* is a test of the client, such as "option 60 starts with PXEClient". A *rule* sets one option or other
+parameter for the clients that meet a condition. A *scope* is the list of rules from one block of the old configuration.
+A *note* is an entry in the import report.
+"""
 
 from __future__ import annotations
 
@@ -44,8 +50,9 @@ class Subnet:
     relays: list[IPv4Address] = field(default_factory=list)  # in addition to those with an address in the network
     guard: Condition = ALWAYS  # which clients may use the subnet
     interface: str = ""
-    switches: dict[str, bool] = field(default_factory=dict)  # by their key in [dhcp]
+    switches: dict[str, bool] = field(default_factory=dict)  # Boolean settings, by their key in [dhcp]
     shared_network: str = ""  # subnets with the same name are on one link
+    # The siaddr that the old server sends with a boot file if no rule sets one; None if that address is unknown.
     default_next_server: IPv4Address | None = field(default_factory=lambda: IPv4Address(0))
 
     @property
@@ -55,7 +62,10 @@ class Subnet:
 
     def pool_at(self, address: IPv4Address) -> int | None:
         """Return the index of the pool that contains an address."""
-        return next((at for at, pool in enumerate(self.pools) if any(a <= address <= b for a, b in pool.ranges)), None)
+        for index, pool in enumerate(self.pools):
+            if any(first <= address <= last for first, last in pool.ranges):
+                return index
+        return None
 
 
 def is_within(address: IPv4Address | IPv6Address, within: IPv4Network | IPv6Network | None) -> bool:
@@ -67,6 +77,7 @@ class SubnetIndex:
     """Finds the most specific subnet that contains an address."""
 
     def __init__(self, subnets: Iterable[Subnet]) -> None:
+        # One table for each size of subnet, the smallest first. A table's keys are addresses without their host bits.
         self._by_host_bits: dict[int, dict[int, Subnet]] = {}
         for subnet in sorted(subnets, key=lambda each: -each.network.prefixlen):
             bits = 32 - subnet.network.prefixlen
@@ -74,7 +85,10 @@ class SubnetIndex:
 
     def find(self, address: IPv4Address) -> Subnet | None:
         """Return the subnet of an address."""
-        return next(filter(None, (each.get(int(address) >> bits) for bits, each in self._by_host_bits.items())), None)
+        for bits, subnets in self._by_host_bits.items():
+            if subnet := subnets.get(int(address) >> bits):
+                return subnet
+        return None
 
 
 @dataclass(eq=False)
@@ -85,15 +99,16 @@ class Host:
     macs: list[bytes] = field(default_factory=list)
     client_ids: list[bytes] = field(default_factory=list)
     duids: list[bytes] = field(default_factory=list)
-    called: list[str] = field(default_factory=list)
+    called: list[str] = field(default_factory=list)  # host names that the client may send in option 12
     circuit_ids: list[bytes] = field(default_factory=list)
     remote_ids: list[bytes] = field(default_factory=list)
     address: IPv4Address | None = None
     hostname: str = ""
     scopes: list[list[Rule]] = field(default_factory=list)  # applied after the subnet's, unless shared with it
-    tags: set[str] = field(default_factory=set)
+    tags: set[str] = field(default_factory=set)  # labels that conditions can test, such as the names of Kea's classes
     subnets: list[Subnet] | None = None  # where it applies if it has no address; None: everywhere
-    declaration: str = ""  # with the location, names a statement that may have declared the host for both families
+    # A DHCPv4 host and a DHCPv6 host with the same location and ``declaration`` stem from one statement.
+    declaration: str = ""
     label: str = ""  # for operators; never sent to the client
 
     @property
@@ -145,8 +160,9 @@ class Pool6:
 class Subnet6:
     """An IPv6 subnet of the imported server. Most fields are those of :class:`Subnet`.
 
-    ``parts``: the networks that ddhcp serves for the subnet, which exclude delegated prefixes. ``follows``: if the old
-    server takes the prefix from ``interface``, the interface's current prefixes. ``network`` is the first of these.
+    ``parts``: the networks that ddhcp serves for the subnet. That is the whole ``network``, unless delegated prefixes
+    lie inside it. ``follows``: empty for a fixed prefix. If the old server takes the prefix from ``interface``, it
+    lists that interface's current prefixes, and ``network`` is the first of them.
     """
 
     location: Location
@@ -240,16 +256,16 @@ class Ddns:
 class ImportModel:
     """The configuration and leases read from another DHCP server's files, and the notes for the import report."""
 
-    servers: list[str] = field(default_factory=list)
+    servers: list[str] = field(default_factory=list)  # the products whose configuration was read, such as "Kea"
     subnets: list[Subnet] = field(default_factory=list)
     hosts: list[Host] = field(default_factory=list)
     last_host_wins: bool = False  # precedence between reservations with the same identifier
     class_names: dict[Condition, str] = field(default_factory=dict)
     # Computes the parameters that the old server derives from others, such as lease times and option 43.
     derive: Callable[[Parameters], None] = lambda parameters: None
-    # Returns the pools whose rules may apply to a reserved address, each with its condition; the first match wins.
+    # Returns the index and condition of each pool whose rules may apply to a reserved address; the first match wins.
     pools_of_reserved: Callable[[Subnet, IPv4Address], list[tuple[int, Condition]]] = lambda subnet, address: []
-    interfaces: list[str] = field(default_factory=list)  # may contain wildcards; none: those in a declared subnet
+    interfaces: list[str] = field(default_factory=list)  # where the old server listens; may contain wildcards
     excluded_interfaces: list[str] = field(default_factory=list)
     # Returns the domain in which the old server resolves the client at an address; None if it serves no DNS.
     dns_domain: Callable[[IPv4Address], str] | None = None

@@ -16,7 +16,7 @@ from .model import ImportModel, Subnet
 from .report import Location, Severity
 from .toml_values import Table
 
-# both exist before dnsmasq starts at boot
+# Where ddhcp's hosts file goes. Both directories exist before dnsmasq starts at boot.
 _DIRECTORY = "/run/ddhcp/names"
 _OPENWRT_DIRECTORY = "/tmp/hosts"
 _DOMAIN_OPTION = "domain-name"
@@ -29,14 +29,16 @@ def add_steps(model: ImportModel, subnets: Sequence[Subnet], tables: Sequence[Ta
     """
     if model.dns_domain is None:
         return
-    # As the default of option 15, names.domain would otherwise change what clients get.
-    domain = _valid(model.dns_domain(IPv4Address(0))) if options.get(_DOMAIN_OPTION) else ""
-    _advise(model, domain)
+    # names.domain is also the default of option 15. So suggest it only if a global option 15 overrides that default.
+    domain = _if_valid(model.dns_domain(IPv4Address(0))) if options.get(_DOMAIN_OPTION) else ""
+    _add_hosts_file_steps(model, domain)
     for subnet, table in zip(subnets, tables, strict=False):
-        old = model.dns_domain(next((x.ranges[0][0] for x in subnet.pools if x.ranges), subnet.network[0]))
-        new = table.get("options", {}).get(_DOMAIN_OPTION) or domain or options.get(_DOMAIN_OPTION, "")
-        if old and old.lower() != new.lower().rstrip("."):
-            cause = f"the hosts of this subnet are now {f'NAME.{new}' if new else 'NAME'} in DNS, no longer NAME.{old}"
+        first_address = next((pool.ranges[0][0] for pool in subnet.pools if pool.ranges), subnet.network[0])
+        old_domain = model.dns_domain(first_address)
+        new_domain = table.get("options", {}).get(_DOMAIN_OPTION) or domain or options.get(_DOMAIN_OPTION, "")
+        if old_domain and old_domain.lower() != new_domain.lower().rstrip("."):
+            new_name = f"NAME.{new_domain}" if new_domain else "NAME"
+            cause = f"the hosts of this subnet are now {new_name} in DNS, no longer NAME.{old_domain}"
             model.note(subnet.location, subnet.network, f"{cause}; option 15 decides", Severity.OPERATION)
     for host in [*model.hosts, *model.dhcp6.hosts]:
         name = host.hostname or "".join(host.called[:1])
@@ -54,7 +56,8 @@ def note_changed_name(model: ImportModel, location: Location, name: str, *, is_r
         model.note(location, change, cause, Severity.OPERATION)
 
 
-def _advise(model: ImportModel, domain: str) -> None:
+def _add_hosts_file_steps(model: ImportModel, domain: str) -> None:
+    """Add two next steps: make ddhcp write a hosts file, and make the resolver read that file."""
     directory = _OPENWRT_DIRECTORY if "OpenWrt" in model.servers else _DIRECTORY
     step = "The old server resolves the names of its DHCP clients. To keep that, add to ddhcp's configuration:"
     settings = {"file": f"{directory}/{'ddhcp' if directory == _OPENWRT_DIRECTORY else 'hosts'}", "domain": domain}
@@ -73,7 +76,7 @@ def _advise(model: ImportModel, domain: str) -> None:
     model.next_steps[f"If the resolver runs on another machine than ddhcp, see names.md. Otherwise {where}:"] = lines
 
 
-def _valid(domain: str) -> str:
+def _if_valid(domain: str) -> str:
     try:
         check_domain(domain)
     except BadValue:

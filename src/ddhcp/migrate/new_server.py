@@ -52,11 +52,12 @@ class NewServer:
         has no address in the network.
         """
         for name, address in self._host_network.local:
-            own = int(address.ip)
-            around = self._host_network.surroundings.get(name)
-            if around is not None and own in network:
+            own_address = int(address.ip)
+            defaults = self._host_network.surroundings.get(name)
+            if defaults is not None and own_address in network:
+                is_router = defaults.forwards and defaults.gateway not in network
                 return Surroundings(
-                    gateway=own if around.forwards and around.gateway not in network else around.gateway,
-                    name_servers=(own,) if own in around.answers_at else around.name_servers,
+                    gateway=own_address if is_router else defaults.gateway,
+                    name_servers=(own_address,) if own_address in defaults.answers_at else defaults.name_servers,
                 )
         return None

@@ -1,8 +1,12 @@
 """Assign imported options and lease times to ddhcp's inheritance levels: global, subnet, class and reservation.
 
-The parameters of each subnet are evaluated first. Values that depend on the request move to classes, a reservation
-keeps the values in which it differs, and values that most subnets share become global. A *profile* is the set of values
-at one level.
+The old servers inherit options in other orders than ddhcp, so their structure cannot be copied. Instead, this module
+computes what each client gets, and then finds a place for each value. Values that depend on the request move to
+classes, a reservation keeps the values in which it differs, and values that most subnets share become global.
+
+A *profile* is the set of values at one level. ``Parameters`` maps each option to its *decisions*: pairs of a condition
+and a value, of which the last match wins. The first pair has the value for all other clients. Example: the boot file
+``((ALWAYS, b"bios.0"), (is_uefi, b"boot.efi"))`` gives the subnet bios.0, and a class for UEFI clients boot.efi.
 """
 
 from __future__ import annotations
@@ -51,6 +55,8 @@ class ClassSettings(Generic[S]):
 
 @dataclass
 class _HostResult:
+    """How a reservation differs from its subnets. Reservations that are configured alike share one result."""
+
     profile: Profile
     tag: str  # selects the classes that hold the host's conditional settings
     denials: set[Condition]  # the conditions under which the host's subnets deny it service
@@ -65,12 +71,16 @@ class Levels(ABC, Generic[S]):
     def __init__(self, model: ImportModel, subnets: list[S], hosts: dict[Host, list[S]]) -> None:
         self._model = model
         self.classes: list[ClassSettings[S]] = []
-        self._general: dict[S, Parameters] = {subnet: self._evaluate(subnet, None) for subnet in subnets}
+        self._without_reservation: dict[S, Parameters] = {subnet: self._evaluate(subnet, None) for subnet in subnets}
         self._inherited_scopes = {id(scope) for subnet in subnets for scope in subnet.scopes}
-        self._results: dict[object, _HostResult] = {}
-        denials = {subnet: when_true(each.pop(DENY, UNSET)) for subnet, each in self._general.items()}
+        self._host_results: dict[object, _HostResult] = {}
+        denials = {subnet: when_true(each.pop(DENY, UNSET)) for subnet, each in self._without_reservation.items()}
         self.subnets: dict[S, Profile] = {subnet: self._subnet_profile(subnet) for subnet in subnets}
-        self._add_classes({net: {key: x[1:] for key, x in each.items()} for net, each in self._general.items()}, ALWAYS)
+        conditional = {
+            subnet: {key: decisions[1:] for key, decisions in parameters.items()}
+            for subnet, parameters in self._without_reservation.items()
+        }
+        self._add_classes(conditional, ALWAYS)
         self.hosts = {host: self._host_profile(host, applies) for host, applies in hosts.items()}
         self._deny(denials)
         self.global_settings = self._extract_global_settings()
@@ -92,7 +102,7 @@ class Levels(ABC, Generic[S]):
         """Return what is reserved for a host, or None."""
 
     @abstractmethod
-    def _place(self, host: Host, subnets: list[S]) -> Hashable:
+    def _pool_key(self, host: Host, subnets: list[S]) -> Hashable:
         """Return a key that is equal for hosts to which the rules of the same pools apply."""
 
     @abstractmethod
@@ -100,27 +110,32 @@ class Levels(ABC, Generic[S]):
         """Return the parameters that must stay in their subnets."""
 
     def _subnet_profile(self, subnet: S) -> Profile:
-        parameters = self._general[subnet]
+        """Return the values that a subnet gives to clients that meet no condition."""
+        parameters = self._without_reservation[subnet]
         self._check(parameters, subnet)
-        return self._with_defaults({key: x[0][1] for key, x in parameters.items() if x[0][1] is not None}, subnet)
+        unconditional = {key: decisions[0][1] for key, decisions in parameters.items()}
+        return self._with_defaults({key: value for key, value in unconditional.items() if value is not None}, subnet)
 
     def _add_classes(self, conditional: dict[S, Parameters], guard: Condition) -> None:
-        """Generate client classes for options that depend on the request. Subnets with equal values share a class."""
+        """Generate client classes for options that depend on the request. Subnets with equal values share a class.
+
+        ``guard`` is a further condition that each of these classes gets.
+        """
         sharing: dict[tuple[Key, Decisions], list[S]] = {}
         for subnet, parameters in conditional.items():
             for item in parameters.items():
                 sharing.setdefault(item, []).append(subnet)
-        layers: list[ClassSettings[S]] = []
+        classes: list[ClassSettings[S]] = []
         for (key, decisions), subnets in sharing.items():
-            start = 0  # each entry must come after the one before it
+            start = 0  # the last matching class wins, so no decision may use a class before the previous decision's
             for condition, value in decisions:
                 wanted = all_of(guard, condition), subnets
-                same = (at for at in range(start, len(layers)) if (layers[at].condition, layers[at].subnets) == wanted)
-                start = next(same, len(layers))
-                if start == len(layers):
-                    layers.append(ClassSettings(*wanted))
-                layers[start].profile[key] = value
-        self.classes += layers
+                while start < len(classes) and (classes[start].condition, classes[start].subnets) != wanted:
+                    start += 1
+                if start == len(classes):
+                    classes.append(ClassSettings(*wanted))
+                classes[start].profile[key] = value
+        self.classes += classes
 
     def _deny(self, denials: dict[S, Condition]) -> None:
         """Deny service to the clients that meet each subnet's condition, with ``only = ["known"]`` or with a class."""
@@ -129,36 +144,43 @@ class Levels(ABC, Generic[S]):
                 for pool in subnet.pools:
                     pool.condition = all_of(pool.condition, KNOWN)
                 del denials[subnet]
-        self._add_classes({subnet: {DENY: ((x, True),)} for subnet, x in denials.items() if x != NEVER}, ALWAYS)
+        denying: dict[S, Parameters] = {
+            subnet: {DENY: ((condition, True),)} for subnet, condition in denials.items() if condition != NEVER
+        }
+        self._add_classes(denying, ALWAYS)
 
     def _host_profile(self, host: Host, subnets: list[S]) -> Profile:
-        pool = self._place(host, subnets)
+        """Return the values that a reservation must set itself, and tag it for the classes that it needs."""
+        pool = self._pool_key(host, subnets)
+        # The rules that a host shares with its subnets are compared by identity, and its own rules by content.
         scopes = tuple(id(each) if id(each) in self._inherited_scopes else tuple(each) for each in host.scopes)
         signature = tuple(subnets), pool, frozenset(host.tags), scopes  # most hosts are configured alike
-        if signature not in self._results:
-            self._results[signature] = self._evaluate_host(host, subnets)
-        result = self._results[signature]
+        if signature not in self._host_results:
+            self._host_results[signature] = self._evaluate_host(host, subnets)
+        result = self._host_results[signature]
         host.tags = host.tags | {result.tag}
-        denials = {substitute(each, lambda atom: _for_mac(atom, host)) for each in result.denials}
-        if denials not in ({ALWAYS}, {NEVER}):
+        denials = {substitute(each, lambda atom: _decide_mac_test(atom, host)) for each in result.denials}
+        if denials not in ({ALWAYS}, {NEVER}):  # the denial depends on the request or on the subnet
             cause = "a host with a reservation is served even if its class or subnet is denied"
             self._model.note(host.location, self._reserved(host) or "", cause, Severity.SERVICE)
         return result.profile | ({DENY: True} if denials == {ALWAYS} else {})
 
     def _evaluate_host(self, host: Host, subnets: list[S]) -> _HostResult:
         """Compute the settings in which a reservation differs from its subnets and classes."""
-        result = _HostResult({}, f"hosts {len(self._results) + 1}", set())
-        own = {subnet: self._evaluate(subnet, host) for subnet in subnets}
+        result = _HostResult({}, f"hosts {len(self._host_results) + 1}", set())
+        with_reservation = {subnet: self._evaluate(subnet, host) for subnet in subnets}
         differences: dict[S, Parameters] = {subnet: {} for subnet in subnets}
-        for subnet, parameters in own.items():
+        for subnet, parameters in with_reservation.items():
             self._check(parameters, subnet)
             excluded = negate(resolve(subnet.guard, host)) if self._reserved(host) else NEVER
             result.denials.add(any_of((when_true(parameters.pop(DENY, UNSET)), excluded)))
-            for key in parameters | self._general[subnet]:
+            general = self._without_reservation[subnet]
+            for key in parameters | general:
                 decisions = parameters.get(key, UNSET)
-                if key in result.profile or decisions == specialise(self._general[subnet].get(key, UNSET), host):
+                if key in result.profile or decisions == specialise(general.get(key, UNSET), host):
                     continue
-                if len(decisions) == 1 and all(each.get(key, UNSET) == decisions for each in own.values()):
+                # A value fits into the reservation only if it is unconditional, and the same in all subnets.
+                if len(decisions) == 1 and all(each.get(key, UNSET) == decisions for each in with_reservation.values()):
                     result.profile[key] = decisions[0][1]
                 else:
                     differences[subnet][key] = decisions
@@ -206,6 +228,7 @@ class Levels4(Levels[Subnet]):
         return evaluate(self._model, subnet, host)
 
     def _check(self, parameters: Parameters, subnet: Subnet) -> None:
+        """Report an unknown address of dnsmasq, routes without a default route, and a differing DDNS domain."""
         note = self._model.note
         location = subnet.location
         if any(isinstance(value, IncompleteAddresses) for each in parameters.values() for _, value in each):
@@ -217,11 +240,11 @@ class Levels4(Levels[Subnet]):
         routes = [value for code in (ROUTES, MICROSOFT_ROUTES) for _, value in parameters.get(code, ()) if value]
         if ROUTERS in parameters and not all(map(default_gateway, routes)):
             note(location, subnet.network, "ddhcp adds the default route to the classless static routes (RFC 3442)")
-        domains = [
+        ddns_domains, option_domains = [
             {(value or b"").strip(b".").lower() for _, value in decisions}
             for decisions in (parameters.pop(DNS_DOMAIN, UNSET), parameters.get(DOMAIN_NAME, UNSET))
         ]
-        if self._model.ddns.enabled_at and domains[0] != domains[1]:
+        if self._model.ddns.enabled_at and ddns_domains != option_domains:
             cause = "ddhcp registers names under the option domain-name, which differs from the DDNS domain here"
             note(location, subnet.network, cause, Severity.OPERATION)
 
@@ -233,15 +256,17 @@ class Levels4(Levels[Subnet]):
     def _reserved(self, host: Host) -> object:
         return host.address
 
-    def _place(self, host: Host, subnets: list[Subnet]) -> Hashable:
+    def _pool_key(self, host: Host, subnets: list[Subnet]) -> Hashable:
         return tuple(self._model.pools_of_reserved(subnets[0], host.address)) if host.address else "dynamic"
 
     def _local_keys(self) -> set[Key]:
+        """Return the options that must stay in their subnets. A router may be global if it suits every subnet."""
         first = next(iter(self.subnets.values()))[ROUTERS]
         is_shared = all(each[ROUTERS] == first and _is_on_link(first, subnet) for subnet, each in self.subnets.items())
         return {key for key in _PER_SUBNET if key != ROUTERS or not is_shared}
 
     def _report_reserved_routers(self) -> None:
+        """Report the reservations whose address is also that of a router or relay agent."""
         profiles = (
             self.global_settings,
             *self.subnets.values(),
@@ -263,19 +288,16 @@ def _is_on_link(routers: bytes | None, subnet: Subnet) -> bool:
 
 def _extract_hostname(host: Host) -> None:
     """Convert a reservation's host-name option (12) to its ``hostname`` setting."""
-    named = [rule for scope in host.scopes[-1:] for rule in scope if rule.key == HOST_NAME]
-    if (
-        named
-        and named[-1].condition == ALWAYS
-        and isinstance(data := named[-1].value, bytes)
-        and data.isascii()
-        and is_name(data.decode())
-    ):
+    name_rules = [rule for scope in host.scopes[-1:] for rule in scope if rule.key == HOST_NAME]
+    if not name_rules or name_rules[-1].condition != ALWAYS:
+        return
+    data = name_rules[-1].value
+    if isinstance(data, bytes) and data.isascii() and is_name(data.decode()):
         host.hostname = data.decode()
         host.scopes = [*host.scopes[:-1], [rule for rule in host.scopes[-1] if rule.key != HOST_NAME]]
 
 
-def _for_mac(atom: Atom, host: Host) -> Condition:
+def _decide_mac_test(atom: Atom, host: Host) -> Condition:
     """If a test of the MAC address has the same outcome for all of a host's addresses, return that outcome."""
     outcomes = {mac.startswith(atom.value) for mac in host.macs}
     return constant(outcomes.pop()) if atom.field == MAC and len(outcomes) == 1 else atom

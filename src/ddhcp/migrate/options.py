@@ -1,4 +1,8 @@
-"""Option names and value formats of ISC dhcpd, Kea and dnsmasq."""
+"""Option names and value formats of ISC dhcpd, Kea and dnsmasq.
+
+The readers use these helpers to turn an option as it is written in the old configuration into its code and its bytes on
+the wire. For example, ``netbios-ns`` with the value "10.0.0.1" is option 44 with ``0a 00 00 01``.
+"""
 
 from __future__ import annotations
 
@@ -56,7 +60,7 @@ SIP_SERVERS = 120
 ROUTES = 121
 MICROSOFT_ROUTES = 249
 MAX_BYTES = 1024  # maximum option length, as in ddhcp's configuration
-_SWITCHES = {"1": "true", "0": "false", "on": "true", "off": "false", "yes": "true", "no": "false"}
+_BOOLEAN_WORDS = {"1": "true", "0": "false", "on": "true", "off": "false", "yes": "true", "no": "false"}
 NUMBERS = frozenset((Kind.U8, Kind.U16, Kind.U32, Kind.I32))
 LISTS = frozenset(
     (Kind.ADDRESSES, Kind.PAIRS, Kind.U8S, Kind.U16S, Kind.DOMAINS, Kind.ROUTES, Kind.SUBOPTIONS, Kind.VENDOR)
@@ -64,8 +68,8 @@ LISTS = frozenset(
 RAW = frozenset((Kind.BYTES, Kind.SIP_SERVERS, Kind.SUBOPTIONS, Kind.VENDOR))  # opaque to the other servers
 VENDOR_SPECIFIC = 43
 VENDOR_IDENTIFYING = 125
-_PAIRS = re.compile(r"[0-9a-fA-F]{2}(?::[0-9a-fA-F]{2})*")
-_WIDTH = re.compile(r"int(?:eger)?\s*(8|16|32)$")
+_HEX_WITH_COLONS = re.compile(r"[0-9a-fA-F]{2}(?::[0-9a-fA-F]{2})*")
+_INTEGER_TYPE = re.compile(r"int(?:eger)?\s*(8|16|32)$")
 
 
 def code_of(name: str) -> int:
@@ -92,7 +96,7 @@ def encode(code: int, values: list[str]) -> bytes:
         return encode_option(code, values)
     if kind in (Kind.BOOL, Kind.FLAG):
         word = ",".join(values).lower()
-        return encode_option(code, _SWITCHES.get(word, word))
+        return encode_option(code, _BOOLEAN_WORDS.get(word, word))
     if kind is Kind.STRING:
         return encode_option(code, ",".join(values))
     if len(values) != 1:
@@ -113,8 +117,11 @@ def _routes(values: list[str]) -> list[str]:
 
 
 def _routes_of_bytes(octets: list[int]) -> list[str]:
-    """Decode prefix length, significant bytes and gateway of each route (RFC 3442)."""
-    found = []
+    """Decode routes that are written as the bytes of RFC 3442, as dhcpd needs them.
+
+    Example: ``24, 10,0,1, 10,0,0,1`` is the prefix length, the network's significant bytes, and the gateway.
+    """
+    routes = []
     while octets:
         length = octets[0]
         size = (length + 7) // 8
@@ -122,17 +129,17 @@ def _routes_of_bytes(octets: list[int]) -> list[str]:
             raise ValueError("a route is incomplete")
         net = [*octets[1 : 1 + size], 0, 0, 0, 0][:4]
         gateway = octets[1 + size : 5 + size]
-        found.append(f"{'.'.join(map(str, net))}/{length} via {'.'.join(map(str, gateway))}")
+        routes.append(f"{'.'.join(map(str, net))}/{length} via {'.'.join(map(str, gateway))}")
         octets = octets[5 + size :]
-    return found
+    return routes
 
 
 def encode_typed(kind: str, value: str) -> bytes:
     """Encode a value of a declared type, such as "uint16" or "unsigned integer 16". Raises ValueError."""
-    if (width := _WIDTH.search(kind)) is not None:
+    if (width := _INTEGER_TYPE.search(kind)) is not None:
         number = int(value, 16 if value.lower().startswith("0x") else 10)
         bits = int(width[1])
-        if not -1 << bits - 1 <= number < 1 << bits:
+        if not -(2 ** (bits - 1)) <= number < 2**bits:  # fits as a signed or as an unsigned number
             raise ValueError(f"the value does not fit {bits} bits")
         return number.to_bytes(bits // 8, "big", signed=number < 0)
     if kind == "boolean":
@@ -148,7 +155,7 @@ def encode_typed(kind: str, value: str) -> bytes:
 
 def is_true(text: str) -> bool:
     """Parse a Boolean. Raises ValueError."""
-    word = _SWITCHES.get(text.lower(), text.lower())
+    word = _BOOLEAN_WORDS.get(text.lower(), text.lower())
     if word not in ("true", "false"):
         raise ValueError("expected true or false")
     return word == "true"
@@ -165,7 +172,7 @@ def is_address(text: str) -> bool:
 
 def parse_hex(text: str) -> bytes | None:
     """Parse hexadecimal bytes with colons, dashes or no separator; None if the text is something else."""
-    if _PAIRS.fullmatch(text):
+    if _HEX_WITH_COLONS.fullmatch(text):
         return bytes.fromhex(text.replace(":", ""))
     parts = text.replace("-", ":").split(":")
     if len(parts) == 1 and len(text) > 2:
@@ -185,7 +192,10 @@ def hardware(text: str) -> bytes | None:
 
 
 def option_rule(code: int, data: bytes | None, space: str = "") -> Rule:
-    """Build an import rule that sets a DHCP option, or suppresses it if ``data`` is None. Raises ValueError."""
+    """Build an import rule that sets a DHCP option, or suppresses it if ``data`` is None. Raises ValueError.
+
+    With a ``space``, the rule sets a sub-option of that option space. Lease time, T1 and T2 are kept as numbers.
+    """
     if not 0 <= code <= 255:
         raise ValueError("option codes range from 0 to 255")
     if len(data or b"") > (255 if space else MAX_BYTES):

@@ -1,4 +1,8 @@
-"""Pass each input file to the reader for its format."""
+"""Pass each input file to the reader for its format.
+
+``ddhcp-import`` takes configurations and lease files in any order. Each reader collects what its files say, and
+completes the ``ImportModel`` only after the last file, since one file may refer to another.
+"""
 
 from __future__ import annotations
 
@@ -27,6 +31,7 @@ _SERVERS = {
     Format.PIHOLE: "Pi-hole",
 }  # fmt: skip
 _DNSMASQ_FAMILY = {Format.DNSMASQ, Format.OPENWRT, Format.PIHOLE}
+# One import takes the configuration files of only one of these groups.
 _FAMILIES = ({Format.KEA}, {Format.ISC}, _DNSMASQ_FAMILY, {Format.XML, Format.ROUTEROS})
 _STATEMENT = re.compile(r"^[^#\n]*[=;{]", re.MULTILINE)  # in the configuration of dnsmasq, dhcpd or Kea
 _PACKAGE_BACKUPS = (".dpkg-dist", ".dpkg-old", ".dpkg-new")
@@ -47,6 +52,8 @@ def read_all(paths: Sequence[Path], model: ImportModel, host_network: HostNetwor
 
 
 class _Readers:
+    """One reader for each kind of server, and the state that they share."""
+
     def __init__(self, model: ImportModel, host_network: HostNetwork, now: float) -> None:
         self._model = model
         self._now = now
@@ -58,7 +65,7 @@ class _Readers:
         self._appliance = Appliance(Context(model, host_network, now))
         self._formats = set[Format]()
         self._lease_files: list[Path] = []
-        self._implied_tables: list[Path] = []
+        self._ethers_and_hosts: list[Path] = []
 
     def files_of(self, given: Path) -> list[Path]:
         """Expand a directory, and add the files that the imported DHCP server's start script reads as well."""
@@ -68,7 +75,8 @@ class _Readers:
         defaults = given.parent / "default" / "dnsmasq"
         if given.name == "dnsmasq.conf" and defaults.is_file():
             self._formats.add(Format.DNSMASQ)
-            if debian.read(self._files.read(defaults) or "", str(defaults), self._dnsmasq):
+            reads_dnsmasq_conf = debian.read(self._files.read(defaults) or "", str(defaults), self._dnsmasq)
+            if reads_dnsmasq_conf:
                 return [given]
             if self._files.read(given) is not None:
                 cause = f"not imported, as {defaults} makes dnsmasq read another file instead"
@@ -79,13 +87,15 @@ class _Readers:
         interfaces = given.absolute().parent.parent / "default" / "isc-dhcp-server"
         if not interfaces.is_file():
             interfaces = given.with_name(interfaces.name)  # copied into one directory
+        # OpenWrt's /etc/config/dhcp needs its file "network", and Debian names dhcpd's interfaces in /etc/default.
         companions = {"dhcp": given.with_name("network"), "dhcpd.conf": interfaces, "dhcpd6.conf": interfaces}
         companion = companions.get(given.name)
         return [given, companion] if companion and companion.is_file() else [given]
 
     def read(self, path: Path, *, is_named: bool) -> None:
-        if _is_implied_table(path):
-            self._implied_tables.append(path)
+        """Read one file. ``is_named``: the file is an argument of its own, not one of several that it led to."""
+        if _is_ethers_or_hosts(path):
+            self._ethers_and_hosts.append(path)
             return
         text = None if path.resolve() in self._files.skipped else self._files.read(path)
         name = str(path)
@@ -115,7 +125,8 @@ class _Readers:
             case _:
                 before = dict(self._model.leases), dict(self._model.dhcp6.leases)
                 self._read_leases(kind, text, path)
-                if is_named and (self._model.leases, self._model.dhcp6.leases) == before and path.suffix != ".conf":
+                adds_nothing = (self._model.leases, self._model.dhcp6.leases) == before
+                if is_named and adds_nothing and path.suffix != ".conf":
                     cause = "the file adds no leases; if the old server has clients, find the file that it writes"
                     self._model.note(Location(name), "", cause, Severity.SERVICE)
 
@@ -140,6 +151,7 @@ class _Readers:
                 kea_leases.read(text, name, model, now)
 
     def finish(self) -> None:
+        """Have the readers complete the model, and look for the old server's DUID beside its leases."""
         model = self._model
         formats = self._formats
         model.servers += (server for kind, server in _SERVERS.items() if kind in formats)
@@ -153,7 +165,7 @@ class _Readers:
             self._openwrt.finish_odhcpd()
         self._isc.finish()
         self._appliance.finish()
-        for path in self._implied_tables:
+        for path in self._ethers_and_hosts:
             if not self._files.has_read(path):
                 model.note(Location(str(path)), "", "not imported, as no setting needs this file", Severity.OPERATION)
         if model.dhcp6.subnets or model.dhcp6.leases:
@@ -161,7 +173,7 @@ class _Readers:
                 server_duid.read_stored(path, model)
 
 
-def _is_implied_table(path: Path) -> bool:
+def _is_ethers_or_hosts(path: Path) -> bool:
     """Return whether a file is a copy of /etc/ethers or /etc/hosts, which is read where a setting calls for it."""
     return path.name in ("ethers", "hosts") and not _STATEMENT.search(Files().include(path))
 

@@ -61,18 +61,18 @@ def report(notes: Iterable[Note], *, all_locations: bool) -> Iterator[str]:
         groups.setdefault(note.severity, {}).setdefault(note.cause, []).append(note)
     for severity, causes in groups.items():
         yield f"{severity.value}:"
-        for cause, alike in causes.items():
+        for cause, same_cause in causes.items():
             yield from wrap(cause, "  ")
-            for note in alike[:EXAMPLES]:
+            for note in same_cause[:EXAMPLES]:
                 if example := ": ".join(filter(None, (str(note.location), note.statement))):
                     yield printable(f"    {example}")
-            if rest := alike[EXAMPLES:]:
-                yield from wrap(
-                    f"and {len(rest)} more" + (f": {_format_locations(rest)}" if all_locations else ""), "    "
-                )
+            if rest := same_cause[EXAMPLES:]:
+                locations = f": {_format_locations(rest)}" if all_locations else ""
+                yield from wrap(f"and {len(rest)} more{locations}", "    ")
 
 
 def _format_locations(notes: list[Note]) -> str:
+    """List line numbers by file, as in "a.conf:3, 7; b.conf:12"."""
     lines: dict[str, dict[str, None]] = {}
     for note in notes:
         lines.setdefault(note.location.file, {})[str(note.location.line)] = None

@@ -20,8 +20,9 @@ from .writer import summary
 class Result:
     """The outcome of an import.
 
-    ``output``: the configuration. ``is_converted``: this run has generated it. ``counts``: the leases by address
-    family.
+    ``output`` is the path of ddhcp's configuration, and ``is_converted`` says whether this run has generated it.
+    ``counts`` has the imported DHCPv4 and DHCPv6 leases, if any were written to ``store``. ``is_service_store`` says
+    whether that store belongs to the systemd unit. ``comparison`` is set if the files included a packet capture.
     """
 
     model: ImportModel
@@ -97,6 +98,7 @@ class Result:
             yield f"\nTo switch over, pass the old server's files and {self.output} to: ddhcp init --from"
 
     def _subnets6(self) -> list[str]:
+        """Return the configured IPv6 networks. A subnet that takes its prefix from an interface appears as written."""
         policy = self.config.policy
         fixed = [each for each in policy.subnets6 if not each.is_followed]
         return [str(each.network) for each in (*fixed, *policy.followed6)]
@@ -107,6 +109,7 @@ class Result:
         return [each.lease_file for each in families if each.lease_file and not each.leases]
 
     def _count_lines(self, counts: LeaseCounts, what: str, elsewhere: str) -> Iterator[str]:
+        """Describe the imported leases of one family. ``elsewhere`` explains the leases that had no place."""
         past = f", {counted(counts.remembered, 'client')} remembered" if counts.remembered else ""
         yield f"{self.store}: {counted(counts.running, f'active {what}')}{past}"
         if counts.kept:

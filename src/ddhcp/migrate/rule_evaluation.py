@@ -1,9 +1,12 @@
 """Compute the options and lease times that the old server gives the clients of a subnet.
 
-Each rule of the old configuration has a condition. Some of its tests can be decided during the import: which pool the
-address is from, and which reservation applies. The rules are therefore evaluated for each pool, with or without a
-reservation (``host``), and the results are merged. Tests of the request, such as of the vendor class, stay in the
-result and later become classes. ``rules`` defines ``Parameters`` and ``Decisions``.
+The readers have turned the old configuration into *rules*, each of which sets one value for the clients that meet a
+*condition*. Some tests in a condition can be decided during the import: which pool the address is from, and which
+reservation applies. The rules are therefore evaluated for each pool, with or without a reservation (``host``), and the
+results are merged. Tests of the request, such as of the vendor class, stay in the result and later become classes.
+
+The result, ``Parameters``, maps each option to its ``Decisions``: pairs of a condition and a value, of which the last
+match wins. A *scope* is the list of rules from one block of the old configuration.
 """
 
 from __future__ import annotations
@@ -65,7 +68,8 @@ def derived_options(subnet: Subnet) -> dict[Key, bytes]:
 def evaluate(model: ImportModel, subnet: Subnet, host: Host | None = None) -> Parameters:
     """Return the options and lease times of an imported subnet, or of one reservation in it. Raises ValueError."""
     # ddhcp tries the ranges of classes before those of the subnet.
-    pools = sorted(((at, x.condition) for at, x in enumerate(subnet.pools) if x.ranges), key=lambda x: x[1] == ALWAYS)
+    pools = [(index, pool.condition) for index, pool in enumerate(subnet.pools) if pool.ranges]
+    pools.sort(key=lambda pair: pair[1] == ALWAYS)
     reserved = host.address if host else None
     if not reserved and not pools:  # only clients with a reserved address are served here
         reserved = subnet.network[0]
@@ -94,14 +98,16 @@ def across_pools(
     for (one, first), (other, second) in combinations(usable, 2):
         if results[one] != results[other] and not excludes(first, second):
             note(other, "a client that may also use another range gets the options and lease time of that range")
-    usable[-1] = usable[-1][0], ALWAYS  # other clients get no address
-    found: Parameters = {}
+    # A client that no pool admits gets no address, so the last pool's values can serve as the default for everyone.
+    usable[-1] = usable[-1][0], ALWAYS
+    merged: Parameters = {}
     for key in dict.fromkeys(key for each in results.values() for key in each):
-        lists = [(condition, results[at].get(key, UNSET)) for at, condition in reversed(usable)]
-        if all(decisions == lists[0][1] for _, decisions in lists):
-            del lists[1:]
-        found[key] = prune([(all_of(outer, inner), value) for outer, decisions in lists for inner, value in decisions])
-    return found
+        by_pool = [(condition, results[at].get(key, UNSET)) for at, condition in reversed(usable)]
+        if all(decisions == by_pool[0][1] for _, decisions in by_pool):
+            del by_pool[1:]  # all pools agree, so the value needs no pool's condition
+        entries = [(all_of(admission, test), value) for admission, decisions in by_pool for test, value in decisions]
+        merged[key] = prune(entries)
+    return merged
 
 
 def applying(inherited: list[list[Rule]], host: Host | None, pool: int | None) -> Parameters:
@@ -143,8 +149,8 @@ def sent(parameters: Parameters, host: Host | None, own: Collection[int]) -> Par
             return is_sent(key.code) and parameters.get(key.code, UNSET) != UNSET
         return not isinstance(key, Suboption) and key not in own
 
-    found = {key: specialise(decisions, host) for key, decisions in parameters.items() if is_sent(key)}
-    return {key: decisions for key, decisions in found.items() if decisions != UNSET}
+    specialised = {key: specialise(decisions, host) for key, decisions in parameters.items() if is_sent(key)}
+    return {key: decisions for key, decisions in specialised.items() if decisions != UNSET}
 
 
 def specialise(decisions: Decisions, host: Host | None) -> Decisions:

@@ -1,8 +1,11 @@
 """Represent imported DHCP parameters whose value depends on the client.
 
-Each parameter has a list of *decisions*: pairs of a match condition and a value. As with ddhcp's classes, the last
-match wins. Example: the boot file ``((ALWAYS, b"bios.0"), (is_uefi, b"boot.efi"))`` is boot.efi for UEFI clients, and
-bios.0 for all others.
+A *parameter* is an option, or another setting such as the lease time. The readers turn each statement of the old
+configuration into a :class:`Rule`, and :func:`collect` groups the rules by parameter.
+
+Each parameter then has a list of *decisions*: pairs of a condition (a test of the client) and a value. As with ddhcp's
+classes, the last match wins. Example: the boot file ``((ALWAYS, b"bios.0"), (is_uefi, b"boot.efi"))`` is boot.efi for
+UEFI clients, and bios.0 for all others.
 """
 
 from __future__ import annotations
@@ -78,10 +81,10 @@ def collect(rules: Iterable[Rule], resolve: Callable[[Condition], Condition]) ->
 
     ``resolve`` simplifies each condition for the client in question.
     """
-    found: dict[Key, list[tuple[Condition, Any]]] = {}
+    by_key: dict[Key, list[tuple[Condition, Any]]] = {}
     for rule in rules:
-        found.setdefault(rule.key, list(UNSET)).append((resolve(rule.condition), rule.value))
-    return {key: prune(entries) for key, entries in found.items()}
+        by_key.setdefault(rule.key, list(UNSET)).append((resolve(rule.condition), rule.value))
+    return {key: prune(entries) for key, entries in by_key.items()}
 
 
 def prune(entries: list[tuple[Condition, Any]]) -> Decisions:
@@ -90,19 +93,19 @@ def prune(entries: list[tuple[Condition, Any]]) -> Decisions:
     for condition, value in reversed(entries):
         if condition != NEVER and not any(implies(condition, later) for later, _ in reachable):
             reachable.append((_widen(condition, [later for later, _ in reachable]), value))
-    kept: list[tuple[Condition, Any]] = []
+    needed: list[tuple[Condition, Any]] = []
     for condition, value in reversed(reachable):
-        if not _is_redundant(condition, value, kept):
-            kept.append((condition, value))
-    return tuple(kept)
+        if not _is_redundant(condition, value, needed):
+            needed.append((condition, value))
+    return tuple(needed)
 
 
 def _widen(condition: Condition, later: list[Condition]) -> Condition:
     """Drop "and not X" from a match condition if a later rule overrides it for all clients that match X."""
     for part in filter(is_negation, operands(condition, "and")):
         rest = all_of(*(each for each in operands(condition, "and") if each != part))
-        added = all_of(rest, negate(part))
-        if any(implies(added, each) for each in later):
+        newly_matched = all_of(rest, negate(part))
+        if any(implies(newly_matched, each) for each in later):
             condition = rest
     return condition
 
@@ -122,13 +125,13 @@ def combine(function: Callable[..., Any], *inputs: Decisions) -> Decisions:
 
     Raises ValueError if there are too many combinations.
     """
-    found: Decisions = ((ALWAYS, ()),)
+    combinations: Decisions = ((ALWAYS, ()),)
     for decisions in inputs:
-        pairs = [(all_of(one, other), (*values, value)) for one, values in found for other, value in decisions]
+        pairs = [(all_of(one, other), (*values, value)) for one, values in combinations for other, value in decisions]
         if sum(condition != NEVER for condition, _ in pairs) > MAX_COMBINATIONS:
             raise ValueError(f"one value depends on more than {MAX_COMBINATIONS} combinations of classes")
-        found = prune(pairs)
-    return prune([(condition, function(*values)) for condition, values in found])
+        combinations = prune(pairs)
+    return prune([(condition, function(*values)) for condition, values in combinations])
 
 
 def first_set(*inputs: Decisions) -> Decisions:
@@ -138,10 +141,10 @@ def first_set(*inputs: Decisions) -> Decisions:
 
 def when_true(decisions: Decisions) -> Condition:
     """Return the client match condition under which an imported Boolean parameter is set."""
-    found = NEVER
+    result = NEVER
     for condition, value in decisions:
-        found = any_of((found, condition)) if value else all_of(found, negate(condition))
-    return found
+        result = any_of((result, condition)) if value else all_of(result, negate(condition))
+    return result
 
 
 def spaces_of(parameters: Parameters) -> list[str]:
@@ -154,12 +157,13 @@ def encapsulate(parameters: Parameters, space: str, code_bytes: int = 1, length_
     keys = sorted(key for key in parameters if isinstance(key, Suboption) and key.space == space)
 
     def encode(code: int, data: bytes) -> bytes:
-        if len(data) >> 8 * length_bytes:
+        if len(data) >= 256**length_bytes:
             raise ValueError(f"option {code} of the space {space} is too long, with {len(data)} bytes")
         return code.to_bytes(code_bytes) + len(data).to_bytes(length_bytes) + data
 
     def pack(*values: bytes | None) -> bytes | None:
-        return b"".join(encode(key.code, x) for key, x in zip(keys, values, strict=True) if x is not None) or None
+        pairs = zip(keys, values, strict=True)
+        return b"".join(encode(key.code, data) for key, data in pairs if data is not None) or None
 
     return combine(pack, *(parameters[key] for key in keys))
 
@@ -168,9 +172,11 @@ def add_vendor(existing: Decisions, enterprise: int, options: Decisions) -> Deci
     """Append one vendor's options to the value of option 125 (RFC 3925 4)."""
 
     def append(before: bytes | None, data: bytes | None) -> bytes | None:
-        if data and (len(data) > 255 or enterprise >> 32):
+        if not data:
+            return before
+        if len(data) > 255 or enterprise >> 32:
             raise ValueError(f"the options of enterprise {enterprise} do not fit option 125")
-        return (before or b"") + enterprise.to_bytes(4, "big") + bytes((len(data),)) + data if data else before
+        return (before or b"") + enterprise.to_bytes(4, "big") + bytes((len(data),)) + data
 
     return combine(append, existing, options)
 

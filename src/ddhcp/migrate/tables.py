@@ -1,4 +1,8 @@
-"""Hold the generated TOML tables of one address family, and build the keys that DHCPv4 and DHCPv6 have in common."""
+"""Hold the generated TOML tables of one address family, and build the keys that DHCPv4 and DHCPv6 have in common.
+
+``writer`` builds the [[subnet]], [[class]] and [[reservation]] tables of the imported configuration separately for each
+family, and then joins the two results into one ddhcp.toml.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +16,8 @@ from .rules import LeaseTimes
 from .toml_values import Table
 from .validation import is_name
 
-FOR_BOTH_FAMILIES = frozenset(("lease-time", "renewal-time", "rebinding-time", "deny"))  # in a class or reservation
+# In a class or reservation, ddhcp applies these keys to DHCPv4 and DHCPv6 alike.
+FOR_BOTH_FAMILIES = frozenset(("lease-time", "renewal-time", "rebinding-time", "deny"))
 
 
 @dataclass
@@ -43,7 +48,7 @@ def identifier_table(host: Host) -> Table:
         "mac": host.macs, "client-id": host.client_ids, "duid": host.duids, "called": host.called,
         "circuit-id": host.circuit_ids, "remote-id": host.remote_ids,
     }  # fmt: skip
-    return {key: values if values[1:] else values[0] for key, values in identifiers.items() if values}
+    return {key: values if len(values) > 1 else values[0] for key, values in identifiers.items() if values}
 
 
 def label_table(host: Host) -> Table:
@@ -53,7 +58,7 @@ def label_table(host: Host) -> Table:
 
 
 def host_settings(host: Host, classes: Mapping[str, str], model: ImportModel) -> Table:
-    """Return a reservation's host name and classes. ``classes``: their names, by host tag."""
+    """Return a reservation's host name and classes. ``classes`` has the class that stands for each tag of a host."""
     settings: Table = {}
     if is_name(host.hostname):
         settings["hostname"] = host.hostname

@@ -1,4 +1,9 @@
-"""Convert imported settings and option values to their most readable form in ``ddhcp.toml``."""
+"""Convert imported settings and option values to their most readable form in ``ddhcp.toml``.
+
+The import keeps each option as its bytes on the wire, and this module writes them as an operator would: option 3 with
+``0a 00 00 01`` becomes ``routers = ["10.0.0.1"]``. A *profile* is the set of options, lease times and boot fields of
+one table, such as a subnet or a class.
+"""
 
 from __future__ import annotations
 
@@ -42,6 +47,7 @@ def duration(seconds: int) -> str:
 
 
 def _boot_fields(given: Mapping[Key, Any], note: Callable[[str, str], None]) -> Table:
+    """Convert siaddr, file and sname to TOML. ``note(statement, cause)`` reports a value that is dropped."""
     table: Table = {}
     if NEXT_SERVER in given:
         table[NEXT_SERVER] = str(given[NEXT_SERVER] or "0.0.0.0")
@@ -59,6 +65,7 @@ def profile_table(
     profile: Mapping[Key, Any], inherited: Collection[LeaseTimes], note: Callable[[str, str], None]
 ) -> Table:
     """Convert options and lease times to a TOML table. ``inherited``: the lease times that the table may inherit."""
+    # Leave out an address list that had only dnsmasq's own address, if that address is unknown.
     given = {key: value for key, value in profile.items() if value or not isinstance(value, IncompleteAddresses)}
     table = _times(given[TIMES], inherited) if TIMES in given else {}
     table |= _boot_fields(given, note)
@@ -81,6 +88,7 @@ def _times(times: LeaseTimes, inherited: Collection[LeaseTimes]) -> Table:
         table["min-lease-time"] = min_s
     if max_s > lease_s or any(each.max_s > lease_s for each in inherited):
         table["max-lease-time"] = max_s
+    # T1 and T2 are written as a pair, also to override inherited timers. A missing one gets the default of RFC 2131.
     if rebind_s is None and (renew_s or any(each.rebind_s or each.renew_s for each in inherited)):
         rebind_s = min(lease_s - 1, max(lease_s * 7 // 8, (renew_s or 0) + 1))
     if renew_s is None and rebind_s:
@@ -99,14 +107,19 @@ def option_value(code: int, data: bytes) -> object:
     """Convert option bytes to a TOML value: typed if that is lossless, otherwise ``text:`` or ``hex:``."""
     if not data:
         return ""
-    for convert in (_typed, lambda _, data: f"text:{data.decode('ascii')}" if _is_text(data) else ""):
+    for convert in (_typed, _as_text):
         with contextlib.suppress(ValueError):
             if encode_given(code, value := convert(code, data)) == data:
                 return value
     return f"hex:{data.hex(':')}"
 
 
+def _as_text(code: int, data: bytes) -> object:
+    return f"text:{data.decode('ascii')}" if _is_text(data) else ""
+
+
 def _typed(code: int, data: bytes) -> object:
+    """Decode an option by its standard type, to a list, number, Boolean or string. Raises ValueError."""
     kind = kind_of(code)
     text = unambiguous(format_option(code, data), data)
     if kind in LISTS:
@@ -119,19 +132,25 @@ def _typed(code: int, data: bytes) -> object:
 
 
 def _is_text(data: bytes) -> bool:
+    """Return whether bytes can be written as text that ddhcp will not take for a wildcard or an encoding prefix."""
     return (
         data.isascii() and data.decode().isprintable() and b"*" not in data and not data.startswith((b"hex:", b"text:"))
     )
 
 
 def match_value(comparison: Atom) -> object:
-    """Format a comparison as a value, perhaps with wildcards, for a criterion of a client class."""
+    """Format a comparison as a value, perhaps with wildcards, for a criterion of a client class.
+
+    Example: "starts with PXEClient" becomes ``PXEClient*``, and "contains iPXE" becomes ``*iPXE*``.
+    """
     data = comparison.value
     test = comparison.test
     raw = "hex:" + ":".join([*[ANY_BYTE] * comparison.offset, *data.hex(":").split()])
     if test is not Test.EQUALS or comparison.offset or isinstance(comparison.field, str):
         text = data.decode() if _is_text(data) and not comparison.offset else raw
-        return ANY * (test in (Test.CONTAINS, Test.ENDS)) + text + ANY * (test in (Test.CONTAINS, Test.STARTS))
+        before = ANY if test in (Test.CONTAINS, Test.ENDS) else ""
+        after = ANY if test in (Test.CONTAINS, Test.STARTS) else ""
+        return before + text + after
     value = option_value(comparison.field, data)
     if isinstance(value, list):
         return int(value[0]) if len(value) == 1 and value[0].isdecimal() else raw

@@ -1,4 +1,9 @@
-"""Validate imported subnets, pools and reservations. Drop and report those that ddhcp cannot serve."""
+"""Validate imported subnets, pools and reservations. Drop and report those that ddhcp cannot serve.
+
+``writer`` calls the ``select_*`` functions before it builds any table. The old servers accept things that ddhcp
+rejects, such as overlapping subnets, and one such entry would make the whole generated file invalid. A *host* is a
+reservation. Subnets are on one *link* if the old server has them in one shared network.
+"""
 
 from __future__ import annotations
 
@@ -15,6 +20,7 @@ from .report import Severity, printable
 
 _RAPID_COMMIT = "rapid-commit"
 _NOTES_IN_ERROR = 5  # notes quoted if no subnet is left; they usually show why
+# The fields of ``Host`` that identify its client.
 IDENTIFIERS = ("macs", "client_ids", "duids", "called", "circuit_ids", "remote_ids")
 A = TypeVar("A", IPv4Address, IPv6Address)
 # The default of the other servers, and that of ddhcp.
@@ -30,7 +36,7 @@ def select_subnets(model: ImportModel, within: IPv4Network | IPv6Network | None)
     """Return the subnets that have addresses to assign, or options of their own for DHCPINFORM, in file order."""
     index = SubnetIndex(model.subnets)
     with_hosts = {index.find(host.address) for host in model.hosts if host.address}
-    common = set.intersection(*map(_options, model.subnets)) if model.subnets else set()
+    common_options = set.intersection(*map(_options, model.subnets)) if model.subnets else set()
     assigning = set[Subnet]()
     chosen: list[Subnet] = []
     for subnet in sorted(model.subnets, key=lambda each: each.network):
@@ -40,7 +46,7 @@ def select_subnets(model: ImportModel, within: IPv4Network | IPv6Network | None)
         _check_pools(subnet, model)
         if subnet in with_hosts or any(pool.ranges for pool in subnet.pools):
             assigning.add(subnet)
-        elif _options(subnet) <= common or _encloses_another(subnet, model):
+        elif _options(subnet) <= common_options or _encloses_another(subnet, model):
             continue
         if not is_servable(network):
             model.note(subnet.location, network, "not served; a subnet is a unicast /8 to /30", Severity.SERVICE)
@@ -50,10 +56,14 @@ def select_subnets(model: ImportModel, within: IPv4Network | IPv6Network | None)
             model.note(subnet.location, network, f"not served; the limit is {MAX_SUBNETS} subnets", Severity.SERVICE)
         else:
             chosen.append(subnet)
-    return [] if assigning.isdisjoint(chosen) else list(filter(set(chosen).__contains__, model.subnets))
+    if assigning.isdisjoint(chosen):  # no subnet would lease anything
+        return []
+    served = set(chosen)
+    return [subnet for subnet in model.subnets if subnet in served]
 
 
 def _options(subnet: Subnet) -> set[tuple[object, bytes]]:
+    """Return the options that a subnet sets for all its clients, as pairs of a key and a value."""
     rules = (rule for scope in subnet.scopes for rule in scope if rule.condition == ALWAYS)
     return {(rule.key, rule.value) for rule in rules if isinstance(rule.value, bytes)}
 
@@ -76,11 +86,13 @@ def is_servable(network: IPv4Network) -> bool:
 
 
 def _check_pools(subnet: Subnet, model: ImportModel) -> None:
+    """Remove the ranges that are invalid or that no client may use, and the parts that earlier ranges cover."""
     taken: list[Range] = []
     for pool in subnet.pools:
         given = pool.ranges
         pool.ranges = []
         condition = all_of(subnet.guard, pool.condition)
+        # If ddhcp cannot evaluate a test, admit each client that the pool would admit with either outcome.
         pool.condition = any_of(assume(condition, UNSUPPORTED, holds) for holds in (True, False))
         for first, last in given:
             cause = ""
@@ -113,20 +125,21 @@ def select_hosts(
     model: ImportModel, subnets: list[Subnet], within: IPv4Network | IPv6Network | None
 ) -> dict[Host, list[Subnet]]:
     """Return the valid reservations, each with the subnets in which it applies."""
-    found: dict[Host, list[Subnet]] = {}
-    links = Counter(subnet.link for subnet in subnets)
+    selected: dict[Host, list[Subnet]] = {}
+    subnets_per_link = Counter(subnet.link for subnet in subnets)
     claimed = set[tuple[str, object, str]]()
-    for host, applies in _located_hosts(model, subnets, within):
-        if applies:
-            is_local = host.subnets is not None or len(applies) == 1
-            validate_identifiers(host, applies[0].link if is_local else "", claimed, model)
-        if len(found) >= MAX_RESERVATIONS:
+    for host, host_subnets in _located_hosts(model, subnets, within):
+        if host_subnets:
+            is_local = host.subnets is not None or len(host_subnets) == 1
+            validate_identifiers(host, host_subnets[0].link if is_local else "", claimed, model)
+        if len(selected) >= MAX_RESERVATIONS:
             model.note(host.location, "", f"the limit is {MAX_RESERVATIONS} reservations", Severity.SERVICE)
-        elif applies and host.identity != NEVER:
-            found[host] = applies
-            if not host.address and _is_part_of_a_link(applies, links):
+        elif host_subnets and host.identity != NEVER:
+            selected[host] = host_subnets
+            if not host.address and _is_part_of_a_link(host_subnets, subnets_per_link):
                 model.note(host.location, host.hostname, "the reservation may now apply in the whole shared network")
-    return {host: found[host] for host in _merge_by_address([x for x in model.hosts if x in found], model)}
+    in_file_order = [host for host in model.hosts if host in selected]
+    return {host: selected[host] for host in _merge_by_address(in_file_order, model)}
 
 
 def _located_hosts(
@@ -150,7 +163,8 @@ def _located_hosts(
 
 def _is_part_of_a_link(subnets: list[Subnet], links: Counter[str]) -> bool:
     """Return whether these are only some subnets of a shared network. ``links``: how many subnets each link has."""
-    return any(count < links[link] for link, count in Counter(x.link for x in subnets if x.shared_network).items())
+    counts = Counter(subnet.link for subnet in subnets if subnet.shared_network)
+    return any(count < links[link] for link, count in counts.items())
 
 
 def validate_identifiers(host: Host, link: str, claimed: set[tuple[str, object, str]], model: ImportModel) -> None:
@@ -163,7 +177,7 @@ def validate_identifiers(host: Host, link: str, claimed: set[tuple[str, object, 
             host.location, host.address or "", "the host has no identifier that ddhcp can match", Severity.SERVICE
         )
     for kind in IDENTIFIERS:
-        kept = []
+        usable = []
         for value in dict.fromkeys(getattr(host, kind)):
             text = value.lower() if isinstance(value, str) else value.hex(":")
             if kind == "called":
@@ -178,46 +192,48 @@ def validate_identifiers(host: Host, link: str, claimed: set[tuple[str, object, 
                 model.note(host.location, text, "dropped; another reservation has this identifier", Severity.SERVICE)
             else:
                 claimed.add((kind, text, link))
-                kept.append(value)
-        setattr(host, kind, kept)
+                usable.append(value)
+        setattr(host, kind, usable)
 
 
 def _merge_by_address(hosts: list[Host], model: ImportModel) -> list[Host]:
     """Merge hosts that share an address, such as the wired and wireless interfaces of a laptop."""
-    kept = []
-    owners = dict[IPv4Address, Host]()
+    merged = []
+    first_by_address = dict[IPv4Address, Host]()
     for host in hosts:
-        owner = owners.setdefault(host.address, host) if host.address else host
-        if owner is host:
-            kept.append(host)
+        first = first_by_address.setdefault(host.address, host) if host.address else host
+        if first is host:
+            merged.append(host)
             continue
         for kind in IDENTIFIERS:
-            getattr(owner, kind).extend(getattr(host, kind))
-        if (host.hostname, host.scopes, host.tags) != (owner.hostname, owner.scopes, owner.tags):
+            getattr(first, kind).extend(getattr(host, kind))
+        if (host.hostname, host.scopes, host.tags) != (first.hostname, first.scopes, first.tags):
             model.note(host.location, host.address, "the host now has the settings of the first one with its address")
-    return kept
+    return merged
 
 
 def select_switches(model: ImportModel, subnets: list[Subnet], subnets6: list[Subnet6]) -> dict[str, bool]:
     """Return the imported Boolean [dhcp] settings that differ from ddhcp's defaults, by majority of the subnets."""
-    found = {}
-    for key, (theirs, ours) in _SWITCH_DEFAULTS.items() if subnets else ():
-        value = Counter(subnet.switches.get(key, theirs) for subnet in subnets).most_common(1)[0][0]
+    settings = {}
+    for key, (old_default, ddhcp_default) in _SWITCH_DEFAULTS.items() if subnets else ():
+        value = Counter(subnet.switches.get(key, old_default) for subnet in subnets).most_common(1)[0][0]
         for subnet in subnets:
-            if subnet.switches.get(key, theirs) != value:
+            if subnet.switches.get(key, old_default) != value:
                 model.note(subnet.location, subnet.network, f"{key} is now {str(value).lower()} for all subnets")
-        if value != ours:
-            found[key] = value
-    if not subnets and Counter(each.rapid_commit for each in subnets6).most_common(1)[0][0]:
-        found[_RAPID_COMMIT] = True
-    for each in subnets6:
-        if each.rapid_commit != (is_on := _RAPID_COMMIT in found):
+        if value != ddhcp_default:
+            settings[key] = value
+    if not subnets and Counter(subnet6.rapid_commit for subnet6 in subnets6).most_common(1)[0][0]:
+        settings[_RAPID_COMMIT] = True
+    is_on = _RAPID_COMMIT in settings
+    for subnet6 in subnets6:
+        if subnet6.rapid_commit != is_on:
             cause = f"rapid-commit is now {str(is_on).lower()}, as it is one setting for all subnets of both families"
-            model.note(each.location, each.network, cause)
-    return found
+            model.note(subnet6.location, subnet6.network, cause)
+    return settings
 
 
 def _is_mac(mac: bytes) -> bool:
+    """Return whether the bytes are a unicast Ethernet address other than zero."""
     return len(mac) == 6 and any(mac) and not mac[0] & 1
 
 

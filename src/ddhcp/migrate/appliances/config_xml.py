@@ -1,4 +1,9 @@
-"""Read the config.xml of pfSense or OPNsense: each enabled DHCPv4 server, and the leases in a backup."""
+"""Read the config.xml of pfSense or OPNsense: each enabled DHCPv4 server, and the leases in a backup.
+
+These firewalls generate their DHCP server's files from config.xml. The section ``dhcpd`` configures ISC dhcpd, or on
+pfSense also Kea. OPNsense has further sections for Kea and dnsmasq, and may run all three on different interfaces. This
+module calls the reader of each section, and reports the related services that ddhcp does not take over.
+"""
 
 from __future__ import annotations
 
@@ -24,6 +29,7 @@ from .record import Record
 MAX_LEASE_BYTES = 64 << 20  # of a lease file in a backup, unpacked
 _ISC_LEASES = "/var/dhcpd/var/db/dhcpd.leases"
 _KEA_LEASES = ("dhcp4.leases.2", "dhcp4.leases.1", "dhcp4.leases")  # oldest first
+# The switches that make the firewall's resolver learn the names of DHCP clients.
 _REGISTRATIONS = ("unbound/regdhcp", "dnsmasq/regdhcp", "OPNsense/unboundplus/general/regdhcp", "kea/dnsreg")
 
 
@@ -47,6 +53,7 @@ def read(root: Record, context: Context) -> None:
 
 
 def _derive(parameters: Parameters) -> None:
+    """Complete a client's settings: Kea's vendor and never-send options, then lease times as dhcpd computes them."""
     kea_options.derive(parameters)
     scopes.derive(parameters)
 
@@ -74,15 +81,23 @@ def _merge(dnsmasq: ImportModel, model: ImportModel) -> None:
     """
     model.subnets += dnsmasq.subnets
     model.hosts += dnsmasq.hosts
-    model.last_host_wins = model.hosts == dnsmasq.hosts
+    model.last_host_wins = model.hosts == dnsmasq.hosts  # dnsmasq's rule applies only if all hosts are dnsmasq's
     model.class_names |= dnsmasq.class_names
-    model.derive = lambda parameters: (_derive if DEFAULT_LEASE in parameters else dnsmasq.derive)(parameters)
+
+    def derive(parameters: Parameters) -> None:
+        if DEFAULT_LEASE in parameters:  # only the subnets of the other servers set it
+            _derive(parameters)
+        else:
+            dnsmasq.derive(parameters)
+
+    model.derive = derive
     model.pools_of_reserved = lambda subnet, address: (
         dnsmasq.pools_of_reserved(subnet, address) if subnet in dnsmasq.subnets else []
     )
 
 
 def _read_leases(context: Context, firewall: Firewall) -> None:
+    """Read the lease files that a pfSense backup has embedded as ``<xmldatafile>``, as in ``<dhcpddata>``."""
     root = firewall.root
     is_kea = firewall.backend is Backend.PFSENSE_KEA
     holders = [each for section in (root, *root.children) for each in section.children if each.name.endswith("data")]
@@ -94,6 +109,7 @@ def _read_leases(context: Context, firewall: Firewall) -> None:
 
 
 def _unpack(text: str) -> bytes:
+    """Decode an embedded file, which is deflated and then in base64. Raises ValueError."""
     inflater = zlib.decompressobj(-zlib.MAX_WBITS)
     try:
         data = inflater.decompress(base64.b64decode(text), MAX_LEASE_BYTES)
@@ -105,6 +121,7 @@ def _unpack(text: str) -> bytes:
 
 
 def _note_other_services(context: Context, root: Record) -> None:
+    """Report what the import leaves out: IPv6, DHCP relays, Kea's failover, and client names in DNS."""
     ipv6 = {each.name: each for each in root.one("interfaces").children if each.text("ipaddrv6") == "track6"}
     for each in root.one("dhcpdv6").children:
         if is_set(each, "enable") or each.text("ramode") not in ("", "disabled"):

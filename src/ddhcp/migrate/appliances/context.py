@@ -1,4 +1,8 @@
-"""Shared steps of the appliance readers: report invalid and unread settings, resolve host names, and add next steps."""
+"""Shared steps of the appliance readers: report invalid and unread settings, resolve host names, and add next steps.
+
+An *appliance* is a product with a DHCP server and its own configuration format: pfSense, OPNsense, Windows Server or
+RouterOS. A ``Record`` is one XML element or one RouterOS command, and a *note* is an entry in the import report.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +18,7 @@ from ..report import Severity
 from .record import Record
 
 SWITCHED_OFF = "left out, as it is switched off"
-_REVIVED = "switched off, but imported as the file serves nothing else; remove what ddhcp should not serve"
+_IMPORTED_ANYWAY = "switched off, but imported as the file serves nothing else; remove what ddhcp should not serve"
 STAYS_IPV6 = "DHCPv6 and router advertisements are not imported; leave them on in the old server, or see ipv6.md"
 DYNAMIC_DNS = "dynamic DNS updates are not imported; set them up in [ddns], see names.md"
 _HOST_NAME = re.compile(r"([\w-]+\.)*[a-zA-Z][\w-]*\.?", re.ASCII)
@@ -24,13 +28,13 @@ _HOST_NAME = re.compile(r"([\w-]+\.)*[a-zA-Z][\w-]*\.?", re.ASCII)
 class Context:
     """The state that an appliance's readers share. ``host_network`` describes this machine, not the appliance.
 
-    ``revives``: the file has no enabled DHCP server, so its disabled servers are imported instead.
+    ``imports_disabled``: the file has no enabled DHCP server, so its disabled servers are imported instead.
     """
 
     model: ImportModel
     host_network: HostNetwork
     now: float
-    revives: bool = False
+    imports_disabled: bool = False
 
     def note(self, record: Record, what: object, cause: object, severity: Severity = Severity.OPTIONS) -> None:
         """Add a note at the line of a record."""
@@ -38,11 +42,11 @@ class Context:
 
     def takes_switched_off(self, record: Record, what: object) -> bool:
         """Report a server or subnet that is switched off, and return whether to import it nevertheless."""
-        if self.revives:
-            self.note(record, what, _REVIVED, Severity.SERVICE)
+        if self.imports_disabled:
+            self.note(record, what, _IMPORTED_ANYWAY, Severity.SERVICE)
         else:
             self.note(record, what, SWITCHED_OFF, Severity.OPERATION)
-        return self.revives
+        return self.imports_disabled
 
     @contextlib.contextmanager
     def reporting(self, record: Record, what: object, severity: Severity = Severity.OPTIONS) -> Iterator[None]:

@@ -2,6 +2,9 @@
 
 An interface, a pool and a static mapping can each set these fields. Which fields reach the clients depends on the
 firewall and on its DHCP server (pfSense's services.inc, OPNsense's dhcpd.inc).
+
+Each field becomes a ``Rule``, which sets one option or parameter. For example, ``<gateway>10.0.0.1</gateway>`` sets
+option 3. A *static mapping* is the firewalls' name for a reservation.
 """
 
 from __future__ import annotations
@@ -45,6 +48,7 @@ _ROOT_PATH = 17
 _MTU = 26
 _LDAP = 95
 _HYBRID_NODE = b"\x08"
+# The option that each field sets: the fields with lists of servers, then those with a text.
 _SERVERS = {"dnsserver": DNS_SERVERS, "ntpserver": NTP_SERVERS, "winsserver": NETBIOS_SERVERS}
 _TEXTS = {"domain": DOMAIN_NAME, "tftp": TFTP_SERVER_NAME, "ldap": _LDAP}
 
@@ -85,7 +89,7 @@ class DhcpdOptions:
 
     def of_interface(self, record: Record) -> list[Rule]:
         """Return the rules of an interface."""
-        rules = [*self._plain(record), *self._lease_times(record), *self._boot(record), *self._numbered(record)]
+        rules = [*self._standard_options(record), *self._lease_times(record), *self._boot(record), *self._custom_options(record)]
         if self._is_kea:
             given = {rule.key: rule.value for rule in rules}
             lease_s = given.get(DEFAULT_LEASE, _DEFAULT_LEASE_S)
@@ -96,23 +100,25 @@ class DhcpdOptions:
 
     def of_pool(self, record: Record) -> list[Rule]:
         """Return the rules of an additional pool."""
-        plain = self._plain(record)
+        standard = self._standard_options(record)
         boot = self._boot(record)
         if self._is_kea:
             self._note_unused(record, "defaultleasetime", "maxleasetime", "numberoptions", "nextserver")
-            return [*plain, *(rule for rule in boot if rule.key != NEXT_SERVER), *self._custom_json(record)]
+            return [*standard, *(rule for rule in boot if rule.key != NEXT_SERVER), *self._custom_json(record)]
         if self._firewall.is_opnsense:
-            self._note_unused(record, "numberoptions", *list(_BOOT_FILES)[1:])
-            return [*plain, *self._lease_times(record), *(rule for rule in boot if rule.condition == ALWAYS)]
-        return [*plain, *self._lease_times(record), *boot, *self._numbered(record)]
+            self._note_unused(record, "numberoptions", *list(_BOOT_FILES)[1:])  # all but the plain "filename"
+            return [*standard, *self._lease_times(record), *(rule for rule in boot if rule.condition == ALWAYS)]
+        return [*standard, *self._lease_times(record), *boot, *self._custom_options(record)]
 
     def of_host(self, record: Record, interface: Record) -> list[Rule]:
         """Return the rules of a static mapping."""
         # The firewalls compare only the first server of a list to decide whether a host has its own.
-        inherited = [
-            code for key, code in _SERVERS.items() if (own := record.items(key)) and own[:1] == interface.items(key)[:1]
-        ]
-        rules = [rule for rule in self._plain(record) if rule.key not in inherited]
+        inherited = []
+        for key, code in _SERVERS.items():
+            servers = record.items(key)
+            if servers and servers[:1] == interface.items(key)[:1]:
+                inherited.append(code)
+        rules = [rule for rule in self._standard_options(record) if rule.key not in inherited]
         if self._is_kea:
             self._note_unused(record, "defaultleasetime", "maxleasetime", "numberoptions")
             self._note_unused(record, "nextserver", "rootpath", *_BOOT_FILES)
@@ -123,7 +129,7 @@ class DhcpdOptions:
         if self._firewall.is_opnsense:
             self._note_unused(record, "numberoptions", "nextserver")
             return rules
-        return rules + self._boot(record) + self._numbered(record)
+        return rules + self._boot(record) + self._custom_options(record)
 
     def _note_unused(self, record: Record, *keys: str) -> None:
         """If any of these fields is set, report that the firewall never passed the field to its DHCP server."""
@@ -132,7 +138,7 @@ class DhcpdOptions:
                 cause = "left out, as the firewall does not pass this setting to its DHCP server"
                 self._context.note(each, each.name, cause, Severity.OPERATION)
 
-    def _plain(self, record: Record) -> list[Rule]:
+    def _standard_options(self, record: Record) -> list[Rule]:
         """Return the rules for the options that have a field of their own, such as the gateway and DNS servers."""
         context = self._context
         rules = self._texts(record, _TEXTS)
@@ -159,6 +165,7 @@ class DhcpdOptions:
         return rules
 
     def _texts(self, record: Record, codes: dict[str, int]) -> list[Rule]:
+        """Return a rule for each of the text fields in ``codes`` that is set."""
         rules = []
         for key in filter(record.text, codes):
             with self._context.reporting(record.one(key), key):
@@ -177,6 +184,7 @@ class DhcpdOptions:
         return rules
 
     def _boot(self, record: Record) -> list[Rule]:
+        """Return the rules for network booting: a boot file for each kind of client, the boot server and root path."""
         if not is_set(record, "netboot"):
             return []
         key = BOOT_FILE_NAME if self._is_kea else BOOT_FILE
@@ -188,7 +196,7 @@ class DhcpdOptions:
             rules.append(Rule(VENDOR_CLASS, b"HTTPClient"))
         return rules + self._texts(record, {"rootpath": _ROOT_PATH})
 
-    def _numbered(self, record: Record) -> list[Rule]:
+    def _custom_options(self, record: Record) -> list[Rule]:
         """Return the rules for the custom options, which the administrator has entered by their code."""
         if self._is_kea:
             self._note_unused(record, "numberoptions")
@@ -196,10 +204,10 @@ class DhcpdOptions:
         rules = []
         for item in record.entries("numberoptions/item"):
             with self._context.reporting(item, f"option {item.text('number')}"):
-                rules.append(option_rule(number(item.text("number")), self._numbered_value(item)))
+                rules.append(option_rule(number(item.text("number")), self._custom_value(item)))
         return rules
 
-    def _numbered_value(self, item: Record) -> bytes:
+    def _custom_value(self, item: Record) -> bytes:
         """Encode a custom option, whose type and value are in the syntax of dhcpd.conf."""
         kind = item.text("type") or "text"
         value = item.text("value")
@@ -208,6 +216,7 @@ class DhcpdOptions:
         if kind == "text":
             return dhcpd_string(value)
         options = IscOptions()
+        # Let the reader of dhcpd.conf encode the value, by handing it a definition and a use of a made-up option.
         definition, use, *_ = isc_syntax.parse(f"option custom code 1 = {kind};\noption custom {value};", "value")
         options.define(definition)
         return options.value("custom", use, lambda name: self._context.addresses(item, [name]))

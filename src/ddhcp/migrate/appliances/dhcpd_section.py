@@ -1,4 +1,15 @@
-"""Read the subnets, pools and static mappings in the section ``dhcpd`` of pfSense and OPNsense."""
+"""Read the subnets, pools and static mappings in the section ``dhcpd`` of pfSense and OPNsense.
+
+The section has one element for each interface. A *static mapping* is the firewalls' name for a reservation:
+
+    <lan>
+      <enable/> <range><from>10.0.0.100</from><to>10.0.0.199</to></range>
+      <pool>...</pool>
+      <staticmap><mac>02:00:00:00:00:01</mac><ipaddr>10.0.0.5</ipaddr></staticmap>
+    </lan>
+
+``dhcpd_options`` reads the options in these elements. A ``Condition`` is a test of the client.
+"""
 
 from __future__ import annotations
 
@@ -24,6 +35,7 @@ _NO_EFFECT = (
     "descr|dhcpleaseinlocaltime|statsgraph|disablepingcheck|arp_table_static_entry|custom_kea_config|netmask|netboot"
     "|next-?server|rootpath|uefihttpboot|(filename|ddns|omapi|failover_).*|(early)?dnsregpolicy"
 )
+# The switches that ddhcp cannot follow, each with its entry for the import report.
 _SWITCHES = {
     "ddnsupdate": (DYNAMIC_DNS, Severity.OPERATION),
     "staticarp": ("the firewall talks only to its own static mappings; keep them up to date there", Severity.OPERATION),
@@ -42,7 +54,7 @@ class DhcpdSection:
         self._is_kea = firewall.backend is Backend.PFSENSE_KEA
         self._options = DhcpdOptions(context, firewall)
         self._interfaces = [x for x in firewall.root.one("dhcpd").children if x.children and x.name != "dhcpddata"]
-        self._homes: dict[Host, Subnet] = {}  # the subnet under which each static mapping is declared
+        self._declared_in: dict[Host, Subnet] = {}  # the subnet under which each static mapping is declared
 
     def read(self) -> None:
         """Read the section."""
@@ -55,15 +67,15 @@ class DhcpdSection:
         for subnet, record in subnets.items():
             for each in record.entries("staticmap"):
                 with context.reporting(each, f"staticmap {each.text('mac')} {each.text('ipaddr')}", Severity.SERVICE):
-                    self._homes[self._host(each, record, subnet)] = subnet
+                    self._declared_in[self._host(each, record, subnet)] = subnet
         self._place_hosts()
         for subnet, record in subnets.items():
             for each in (record, *record.entries("pool")):
                 with context.reporting(each, f"a range of {record.name}", Severity.SERVICE):
                     self._pool(each, subnet, [] if each is record else self._options.of_pool(each))
-                self._note_rest(each)
+                self._note_unsupported(each)
         context.model.subnets += subnets
-        context.model.hosts += self._homes
+        context.model.hosts += self._declared_in
 
     def _is_wanted(self, record: Record) -> bool:
         if is_set(record, "enable"):
@@ -72,14 +84,19 @@ class DhcpdSection:
         return has_settings and self._context.takes_switched_off(record, f"DHCP on {record.name}")
 
     def _subnet(self, record: Record, common: list[Rule]) -> Subnet:
+        """Build an interface's subnet, without pools.
+
+        ``common`` are the rules for all interfaces. Raises ValueError.
+        """
         if not self._firewall.can_serve(record.name):
             raise ValueError("the firewall does not serve an interface that is off, or has no static IPv4 address")
-        network, implied = self._link(record) if record.name in self._firewall.addresses else self._guess_link(record)
-        first = self._interfaces[0]  # pfSense keeps the settings of the whole server there
-        if is_set(first, "alwaysbroadcast") and not self._is_kea:
+        has_address = record.name in self._firewall.addresses
+        network, implied = self._link(record) if has_address else self._guess_link(record)
+        first_interface = self._interfaces[0]  # pfSense keeps the settings of the whole server there
+        if is_set(first_interface, "alwaysbroadcast") and not self._is_kea:
             implied.append(Rule(BROADCAST, True))
         switches = {
-            "authoritative": not is_set(first, "disableauthoritative"),
+            "authoritative": not is_set(first_interface, "disableauthoritative"),
             "ignore-client-id": is_set(record, "ignoreclientuids") or is_set(record, "ignoreuids"),
             "echo-client-id": not self._is_kea,
         }
@@ -89,26 +106,27 @@ class DhcpdSection:
     def _link(self, record: Record) -> tuple[IPv4Network, list[Rule]]:
         """Return an interface's network, and the router and DNS servers that the firewall implies there."""
         firewall = self._firewall
-        own = self._firewall.addresses[record.name]
-        resolvers = firewall.resolvers(own.ip)
-        if resolvers != [own.ip] and not record.items("dnsserver"):
+        address = self._firewall.addresses[record.name]
+        resolvers = firewall.resolvers(address.ip)
+        if resolvers != [address.ip] and not record.items("dnsserver"):
             cause = "the firewall's own resolvers are off; clients get its upstream servers, if any; check dns-servers"
-            self._context.note(record, own.network, cause)
+            self._context.note(record, address.network, cause)
         rules = [Rule(DNS_SERVERS, packed(resolvers) or None)]
         if not record.text("gateway"):
             if firewall.is_router():
-                rules.append(Rule(ROUTERS, own.ip.packed))
+                rules.append(Rule(ROUTERS, address.ip.packed))
             else:
                 cause = "clients get no router, as the firewall has no IPv4 gateway; set routers if they need one"
-                self._context.note(record, own.network, cause)
-        return own.network, rules
+                self._context.note(record, address.network, cause)
+        return address.network, rules
 
     def _guess_link(self, record: Record) -> tuple[IPv4Network, list[Rule]]:
         """If the file lacks an interface's address, guess its network from the range, and report the guess."""
         first, last = _range(record)
         network = self._context.host_network.network_of(first, last)
         if network is None:
-            length = min(_USUAL_PREFIX, 32 - (int(first) ^ int(last)).bit_length())
+            common_bits = 32 - (int(first) ^ int(last)).bit_length()
+            length = min(_USUAL_PREFIX, common_bits)
             network = IPv4Network((first, length), strict=False)
         cause = (
             "the file lacks the interface's address, so the subnet mask is a guess, and the default router, DNS "
@@ -118,6 +136,7 @@ class DhcpdSection:
         return network, []
 
     def _pool(self, record: Record, subnet: Subnet, rules: list[Rule]) -> None:
+        """Add the range of an interface or of a ``<pool>``, with ``rules`` that apply only to its addresses."""
         condition = self._admission(record, subnet)
         if record.text("range/from") or record.text("range/to"):
             pool = Pool(record.one("range").location, [_range(record)], condition)
@@ -125,26 +144,33 @@ class DhcpdSection:
             subnet.pools.append(pool)
 
     def _admission(self, record: Record, subnet: Subnet) -> Condition:
-        """Return which clients may use a range, by its MAC address lists and its setting "deny unknown clients"."""
+        """Return which clients may use a range, by its MAC address lists and its setting "deny unknown clients".
+
+        That setting admits the clients with a static mapping on any interface, or with the value "class" only those
+        with a mapping on this interface.
+        """
         allowed = [mac_prefix(each) for each in record.items("mac_allow")]
         not_denied = negate(any_of(map(mac_prefix, record.items("mac_deny"))))
         for key in filter(record.items, ("mac_allow", "mac_deny")):
             members = any_of(map(mac_prefix, record.items(key)))
             self._context.model.class_names.setdefault(members, f"{record.name} {key}")
-        listed = all_of(any_of(allowed) if allowed else ALWAYS, not_denied)
+        passes_lists = all_of(any_of(allowed) if allowed else ALWAYS, not_denied)
         mode = record.text("denyunknown")
         if mode == "disabled" or not is_set(record, "denyunknown"):
-            return listed
-        visitors = [host for host, home in self._homes.items() if home is not subnet and not host.address]
-        anywhere = any_of((DECLARED, *(host.identity for host in visitors if host.subnets)))
+            return passes_lists
+        # The mappings without an address on other interfaces. Those without ``subnets`` count as KNOWN in every subnet.
+        mapped_elsewhere = [host for host, home in self._declared_in.items() if home is not subnet and not host.address]
+        known_anywhere = any_of((DECLARED, *(host.identity for host in mapped_elsewhere if host.subnets)))
         if mode != "class":
-            return all_of(listed, anywhere)
-        here = all_of(KNOWN, negate(any_of(host.identity for host in visitors if not host.subnets)))
+            return all_of(passes_lists, known_anywhere)
+        known_here = all_of(KNOWN, negate(any_of(host.identity for host in mapped_elsewhere if not host.subnets)))
         if self._is_kea:
-            return all_of(listed, here)
-        return all_of(not_denied, any_of((here, all_of(any_of(allowed), anywhere))))  # any one "allow" satisfies dhcpd
+            return all_of(passes_lists, known_here)
+        # dhcpd admits a client that matches any one of the pool's "allow" statements.
+        return all_of(not_denied, any_of((known_here, all_of(any_of(allowed), known_anywhere))))
 
     def _host(self, record: Record, interface: Record, subnet: Subnet) -> Host:
+        """Convert a ``<staticmap>``. With Kea, its client identifier counts only if it has no MAC address."""
         host = Host(record.location, hostname=re.sub("[ .]", "_", record.text("hostname")), label=record.text("descr"))
         host.macs = [mac_address(each) for each in record.items("mac")]
         if (text := record.text("cid")) and not (self._is_kea and host.macs):
@@ -153,17 +179,17 @@ class DhcpdSection:
             host.address = IPv4Address(text)
         host.subnets = [subnet]
         host.scopes = [self._options.of_host(record, interface)]
-        self._note_rest(record)
+        self._note_unsupported(record)
         return host
 
     def _place_hosts(self) -> None:
         """If a device's only static mapping has no address, apply the mapping on all interfaces, as dhcpd does."""
-        mappings = Counter(host.identity for host in self._homes)
-        for host in self._homes:
+        mappings = Counter(host.identity for host in self._declared_in)
+        for host in self._declared_in:
             if not (self._is_kea or host.address) and mappings[host.identity] == 1:
                 host.subnets = None
 
-    def _note_rest(self, record: Record) -> None:
+    def _note_unsupported(self, record: Record) -> None:
         for key, (cause, severity) in _SWITCHES.items():
             if is_set(record, key):
                 self._context.note(record.one(key), key, cause, severity)
@@ -177,6 +203,7 @@ def _range(record: Record) -> Range:
 
 
 def _kea_client_id(text: str) -> bytes:
+    """Parse a client identifier as Kea's hexadecimal bytes, or else as text."""
     try:
         return octets(text)
     except ValueError:

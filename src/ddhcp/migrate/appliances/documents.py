@@ -1,4 +1,7 @@
-"""Pass an appliance's files to its reader."""
+"""Pass an appliance's files to its reader.
+
+An *appliance* is pfSense, OPNsense, Windows Server or RouterOS. For an XML file, the root element tells which it is.
+"""
 
 from __future__ import annotations
 
@@ -38,27 +41,29 @@ class Appliance:
                 "OPNsense, or the file of Export-DhcpServer"
             )
         server, read = _BY_ROOT[root.name]
-        self._claim(server, name)
+        self._set_server(server, name)
         from_lease_files = dict(model.leases)  # newer than the leases in a backup
         notes = dict(model.notes)
         read(root, self._context)
-        if not model.subnets:  # as in an export from after the old server was switched off
+        # The file may have been exported after the DHCP service was switched off. Then discard the first attempt, and
+        # read the disabled servers too.
+        if not model.subnets:
             model.notes = notes
             model.hosts = []
-            read(root, replace(self._context, revives=True))
+            read(root, replace(self._context, imports_disabled=True))
         model.leases |= from_lease_files
 
     def read_routeros(self, text: str, name: str) -> None:
         """Read an export of RouterOS. The menus may be in several files."""
         if self._server != _ROUTEROS:
-            self._claim(_ROUTEROS, name)
+            self._set_server(_ROUTEROS, name)
         self._export.read(text, name)
 
     def read_routeros_leases(self, text: str, name: str) -> None:
         """Read a list of RouterOS's leases."""
         routeros_leases.read(text, name, self._context)
 
-    def _claim(self, server: str, name: str) -> None:
+    def _set_server(self, server: str, name: str) -> None:
         """Record which server the import is for. Raises :class:`ImportFailed` if another file has named one."""
         if self._server:
             raise ImportFailed(f"{self._file} and {name} each configure a server; import one server at a time")

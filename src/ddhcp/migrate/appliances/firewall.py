@@ -1,4 +1,8 @@
-"""The settings of pfSense and OPNsense that their DHCP servers depend on: interfaces, gateways and resolvers."""
+"""The settings of pfSense and OPNsense that their DHCP servers depend on: interfaces, gateways and resolvers.
+
+If the DHCP settings in config.xml name no router or DNS server, the firewall derives them from its other settings. The
+readers ask :class:`Firewall` so that clients keep getting the same values.
+"""
 
 from __future__ import annotations
 
@@ -45,6 +49,7 @@ class Firewall:
                 self.addresses[name] = IPv4Interface(f"{each.text('ipaddr')}/{each.text('subnet')}")
 
     def _is_before(self, version: float) -> bool:
+        """Return whether this is a pfSense file with a configuration version below ``version``."""
         try:
             return not self.is_opnsense and float(self.root.text("version")) < version
         except ValueError:
@@ -78,6 +83,7 @@ class Firewall:
         return [IPv4Address(each) for each in self.root.items("system/dnsserver") if is_address(each)]
 
     def _answers_dns(self) -> bool:
+        """Return whether one of the firewall's own resolvers is enabled. On OPNsense, its port must be 53."""
         root = self.root
         services = [each for each in (root.one("unbound"), root.one("dnsmasq")) if is_set(each, "enable")]
         if not self.is_opnsense:

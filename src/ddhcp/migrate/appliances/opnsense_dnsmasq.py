@@ -1,4 +1,8 @@
-"""Translate OPNsense's settings for dnsmasq into the lines that its template dnsmasq.conf generates."""
+"""Translate OPNsense's settings for dnsmasq into the lines that its template dnsmasq.conf generates.
+
+The lines are then passed to the reader of dnsmasq's own configuration. For example, a ``<dhcp_ranges>`` element of
+config.xml becomes ``dhcp-range=10.0.0.100,10.0.0.199,86400``.
+"""
 
 from __future__ import annotations
 
@@ -33,9 +37,9 @@ class OpnsenseDnsmasq:
         self._model = ImportModel(notes=context.model.notes)
         self._network = HostNetwork([*firewall.addresses.items(), *_aliases(firewall)])
         self._dnsmasq = Dnsmasq(self._model, self._network, Files())
-        # The prefix keeps a tag apart from the interface of the same name.
+        # Records refer to a dnsmasq tag by its UUID. The prefix keeps a tag apart from the interface of the same name.
         self._tags = {each.uuid: f"tag-{each.text('tag')}" for each in self._section.entries("dhcp_tags")}
-        self._served = set[str]()
+        self._served_interfaces = set[str]()
 
     def read(self) -> ImportModel:
         """Return the subnets and hosts, with dnsmasq's rules for evaluating them."""
@@ -52,14 +56,15 @@ class OpnsenseDnsmasq:
         for record in filter(self._applies, section.entries("dhcp_options")):
             self._option(record)
         for record in filter(self._applies, section.entries("dhcp_boot")):
-            self._line(record, "dhcp-boot", *self._required(record), *map(record.text, _BOOT_FIELDS))
+            self._emit(record, "dhcp-boot", *self._required_tags(record), *map(record.text, _BOOT_FIELDS))
         for record in section.entries("dhcp_options_match"):
             self._match(record)
         self._dnsmasq.finish()
         self._confine_hosts()
         return model
 
-    def _line(self, record: Record, key: str, *fields: str) -> None:
+    def _emit(self, record: Record, key: str, *fields: str) -> None:
+        """Pass the line ``key=field,field,...`` to dnsmasq's reader, without the empty fields."""
         self._dnsmasq.read_line(record.location, f"{key}={','.join(filter(None, fields))}")
 
     def _interface_of(self, record: Record) -> str:
@@ -68,6 +73,7 @@ class OpnsenseDnsmasq:
         return record.text("interface") or (self._network.interface_in(network) if network else "")
 
     def _is_served(self, record: Record) -> bool:
+        """Return whether to import a range. If so, record its interface; if not, report why."""
         section = self._section
         name = self._interface_of(record)
         listening = set(section.items("interface") or self._firewall.interfaces) & set(self._firewall.interfaces)
@@ -78,38 +84,41 @@ class OpnsenseDnsmasq:
             return False
         if is_off and not self._context.takes_switched_off(record, f"dnsmasq's range on {name or 'any'}"):
             return False
-        self._served.add(name)
+        self._served_interfaces.add(name)
         return True
 
     def _applies(self, record: Record) -> bool:
-        return not record.text("option6") and record.text("interface") in ("", *self._served)
+        """Return whether an option or boot entry is for DHCPv4, and for all interfaces or for an imported one."""
+        return not record.text("option6") and record.text("interface") in ("", *self._served_interfaces)
 
     def _general(self, record: Record) -> None:
-        self._line(record, "no-hosts")  # this machine's hosts file is not the firewall's
+        self._emit(record, "no-hosts")  # this machine's hosts file is not the firewall's
         if record.text("fqdn") != "0" and (domain := record.text("domain") or self._firewall.domain):
-            self._line(record, "domain", domain)
+            self._emit(record, "domain", domain)
         if record.is_on("authoritative"):
-            self._line(record, "dhcp-authoritative")
+            self._emit(record, "dhcp-authoritative")
         self._context.note_unread(record, _NO_EFFECT)
 
     def _range(self, record: Record) -> None:
+        """Emit a ``dhcp-range`` line, and a ``domain`` line if the range has its own domain."""
         first, last, mode, mask = map(record.text, ("start_addr", "end_addr", "mode", "subnet_mask"))
-        tags = [*self._required(record), *self._assigned(record)]
+        tags = [*self._required_tags(record), *self._assigned_tags(record)]
         lease = _lease_time(record) or _DEFAULT_LEASE
-        self._line(record, "dhcp-range", *tags, first, mode or last, mask, lease)
+        self._emit(record, "dhcp-range", *tags, first, mode or last, mask, lease)
         if domain := record.text("domain"):
             is_by_interface = record.text("domain_type") == "interface"
-            self._line(record, "domain", domain, *([record.text("interface")] if is_by_interface else [first, last]))
+            self._emit(record, "domain", domain, *([record.text("interface")] if is_by_interface else [first, last]))
         self._context.note_unread(record, _NO_EFFECT)
 
     def _host(self, record: Record) -> None:
+        """Emit a ``dhcp-host`` line for a ``<hosts>`` element that identifies a client."""
         identifiers = [*(f"id:{each}" for each in record.items("client_id")), *record.items("hwaddr")]
         if not identifiers:  # only a DNS record
             return
         with self._context.reporting(record, f"host {record.text('host')}", Severity.SERVICE):
             addresses = [f"[{each}]" if ":" in each else str(IPv4Address(each)) for each in record.items("ip")]
             rest = record.text("host"), _lease_time(record), "ignore" if record.is_on("ignore") else ""
-            self._line(record, "dhcp-host", *identifiers, *self._assigned(record), *addresses, *rest)
+            self._emit(record, "dhcp-host", *identifiers, *self._assigned_tags(record), *addresses, *rest)
             self._context.note_unread(record, _NO_EFFECT)
 
     def _option(self, record: Record) -> None:
@@ -117,15 +126,15 @@ class OpnsenseDnsmasq:
             self._match(record)
             return
         key = "dhcp-option-force" if record.is_on("force") else "dhcp-option"
-        self._line(record, key, *self._required(record), record.text("option"), record.text("value"))
+        self._emit(record, key, *self._required_tags(record), record.text("option"), record.text("value"))
 
     def _match(self, record: Record) -> None:
-        self._line(record, "dhcp-match", *self._assigned(record), record.text("option"), record.text("value"))
+        self._emit(record, "dhcp-match", *self._assigned_tags(record), record.text("option"), record.text("value"))
 
-    def _required(self, record: Record) -> list[str]:
+    def _required_tags(self, record: Record) -> list[str]:
         return [f"tag:{self._tags.get(each, each)}" for each in (*record.items("interface"), *record.items("tag"))]
 
-    def _assigned(self, record: Record) -> list[str]:
+    def _assigned_tags(self, record: Record) -> list[str]:
         return [f"set:{self._tags.get(each, each)}" for each in record.items("set_tag")]
 
     def _confine_hosts(self) -> None:
@@ -148,6 +157,7 @@ def _lease_time(record: Record) -> str:
 
 
 def _aliases(firewall: Firewall) -> list[tuple[str, IPv4Interface]]:
+    """Return the firewall's virtual IPv4 addresses, each with its interface."""
     found = []
     for each in firewall.root.entries("virtualip/vip"):
         with contextlib.suppress(ValueError):  # an IPv6 address

@@ -1,4 +1,9 @@
-"""Read OPNsense's settings for Kea (KeaDhcpv4.php)."""
+"""Read OPNsense's settings for Kea (KeaDhcpv4.php).
+
+They are in config.xml under ``OPNsense/Kea/dhcp4``, as separate lists of subnets, reservations and custom options. A
+reservation names its subnet by UUID, and both name their custom options by UUID. Each setting becomes a ``Rule``, which
+sets one option or parameter.
+"""
 
 from __future__ import annotations
 
@@ -16,6 +21,7 @@ from .record import Record
 from .values import address_range, comparison, fixed_lease, hexadecimal, mac_address, number, option_rules
 
 _DEFAULT_LEASE = "4000"
+# The fields that need no entry in the import report if they are not read.
 _NO_EFFECT = (
     "description|subnet_id|allocator|option_data_autocollect|fwrules|dhcp_socket_type|decline_probation_period"
     "|valid_lifetime|(ddns|service_sockets)_.*"
@@ -61,6 +67,7 @@ class OpnsenseKea:
         context.note_unread(section, "ha_peers|lexpire")
 
     def _subnet(self, record: Record) -> Subnet:
+        """Convert a ``<subnet4>``. Raises ValueError if it is invalid, or if Kea does not serve it."""
         subnet = Subnet(record.location, IPv4Network(record.text("subnet"), strict=False))
         attached = {name for name, own in self._firewall.addresses.items() if own.ip in subnet.network}
         if attached and attached.isdisjoint(self._general.items("interfaces")):
@@ -78,6 +85,7 @@ class OpnsenseKea:
         return subnet
 
     def _host(self, record: Record, subnets: dict[str, Subnet]) -> Host:
+        """Convert a ``<reservation>``. ``subnets`` has the imported subnets by UUID. Raises ValueError."""
         if (subnet := subnets.get(record.text("subnet"))) is None:
             raise ValueError("the reservation belongs to no subnet that Kea serves")
         host = Host(record.location, hostname=record.text("hostname").lower(), label=record.text("description"))
@@ -92,17 +100,17 @@ class OpnsenseKea:
         return host
 
     def _rules(self, record: Record) -> list[Rule]:
+        """Return the rules for the boot server, standard options and custom options of a subnet or reservation."""
         context = self._context
-        data = record.one("option_data")
+        option_data = record.one("option_data")
         rules = [Rule(NEXT_SERVER, each) for each in context.addresses(record, record.items("next_server"))]
-        for each in data.children:
+        for each in option_data.children:
             if each.value:
                 with context.reporting(each, each.name):
                     code = code_of(each.name.replace("_", "-"))
-                    values = data.items(each.name)
-                    rules.append(
-                        option_rule(code, octets(each.value) if kind_of(code) in RAW else encode(code, values))
-                    )
+                    values = option_data.items(each.name)
+                    data = octets(each.value) if kind_of(code) in RAW else encode(code, values)
+                    rules.append(option_rule(code, data))
         for each in filter(None, map(self._options.get, record.items("option"))):
             with context.reporting(each, f"option {each.text('code')}"):
                 rules += _custom_option(each)
@@ -119,6 +127,7 @@ def _custom_option(record: Record) -> list[Rule]:
 
 
 def _value(record: Record, prefix: str) -> bytes:
+    """Encode a custom option's ``data`` by its ``encoding``. With the prefix "match_", encode the value to match."""
     encoding = record.text(f"{prefix}encoding")
     key = f"{prefix}data"
     if encoding == "hex":

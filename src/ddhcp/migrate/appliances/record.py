@@ -1,4 +1,8 @@
-"""A tree of an appliance's settings. It tracks which settings were read, so that the import can report the rest."""
+"""A tree of an appliance's settings. It tracks which settings were read, so that the import can report the rest.
+
+The parsers build it from the XML of pfSense, OPNsense and Windows, and from a RouterOS export. For
+``<lan><range><from>10.0.0.100</from></range></lan>``, ``lan.text("range/from")`` returns the address.
+"""
 
 from __future__ import annotations
 

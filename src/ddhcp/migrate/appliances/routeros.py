@@ -28,7 +28,7 @@ from .routeros_options import RouterOptions
 from .routeros_syntax import client_id, octets, readable
 from .values import comparison, fixed_lease, hexadecimal, mac_address
 
-# From each version on: the default lease time, and whether the manual or an export confirms it for that version.
+# From each RouterOS version on: the default lease time, and whether the manual or an export confirms that value.
 _DEFAULT_LEASES = {
     (7, 12): (1800, True),
     (7, 9): (1800, False),
@@ -40,12 +40,15 @@ _NO_EFFECT = (
     "comment|conflict-detection|allow-dual-stack-queue|insert-queue-before|parent-queue|queue-type|bootp-lease-time"
     "|use-framed-as-classless|src-address|server-address"
 )
+# Properties that make the router do something for each lease, such as limit the client's bandwidth.
 _ON_THE_ROUTER = ("lease-script", "rate-limit", "address-list", "address-lists", "routes")
-_USUAL = {"bootp-support": "static", "client-mac-limit": "unlimited"}
+_USUAL = {"bootp-support": "static", "client-mac-limit": "unlimited"}  # the values that ddhcp's behaviour matches
 
 
 @dataclass(eq=False)
 class _Server:
+    """An entry of /ip dhcp-server, with its matchers and the condition that each matcher tests."""
+
     record: Record
     addresses: list[IPv4Interface]  # the router's, on the server's interface
     matchers: list[tuple[Record, Condition]] = field(default_factory=list)
@@ -105,20 +108,26 @@ class RouterOs:
     # --- servers ---
 
     def _server(self, server: _Server) -> None:
-        if server.record.text("interface")[:1] in ("", "*"):
+        """Add a server's subnets and pools. Raises ValueError."""
+        if server.record.text("interface")[:1] in ("", "*"):  # an export shows a deleted interface as an ID such as *A
             raise ValueError("the server has no interface, so RouterOS does not run it")
         for each in filter(server.is_named_by, self._export.entries[MATCHERS] + self._export.entries[VENDOR_CLASSES]):
             with self._context.reporting(each, f"matcher {each.text('name')}", Severity.SERVICE):
-                server.matchers.append((each, condition := _matched(each)))
+                condition = _matcher_condition(each)
+                server.matchers.append((each, condition))
                 self._context.model.class_names.setdefault(condition, readable(each.text("name")))
         pools = [(part, clients) for span, clients in self._ranges(server) for part in self._split(span)]
         # The widest network comes first, so that narrower ones become parts of its subnet.
-        for span, clients in sorted(pools, key=lambda each: self._length_at(each[0][0])):
+        for span, clients in sorted(pools, key=lambda each: self._prefix_length_at(each[0][0])):
             with self._context.reporting(server.record, f"range {span[0]}-{span[1]}", Severity.SERVICE):
                 subnet = self._subnet_at(span[0], [server]) or self._add_subnet(server, span[0])
-                subnet.scopes.append(restrict(self._exceptions(subnet, span[0]), Atom(Test.POOL, len(subnet.pools))))
+                in_this_pool = Atom(Test.POOL, len(subnet.pools))
+                subnet.scopes.append(restrict(self._overriding_rules(subnet, span[0]), in_this_pool))
                 subnet.pools.append(Pool(server.record.location, [span], clients))
-        for own in [] if pools or _relays(server) else server.addresses:
+        if pools or _relays(server):
+            return
+        # A server without a pool still serves static leases in the networks of its interface.
+        for own in server.addresses:
             if self._options.network_at(own.ip) and not self._subnet_at(own.ip, [server]):
                 self._add_subnet(server, own.ip)
 
@@ -144,23 +153,26 @@ class RouterOs:
     def _split(self, span: Range) -> list[Range]:
         """Cut an address range at the borders of the network entries, so that one entry applies to each part."""
         first, last = sorted(map(int, span))
-        edges = {edge for x in self._options.networks for edge in (int(x.addresses[0]), int(x.addresses[-1]) + 1)}
+        networks = [entry.addresses for entry in self._options.networks]
+        edges = {edge for network in networks for edge in (int(network[0]), int(network[-1]) + 1)}
         cuts = [first, *sorted(edge for edge in edges if first < edge <= last), last + 1]
         return [(IPv4Address(start), IPv4Address(end - 1)) for start, end in pairwise(cuts)]
 
-    def _length_at(self, address: IPv4Address) -> int:
+    def _prefix_length_at(self, address: IPv4Address) -> int:
         network = self._options.network_at(address)
         return network.addresses.prefixlen if network else address.max_prefixlen
 
     def _finish(self, server: _Server) -> None:
+        """Put a server's subnets into one shared network, and report the server's settings that ddhcp lacks."""
         record = server.record
         subnets = [subnet for subnet, origin in self._subnets.items() if origin.server is server]
         if not subnets:
             cause = "left out, as it has no addresses to lease"
             self._context.note(record, f"server {record.text('name')}", cause, Severity.OPERATION)
             return
-        for subnet in subnets if subnets[1:] else ():
-            subnet.shared_network = f"{record.text('name')} {record.location}"
+        if len(subnets) > 1:
+            for subnet in subnets:
+                subnet.shared_network = f"{record.text('name')} {record.location}"
         if record.is_on("add-arp"):
             cause = "the router no longer gets ARP entries from leases; an interface with arp=reply-only needs them"
             self._context.note(record, "add-arp", cause, Severity.SERVICE)
@@ -169,9 +181,9 @@ class RouterOs:
         for key, usual in _USUAL.items():
             if record.text(key) not in ("", usual):
                 self._context.note(record, f"{key}={record.text(key)}", f"ddhcp behaves as with {key}={usual}")
-        self._note_rest(record)
+        self._note_unsupported(record)
 
-    def _note_rest(self, record: Record) -> None:
+    def _note_unsupported(self, record: Record) -> None:
         for key in filter(record.is_on, _ON_THE_ROUTER):
             cause = "the router applies this only to its own leases; make it static there, or see hook.command"
             self._context.note(record, key, cause, Severity.OPERATION)
@@ -180,11 +192,13 @@ class RouterOs:
     # --- subnets ---
 
     def _subnet_at(self, address: IPv4Address, servers: list[_Server]) -> Subnet | None:
-        return next(
-            (x for x, origin in self._subnets.items() if address in x.network and origin.server in servers), None
-        )
+        for subnet, origin in self._subnets.items():
+            if address in subnet.network and origin.server in servers:
+                return subnet
+        return None
 
     def _add_subnet(self, server: _Server, address: IPv4Address) -> Subnet:
+        """Create the subnet around one of a server's addresses, with the options that apply at that address."""
         record = server.record
         network = self._network_of(server, address)
         subnet = Subnet(record.location, network, relays=_relays(server))
@@ -195,6 +209,7 @@ class RouterOs:
         return subnet
 
     def _network_of(self, server: _Server, address: IPv4Address) -> IPv4Network:
+        """Choose the subnet for an address: by the mask that clients get, the network entry, or the interface."""
         entry = self._options.network_at(address)
         candidates = [entry.around(address), entry.addresses] if entry else []
         candidates += (each.network for each in server.addresses if address in each.network)
@@ -203,6 +218,7 @@ class RouterOs:
         return network
 
     def _rules_at(self, server: _Server, address: IPv4Address) -> list[Rule]:
+        """Return the rules for the options and lease time of the client at an address, lowest precedence first."""
         options = self._options
         network = self._options.network_at(address)
         rules = fixed_lease(self._default_lease_s(server.record))
@@ -216,7 +232,7 @@ class RouterOs:
             rules += restrict(options.of_entry(matcher, network), condition)
         return rules
 
-    def _exceptions(self, subnet: Subnet, address: IPv4Address) -> list[Rule]:
+    def _overriding_rules(self, subnet: Subnet, address: IPv4Address) -> list[Rule]:
         """If ``address`` and its subnet have different network entries, return rules that replace the subnet's."""
         origin = self._subnets[subnet]
         if self._options.network_at(address) == self._options.network_at(origin.address):
@@ -224,8 +240,10 @@ class RouterOs:
         return [*(Rule(rule.key, None) for rule in subnet.scopes[0]), *self._rules_at(origin.server, address)]
 
     def _default_lease_s(self, server: Record) -> int:
+        """Return the default lease time of this RouterOS version. Report it if it is uncertain and in use."""
         version = self._export.version
-        seconds, is_certain = next(x for since, x in _DEFAULT_LEASES.items() if version is None or version >= since)
+        defaults = (default for since, default in _DEFAULT_LEASES.items() if version is None or version >= since)
+        seconds, is_certain = next(defaults)
         if not (version and is_certain) and not server.text("lease-time"):
             cause = f"the default lease time depends on the version, and is taken as {seconds // 60} minutes; check it"
             self._context.note(server, f"server {server.text('name')}", cause)
@@ -234,11 +252,12 @@ class RouterOs:
     # --- static leases ---
 
     def _host(self, record: Record) -> Host:
+        """Convert a static lease, such as ``add address=10.0.0.5 mac-address=... server=lan``. Raises ValueError."""
         name = record.text("server")
         servers = [each for each in self._servers if name in each.names]
         if not servers:
             raise ValueError("the lease's server is switched off, or not in the file")
-        host = _identified(record)
+        host = _host_with_identifiers(record)
         rules = self._options.of_entry(record, None)
         if host.client_ids and self._leases_by_mac[_device(record)] > 1:
             host.macs = []  # only the client identifier tells this device's leases apart
@@ -248,30 +267,30 @@ class RouterOs:
             host.tags = {pool}
         elif record.text("address") not in ("", "0.0.0.0"):
             host.address = IPv4Address(record.text("address"))
-            rules = self._exceptions(self._home(host.address, servers), host.address) + rules
+            rules = self._overriding_rules(self._subnet_of_lease(host.address, servers), host.address) + rules
         if servers != self._servers:
             host.subnets = [subnet for subnet, origin in self._subnets.items() if origin.server in servers]
         host.scopes = [rules]
-        self._note_rest(record)
+        self._note_unsupported(record)
         return host
 
-    def _home(self, address: IPv4Address, servers: list[_Server]) -> Subnet:
+    def _subnet_of_lease(self, address: IPv4Address, servers: list[_Server]) -> Subnet:
         """Return the subnet of a static lease's address. If no pool has led to such a subnet, add the subnet."""
         if subnet := self._subnet_at(address, servers):
             return subnet
         if self._subnet_at(address, self._servers):
             raise ValueError("the address is in the subnet of another server than the lease's")
         candidates = [each for each in servers if any(address in own.network for own in each.addresses)] or servers
-        if candidates[1:]:
+        if len(candidates) > 1:
             raise ValueError("the address is in no server's subnet")
         return self._add_subnet(candidates[0], address)
 
 
-def _identified(lease: Record) -> Host:
+def _host_with_identifiers(lease: Record) -> Host:
     host = Host(lease.location, label=readable(lease.text("comment")))
     host.macs = [mac for mac in map(mac_address, lease.items("mac-address")) if any(mac)]
     identifier = client_id(lease.text("client-id"))
-    if identifier and identifier[1:] not in host.macs:
+    if identifier and identifier[1:] not in host.macs:  # a type byte and the MAC address would add nothing
         host.client_ids = [identifier]
     return host
 
@@ -290,11 +309,13 @@ def _relays(server: _Server) -> list[IPv4Address]:
 
 
 def _own_address(server: _Server, client: IPv4Address) -> IPv4Address | None:
+    """Return the router's address on the server's interface, preferably one in the client's network."""
     nearest = sorted(server.addresses, key=lambda each: client not in each.network)
     return nearest[0].ip if nearest else None
 
 
-def _matched(matcher: Record) -> Condition:
+def _matcher_condition(matcher: Record) -> Condition:
+    """Return the test of a matcher (``code=60 value=...``) or of a vendor-class-id entry (``vid=...``)."""
     if matcher.has("vid"):
         return comparison(Test.EQUALS, VENDOR_CLASS, octets(matcher.text("vid")))
     text = matcher.text("value")

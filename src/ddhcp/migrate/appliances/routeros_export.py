@@ -1,4 +1,12 @@
-"""The entries of a RouterOS export that concern DHCP. The other menus, which hold passwords, are not kept."""
+"""The entries of a RouterOS export that concern DHCP. The other menus, which hold passwords, are not kept.
+
+An export is a script in which each *menu* is followed by the commands that fill it:
+
+    /ip pool
+    add name=lan ranges=10.0.0.100-10.0.0.199
+
+This module collects each ``add`` as an *entry* of its menu. ``routeros`` then builds subnets from the entries.
+"""
 
 from __future__ import annotations
 
@@ -28,6 +36,7 @@ _POOLS = "ip pool"
 _ADDRESSES = "ip address"
 _BRIDGE_PORTS = "interface bridge port"
 _LISTS = (SERVERS, NETWORKS, LEASES, OPTIONS, OPTION_SETS, MATCHERS, VENDOR_CLASSES, _POOLS, _ADDRESSES)
+# The menus whose services stay on the router, each with its entry for the import report.
 _STAYING = {
     "ipv6 dhcp-server": STAYS_IPV6,
     "ip dhcp-relay": "the router relays these clients to another server; import that server's files",
@@ -60,12 +69,13 @@ class Export:
 
     def finish(self) -> None:
         """Report the disabled servers. If no server is enabled, import the disabled servers instead."""
-        context = replace(self._context, revives=not self.entries[SERVERS])
+        context = replace(self._context, imports_disabled=not self.entries[SERVERS])
         for each in self._switched_off:
             if context.takes_switched_off(each, f"/{SERVERS} {each.text('name')}"):
                 self.entries[SERVERS].append(each)
 
     def _command(self, command: Command) -> None:
+        """Record a command, report it, or ignore it, depending on its menu."""
         menu = command.menu
         record = command.properties
         if menu in self.settings:
@@ -83,6 +93,7 @@ class Export:
             self._context.note(record, f"a command in /{' '.join(menu.split()[:2])}", cause, Severity.SERVICE)
 
     def _may_change_dhcp(self, command: Command) -> bool:
+        """Return whether a command that the import cannot follow, such as ``set``, may affect DHCP."""
         if command.verb in ("print", "export") or command.menu == "ip dhcp-server config":
             return False
         if command.verb == "remove" and not self.entries[command.menu]:  # scripts begin by clearing the router
@@ -90,6 +101,7 @@ class Export:
         return command.menu.startswith((SERVERS, _POOLS))
 
     def _add(self, command: Command) -> None:
+        """Record the entry of an ``add`` command. A disabled server is kept for :meth:`finish`."""
         menu = command.menu
         record = command.properties
         what = f"/{menu} {record.text('name') or record.text('address')}"
@@ -118,9 +130,10 @@ class Export:
         """Return the router's addresses on an interface. A bridge also has those of its ports."""
         found = []
         for each in self.entries[_ADDRESSES]:
-            holder = each.text("interface")
-            if interface in (holder, self._bridges.get(holder)):
-                with contextlib.suppress(ValueError):  # what depends on the address is reported
+            its_interface = each.text("interface")
+            if interface in (its_interface, self._bridges.get(its_interface)):
+                # An invalid address is skipped. If a subnet needed the address, that subnet is reported later.
+                with contextlib.suppress(ValueError):
                     found.append(IPv4Interface("/".join(filter(None, map(each.text, ("address", "netmask"))))))
         return found
 
@@ -128,7 +141,7 @@ class Export:
         """Return the ranges of the pool named by the property ``key`` of ``user``, and of its ``next-pool`` chain."""
         name = user.text(key)
         found = list[Range]()
-        seen = {"", "none", "static-only"}
+        seen = {"", "none", "static-only"}  # these words end the chain, and so does a loop
         while name not in seen:
             seen.add(name)
             with self._context.reporting(user, f"pool {name}", Severity.SERVICE):

@@ -1,4 +1,12 @@
-"""The options of RouterOS: those of its networks, its custom ones, and those that it implies."""
+"""The options of RouterOS: those of its networks, its custom ones, and those that it implies.
+
+A *network* is an entry of /ip dhcp-server network, which supplies the options for the addresses that it contains:
+
+    add address=10.0.0.0/24 gateway=10.0.0.1 dns-server=10.0.0.1 dhcp-option=tftp
+
+Each property becomes a ``Rule``, which sets one option or parameter. ``dhcp-option`` names custom options, which are
+defined in /ip dhcp-server option.
+"""
 
 from __future__ import annotations
 
@@ -23,6 +31,7 @@ _ADDRESS_LISTS = {
     "wins-server": NETBIOS_SERVERS,
     "caps-manager": _CAPWAP,
 }
+# One piece of a custom option's value: 0x0a0b, s'text', 'an address, a number or text', or $(VARIABLE).
 _PART = re.compile(
     r"0x(?P<hex>(?:(?!0x)[0-9a-fA-F])+)|s'(?P<text>[^']*)'|'(?P<any>[^']*)'|\$\((?P<variable>\w+)\)|\S", re.ASCII
 )
@@ -63,10 +72,10 @@ class RouterOptions:
         """Return the rules for the client at ``address``. ``own``: the router's address on the server's interface."""
         context = self._context
         record = network.record
-        around = network.around(address)
+        client_network = network.around(address)
         rules = self._implied(network, own)
         if network.length:
-            rules.append(Rule(SUBNET_MASK, around.netmask.packed))
+            rules.append(Rule(SUBNET_MASK, client_network.netmask.packed))
         for key, code in _ADDRESS_LISTS.items():
             with context.reporting(record, key):
                 if addresses := _addresses(record, key):
@@ -81,6 +90,7 @@ class RouterOptions:
         return rules
 
     def _implied(self, network: Network, own: IPv4Address | None) -> list[Rule]:
+        """Return the rule for the DNS servers that RouterOS passes on by default, and report what may be missing."""
         record = network.record
         dns = self._export.settings[DNS]
         if self._export.settings[NTP].is_on("enabled") and not (record.text("ntp-server") or record.is_on("ntp-none")):
@@ -123,10 +133,12 @@ def _addresses(record: Record, key: str) -> list[IPv4Address]:
 
 
 def _value(text: str, network: Network | None) -> bytes:
+    """Encode a custom option's value, which concatenates pieces, as in ``0x01'10.0.0.1'``. Raises ValueError."""
     return b"".join(_part(each, network) for each in _PART.finditer(text))
 
 
 def _part(found: re.Match[str], network: Network | None) -> bytes:
+    """Encode one match of ``_PART``. Of the variables, only the network's gateway is known at import time."""
     if found.lastgroup is None:
         raise ValueError("expected 0x and hexadecimal bytes, or a value in single quotes")
     kind = found.lastgroup
@@ -142,5 +154,6 @@ def _part(found: re.Match[str], network: Network | None) -> bytes:
         return IPv4Address(text).packed
     if kind == "any" and text.isdecimal():
         value = int(text)
-        return value.to_bytes(4 if value >> 16 else 2 if value >> 8 else 1)
+        size = next((size for size in (1, 2) if value < 256**size), 4)
+        return value.to_bytes(size)
     return octets(text)

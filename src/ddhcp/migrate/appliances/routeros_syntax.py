@@ -1,4 +1,13 @@
-"""Parse the commands and values of a RouterOS export."""
+"""Parse the commands and values of a RouterOS export.
+
+A line that starts with a slash selects a *menu*, and the commands after it apply to that menu. A command may also name
+its menu itself. Both of these give the verb "add" in the menu "ip pool":
+
+    /ip pool
+    add name=lan ranges=10.0.0.100-10.0.0.199
+
+    /ip/pool/add name=lan ranges=10.0.0.100-10.0.0.199
+"""
 
 from __future__ import annotations
 
@@ -15,18 +24,20 @@ from .record import Record
 _STRING = r'"(?>(?:\\.|[^"\\])*)"'
 _OPERAND = rf"(?:{_STRING}|\$\w++)"
 _JOINED = rf"\( *+{_OPERAND}(?>(?: *+\. *+{_OPERAND})*) *+\)"  # as in ($first . "-" . $last)
+# White space or a comment, the end of a statement, a word (which may contain strings), or a quote that is not closed.
 _TOKEN = re.compile(
     r"(?P<blank>[^\S\n]+|\\[ \t]*\n|\#[^\n]*)|(?P<end>[\n;{}])"
     rf'|(?>(?:{_STRING}|{_JOINED}|\\[ \t]*\n\s*|\\.?|[^\s;{{}}"\\])+)|"',
     re.DOTALL,
 )
 _CONTINUATION = re.compile(r"(\\\\)|\\[ \t]*\n\s*")
-_SPECIAL = re.compile(rb'\\([0-9A-F]{2})|\\(.)|\$(\w+)|"', re.DOTALL)
+_SPECIAL = re.compile(rb'\\(?P<hex>[0-9A-F]{2})|\\(?P<escaped>.)|\$(?P<variable>\w+)|"', re.DOTALL)
 _ESCAPES = {b"n": b"\n", b"r": b"\r", b"t": b"\t", b"_": b" "}
+# The prompt in a copy from a terminal, such as "[admin@router] >".
 _PROMPT = re.compile(r"^\[[^\]\n@]+@[^\]\n]+\] ?[/\w -]*>", re.MULTILINE)
 _VERBS = frozenset(("add", "set", "remove", "enable", "disable", "unset", "setup", "make-static", "print", "export"))
 _DURATION = re.compile(r"(?:(\d+)w)?(?:(\d+)d)? ?(?:(\d+):(\d+):(\d+)|(?:(\d+)h)?(?:(\d+)m)?(?:(\d+)s?)?)")
-_UNITS_S = (604800, 86400, 3600, 60, 1, 3600, 60, 1)
+_UNITS_S = (604800, 86400, 3600, 60, 1, 3600, 60, 1)  # for the groups of _DURATION
 _MAX_VARIABLE = 1024  # bytes; variables that refer to each other could double with each line
 _MAX_MENU = 8  # levels
 
@@ -49,20 +60,22 @@ def parse(text: str, name: str) -> Iterator[Command]:
         if words[0] in (":local", ":global", ":set") and len(words) == 3:
             variables[words[1].strip('"').encode()] = _unquoted(words[2], variables)[:_MAX_VARIABLE]
             continue
-        count = next((at for at, word in enumerate(words) if "=" in word), len(words))
-        head = " ".join(words[:count]).replace("/", " ").split()
-        at = next((at for at, word in enumerate(head) if word in _VERBS), len(head))
+        # A statement is a menu, a verb, and KEY=VALUE words. Each of the three may be missing.
+        first_property = next((at for at, word in enumerate(words) if "=" in word), len(words))
+        head = " ".join(words[:first_property]).replace("/", " ").split()
+        verb_at = next((at for at, word in enumerate(head) if word in _VERBS), len(head))
+        verb = head[verb_at] if verb_at < len(head) else ""
         is_absolute = words[0].startswith("/") or head[:1] in (["ip"], ["ipv6"])
-        path = (head[:at] if is_absolute else menu + head[:at])[:_MAX_MENU]
-        if at < len(head):
-            yield Command(" ".join(path), head[at], properties(words[count:], location, variables), is_nested)
-        elif count < len(words) and not words[0].startswith(":") and not words[-1].endswith(("do=", "else=", "error=")):
-            yield Command(" ".join(path), "", properties(words[count:], location, variables), is_nested)
-        if is_absolute and (at == len(head) or not menu):
+        path = (head[:verb_at] if is_absolute else menu + head[:verb_at])[:_MAX_MENU]
+        is_scripting = words[0].startswith(":") or words[-1].endswith(("do=", "else=", "error="))
+        if verb or (first_property < len(words) and not is_scripting):
+            yield Command(" ".join(path), verb, properties(words[first_property:], location, variables), is_nested)
+        if is_absolute and (not verb or not menu):
             menu = path
 
 
 def _statements(text: str, name: str) -> Iterator[tuple[Location, list[str], bool]]:
+    """Yield each statement's location and words, and whether it is inside a script's condition or loop."""
     words: list[str] = []
     blocks: list[bool] = []  # for each open brace, whether its commands may not run
     line = start = 1
@@ -75,7 +88,7 @@ def _statements(text: str, name: str) -> Iterator[tuple[Location, list[str], boo
             if words:
                 yield Location(name, start), words, is_nested
             if word == "{":
-                blocks.append(is_nested or "".join(words[-1:]).endswith("="))
+                blocks.append(is_nested or "".join(words[-1:]).endswith("="))  # as in do={ and else={
             elif word == "}":
                 del blocks[-1:]
             words = []
@@ -93,12 +106,13 @@ def properties(words: list[str], location: Location, variables: dict[bytes, byte
 
 
 def _unquoted(word: str, variables: dict[bytes, bytes]) -> bytes:
+    """Return a word's bytes, with quotes removed, escapes and known variables replaced, and strings joined."""
     def replace(found: re.Match[bytes]) -> bytes:
-        if found[1]:
-            return bytes((int(found[1], 16),))
-        if found[2]:
-            return _ESCAPES.get(found[2], found[2])
-        return variables.get(found[3], found[0]) if found[3] else b""
+        if found["hex"]:
+            return bytes((int(found["hex"], 16),))
+        if found["escaped"]:
+            return _ESCAPES.get(found["escaped"], found["escaped"])
+        return variables.get(found["variable"], found[0]) if found["variable"] else b""
 
     parts = re.findall(_OPERAND, word) if re.fullmatch(_JOINED, word) else [word]
     return b"".join(_SPECIAL.sub(replace, each.encode()) for each in parts)

@@ -1,4 +1,8 @@
-"""Values that several appliances write alike. Each parser raises ValueError."""
+"""Parse the values that pfSense, OPNsense, Windows Server and RouterOS write alike.
+
+Each parser raises ValueError, which its caller turns into an entry in the import report. A ``Condition`` is a test of
+the client, and a ``Rule`` sets one option or parameter.
+"""
 
 from __future__ import annotations
 

@@ -1,6 +1,8 @@
 """Read the XML of Export-DhcpServer (DhcpServerMigration.psm1).
 
-Options take precedence in the order reservation, scope's policy, server's policy, scope, server.
+In Windows, a *scope* is a subnet with one range, and a *policy* is a client class that may have options and a part of
+the range. Options take precedence in the order reservation, scope's policy, server's policy, scope, server. The
+import's own field ``Subnet.scopes`` is unrelated: it lists the subnet's rules, lowest precedence first.
 """
 
 from __future__ import annotations
@@ -23,11 +25,15 @@ from .windows_options import WindowsOptions, derive
 
 _TIME_SPAN = re.compile(r"(?:(\d+)\.)?(\d+):(\d+):(\d+)(?:\.\d+)?")
 _DEFAULT_LEASE = "8.00:00:00"
+_ETHERNET = 1
+# The elements that need no entry in the import report if they are not read.
 _NO_EFFECT = "Name|Description|Type|MaxBootpClients|NapProfile|NpsUnreachableAction|ConflictDetectionAttempts|DnsSuffix"
 
 
 @dataclass(frozen=True)
 class _Policy:
+    """A Windows policy: which clients it matches, the rules for their options, and their ranges."""
+
     condition: Condition
     rules: list[Rule]
     ranges: list[Range]
@@ -52,6 +58,8 @@ def read(root: Record, context: Context) -> None:
 
 
 class _Server:
+    """Reads the element ``IPv4``, which has the scopes and the settings of the whole server."""
+
     def __init__(self, context: Context, server: Record) -> None:
         self._context = context
         self._server = server
@@ -72,6 +80,7 @@ class _Server:
         context.note_unread(self._server, _NO_EFFECT)
 
     def _denied(self) -> Condition:
+        """Return which clients the enabled MAC address filters refuse: those on "Deny", and those not on "Allow"."""
         filters = self._server.one("Filters")
         lists: dict[str, list[Condition]] = {name: [] for name in ("Allow", "Deny") if filters.is_on(name)}
         for each in filters.entries("Filter"):
@@ -85,7 +94,7 @@ class _Server:
     def _policies(self, holder: Record) -> list[_Policy]:
         """Return the enabled policies of the server or a scope, in their order of processing."""
         are_active = holder.text("ActivatePolicies").lower() != "false"
-        found = list[tuple[int, _Policy]]()
+        numbered = list[tuple[int, _Policy]]()
         for each in holder.entries("Policies/Policy"):
             what = f"policy {each.text('Name')}"
             if not (are_active and each.is_on("Enabled")):
@@ -95,9 +104,9 @@ class _Server:
                 condition = self._options.condition(each)
                 ranges = list(map(_range, each.entries("IPRanges/IPRange")))
                 policy = _Policy(condition, restrict(self._options.rules(each), condition), ranges)
-                found.append((number(each.text("ProcessingOrder")), policy))
+                numbered.append((number(each.text("ProcessingOrder")), policy))
                 self._context.note_unread(each, _NO_EFFECT)
-        return [policy for _, policy in sorted(found, key=lambda pair: pair[0])]
+        return [policy for _, policy in sorted(numbered, key=lambda pair: pair[0])]
 
     def _subnet(self, scope: Record) -> Subnet:
         network = IPv4Network(f"{scope.text('ScopeId')}/{scope.text('SubnetMask')}", strict=False)
@@ -114,6 +123,7 @@ class _Server:
         return subnet
 
     def _clients(self, scope: Record) -> None:
+        """Read a scope's reservations and leases."""
         context = self._context
         for each in scope.entries("Reservations/Reservation"):
             with context.reporting(each, f"reservation {each.text('IPAddress')}", Severity.SERVICE):
@@ -139,12 +149,12 @@ def _range(record: Record) -> Range:
 def _pools(scope: Record, policies: list[_Policy]) -> list[Pool]:
     """Return a pool for each policy's ranges. The rest of the scope serves the clients that match no policy."""
     excluded = list(map(_range, scope.entries("ExclusionRanges/IPRange")))
-    pools = [
-        Pool(scope.location, sorted(part for span in each.ranges for part in without(span, excluded)), each.condition)
-        for each in policies
-    ]
-    rest = without(_range(scope), excluded + [span for each in policies for span in each.ranges])
-    return [*pools, Pool(scope.location, sorted(rest), negate(any_of(each.condition for each in policies)))]
+    pools = []
+    for policy in policies:
+        ranges = sorted(part for span in policy.ranges for part in without(span, excluded))
+        pools.append(Pool(scope.location, ranges, policy.condition))
+    rest = without(_range(scope), excluded + [span for policy in policies for span in policy.ranges])
+    return [*pools, Pool(scope.location, sorted(rest), negate(any_of(policy.condition for policy in policies)))]
 
 
 def _duration_s(text: str) -> int:
@@ -166,9 +176,9 @@ def _lease(record: Record, now: float) -> Lease | None:
         ends_at = end.replace(tzinfo=end.tzinfo or UTC).timestamp()
     address = IPv4Address(record.text("IPAddress"))
     if state.startswith("declined"):
-        return Lease(address, 1, bytes(6), b"", ends_at or now, is_declined=True)
+        return Lease(address, _ETHERNET, bytes(6), b"", ends_at or now, is_declined=True)
     if state.startswith("expired"):
         ends_at = min(ends_at or now, now)
     mac, client_ids = from_windows(hexadecimal(record.text("ClientId")))
     name = record.text("HostName").partition(".")[0]
-    return Lease(address, 1, mac, b"".join(client_ids[:1]), ends_at, name.encode())
+    return Lease(address, _ETHERNET, mac, b"".join(client_ids[:1]), ends_at, name.encode())

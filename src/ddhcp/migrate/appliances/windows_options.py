@@ -1,4 +1,9 @@
-"""The classes, option values and policy conditions of a Windows DHCP server."""
+"""The classes, option values and policy conditions of a Windows DHCP server.
+
+``windows`` calls this module for each part of an export that can have options. In Windows, a *class* only names a value
+of option 60 or 77, and a *policy* selects clients by such classes or by other fields. Each option becomes a ``Rule``,
+which sets the option for the clients that meet a ``Condition``.
+"""
 
 from __future__ import annotations
 
@@ -79,6 +84,7 @@ class WindowsOptions:
     def rules(self, holder: Record) -> list[Rule]:
         """Return the rules for the options of a server, scope, policy or reservation."""
         rules: list[Rule] = []
+        # The last matching rule wins, so the options of a user class come last.
         for each in sorted(holder.entries("OptionValues/OptionValue"), key=lambda x: bool(x.text("UserClass"))):
             with self._context.reporting(each, f"option {each.text('OptionId')}"):
                 condition = all_of(*(self._member(code, each.text(key)) for key, code in _CLASSES.items()))
@@ -86,6 +92,7 @@ class WindowsOptions:
         return rules
 
     def _member(self, code: int, name: str) -> Condition:
+        """Return the condition that option ``code`` has the value of the class ``name``. No name matches everyone."""
         if not name:
             return ALWAYS
         data = self._class_data(name)
@@ -99,6 +106,7 @@ class WindowsOptions:
         return hexadecimal(text) if text.startswith("0x") else text.encode()
 
     def _option(self, record: Record) -> list[Rule]:
+        """Convert an ``OptionValue``. With a vendor class, it is a sub-option of option 43. Raises ValueError."""
         code = number(record.text("OptionId"))
         if record.text("VendorClass"):
             return [option_rule(code, self._value(record, 0), _VENDOR_SPACE)]
@@ -137,15 +145,19 @@ class WindowsOptions:
         return encode(code, values)
 
     def condition(self, policy: Record) -> Condition:
-        """Return which clients a policy applies to. Each criterion is EQ or NE and its values, perhaps repeated."""
+        """Return which clients a policy applies to.
+
+        A criterion is a list of elements: the operator EQ or NE, then its values, of which any one may match. Another
+        operator may follow. Example: ``<MacAddress>NE</MacAddress><MacAddress>001122*</MacAddress>``.
+        """
         groups: list[tuple[str, list[Condition]]] = []
         for key in (*_FIELDS, "MacAddress", "Fqdn"):
             for at, each in enumerate(x for x in policy.all(key) if x.value):
                 if each.value.upper() in ("EQ", "NE"):
                     groups.append((each.value.upper(), []))
-                elif at:
+                elif at > 0:
                     groups[-1][1].append(self._test(each))
-                else:
+                else:  # the criterion starts without an operator
                     groups.append(("EQ", [self._test(each)]))
         parts = [negate(any_of(tests)) if operator == "NE" else any_of(tests) for operator, tests in groups]
         condition = all_of(*parts) if policy.text("Condition").upper() == "AND" else any_of(parts)
@@ -153,6 +165,7 @@ class WindowsOptions:
         return condition
 
     def _test(self, criterion: Record) -> Condition:
+        """Convert one value of a criterion. If ddhcp cannot test it, report it and return ``UNSUPPORTED``."""
         key = criterion.name
         text = criterion.value
         test = _TESTS[text.startswith("*"), text.endswith("*")]
@@ -162,14 +175,15 @@ class WindowsOptions:
             if key not in _FIELDS:
                 raise ValueError("ddhcp cannot test this")
             data = self._class_data(text.strip("*")) if key in _CLASSES else hexadecimal(text.strip("*-"))
-            if key == "ClientId" and test in (Test.EQUALS, Test.STARTS):  # it may lack its type byte
+            if key == "ClientId" and test in (Test.EQUALS, Test.STARTS):  # Windows may omit the type byte
                 by_mac = [mac_prefix(text)] if len(data) <= MAC_BYTES else []
-                return any_of((Atom(test, CLIENT_ID, data), Atom(test, CLIENT_ID, data, 1), *by_mac))
+                return any_of((Atom(test, CLIENT_ID, data), Atom(test, CLIENT_ID, data, offset=1), *by_mac))
             return comparison(test, _FIELDS[key], data)
         return UNSUPPORTED
 
 
 def _key(option: Record) -> tuple[str, str]:
+    """Return what links an option's value to its definition: the vendor class and the code."""
     return option.text("VendorClass"), option.text("OptionId")
 
 

@@ -1,4 +1,8 @@
-"""Parse untrusted XML into records with line numbers. No message quotes the file, which holds passwords."""
+"""Parse untrusted XML into records with line numbers. No message quotes the file, which holds passwords.
+
+The input is the config.xml of pfSense or OPNsense, or the export of a Windows DHCP server. Its size and depth are
+limited, and entity declarations are refused, so that a hostile file cannot exhaust the memory.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +21,8 @@ MAX_DEPTH = 64  # real files have about ten levels
 
 def parse(text: str, name: str, progress: Callable[[str], None]) -> Record:
     """Return the root element. Raises :class:`ImportFailed`."""
-    if len(text) > MAX_CHARACTERS or text.count("<") - text.count("</") > MAX_ELEMENTS:
+    opening_tags = text.count("<") - text.count("</")
+    if len(text) > MAX_CHARACTERS or opening_tags > MAX_ELEMENTS:
         raise ImportFailed(
             f"{name} is past the limit for XML of {MAX_CHARACTERS >> 20} MiB and {MAX_ELEMENTS:,} elements; "
             "export it without RRD data, or with fewer scopes"
@@ -27,15 +32,17 @@ def parse(text: str, name: str, progress: Callable[[str], None]) -> Record:
 
 
 class _Builder:
+    """Builds the tree of records from expat's callbacks."""
+
     def __init__(self, name: str, skipped_lines: int, progress: Callable[[str], None]) -> None:
         self._name = name
         self._skipped_lines = skipped_lines
         self._progress = progress
-        self._open = [Record("", Location(name))]
+        self._open = [Record("", Location(name))]  # a holder for the root, then the elements that have not ended yet
         self._texts: list[str] = []
         self._has_cdata = False
         self._count = 0
-        self._parser = parser = expat.ParserCreate("utf-8")  # the declaration may name the encoding before decoding
+        self._parser = parser = expat.ParserCreate("utf-8")  # the text is decoded, whatever its declaration says
         parser.buffer_text = True
         parser.StartElementHandler = self._start
         parser.EndElementHandler = self._end

@@ -1,4 +1,9 @@
-"""Replay captured requests against a ddhcp configuration, and group the replies that differ from the old server's."""
+"""Replay captured requests against a ddhcp configuration, and group the replies that differ from the old server's.
+
+``ddhcp-import`` calls :func:`compare` if one of its files is a packet capture, so that the operator sees before the
+switch which devices would notice a change. An *exchange* is a captured request with the old server's reply. The
+requests go to ddhcp's core in this process, and nothing is sent.
+"""
 
 from __future__ import annotations
 
@@ -21,8 +26,9 @@ from .links import Links
 from .replay import replay
 from .traffic import Exchange, Traffic, device_of
 
-MAX_SERVER_ADDRESSES = 4096  # each becomes a link of the node
-PER_DEVICE = (NO_ANSWER, ADDRESS, STARTS_OVER, NEW_ANSWER, "host-name")  # grouped whatever their values; worst first
+MAX_SERVER_ADDRESSES = 4096  # each may become an interface of the simulated node
+# The kinds of difference whose values vary by device, so that each kind forms one group. The worst comes first.
+PER_DEVICE = (NO_ANSWER, ADDRESS, STARTS_OVER, NEW_ANSWER, "host-name")
 
 
 @dataclass
@@ -81,14 +87,14 @@ def compare(
     traffic, warnings = _read(paths, model)
     answered = [each for each in traffic.answered() if is_within(IPv4Address(each.address), within)]
     if not answered:
-        advice = "capture both directions of UDP port 67 on the old server, while devices connect or renew"
-        raise ImportFailed("\n".join([*warnings, f"the capture has no DHCPv4 request with its reply; {advice}"]))
+        remedy = "capture both directions of UDP port 67 on the old server, while devices connect or renew"
+        raise ImportFailed("\n".join([*warnings, f"the capture has no DHCPv4 request with its reply; {remedy}"]))
     if len({each.server for each in answered}) > MAX_SERVER_ADDRESSES:
         raise ImportFailed(f"over {MAX_SERVER_ADDRESSES} servers answer in the capture; filter it by the old server")
     links = Links(config.policy, new_server, answered)
     unanswered = list(_located(traffic, links))
-    if lost := len(traffic.unanswered()) - len(unanswered):
-        warnings.append(f"devices that got no reply were left out ({lost}), as the capture does not show their subnet")
+    if count := len(traffic.unanswered()) - len(unanswered):
+        warnings.append(f"devices that got no reply were left out ({count}), as the capture does not show their subnet")
     exchanges = answered + unanswered
     coverage = Coverage(config)
     groups = _group(_changes(config, links, exchanges, model, coverage))
@@ -112,6 +118,7 @@ def compare(
 
 
 def _read(paths: Sequence[Path], model: ImportModel) -> tuple[Traffic, list[str]]:
+    """Read the captures, and return their exchanges and the warnings for the report."""
     try:
         from .packets import read_packets  # an import without a capture needs no dpkt
     except ModuleNotFoundError as error:
@@ -149,13 +156,15 @@ def _located(traffic: Traffic, links: Links) -> Iterator[Exchange]:
     by_segment = traffic.servers_by_segment()
     for request in traffic.unanswered():
         servers = {request.destination} if request.message.giaddr else by_segment.get(request.segment, set())
-        if servers <= links.servers() and len({links.of(each).name for each in servers}) == 1:
+        are_known = servers <= links.servers()
+        if are_known and len({links.of(server).name for server in servers}) == 1:
             yield Exchange(request, None, min(servers))
 
 
 def _changes(
     config: NodeConfig, links: Links, exchanges: Sequence[Exchange], model: ImportModel, coverage: Coverage
 ) -> Iterator[tuple[str, Change]]:
+    """Replay the exchanges, and yield each difference with its kind."""
     lease_times_s = {each.reply.lease_time_s for each in exchanges if each.reply is not None}
     names: dict[bytes, set[bytes]] = {}
     for each in exchanges:
@@ -163,9 +172,9 @@ def _changes(
         names.setdefault(device_of(request), set()).update(filter(None, (request.name, request.hostname)))
     for done, (exchange, outcome) in enumerate(replay(config, links, exchanges, model.leases, coverage)):
         model.progress(f"comparing request {done} of {len(exchanges)}")
-        sent = names[device_of(exchange.request.message)]
-        for difference in differences(exchange, outcome, Background(lease_times_s, set(map(host_label, sent)))):
-            yield difference.what, _change(exchange, min(sent, default=b""), difference)
+        sent_names = names[device_of(exchange.request.message)]
+        for difference in differences(exchange, outcome, Background(lease_times_s, set(map(host_label, sent_names)))):
+            yield difference.what, _change(exchange, min(sent_names, default=b""), difference)
 
 
 def _change(exchange: Exchange, name: bytes, difference: Difference) -> Change:
@@ -175,11 +184,13 @@ def _change(exchange: Exchange, name: bytes, difference: Difference) -> Change:
 
 
 def _group(changes: Iterator[tuple[str, Change]]) -> list[Group]:
-    found: dict[tuple[str, object], dict[str, Change]] = {}
+    """Group the changes by kind and, except for ``PER_DEVICE``, by their values. List each device once in a group."""
+    by_difference: dict[tuple[str, object], dict[str, Change]] = {}
     for what, change in changes:
-        devices = found.setdefault((what, None if what in PER_DEVICE else (change.old, change.new)), {})
+        values = None if what in PER_DEVICE else (change.old, change.new)
+        devices = by_difference.setdefault((what, values), {})
         first = devices.setdefault(change.mac, change)
         first.reason = first.reason or change.reason
-    groups = [Group(what, list(devices.values())) for (what, _), devices in found.items()]
-    rank = {what: at for at, what in enumerate(PER_DEVICE)}
-    return sorted(groups, key=lambda group: (rank.get(group.what, len(rank)), -len(group.devices), group.what))
+    groups = [Group(what, list(devices.values())) for (what, _), devices in by_difference.items()]
+    position = {what: at for at, what in enumerate(PER_DEVICE)}
+    return sorted(groups, key=lambda group: (position.get(group.what, len(position)), -len(group.devices), group.what))

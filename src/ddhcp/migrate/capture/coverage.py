@@ -1,4 +1,8 @@
-"""Find the parts of a configuration, and the imported leases, that no captured request has used."""
+"""Find the parts of a configuration, and the imported leases, that no captured request has used.
+
+``ddhcp-import`` can replay a packet capture of the old server against the new configuration. "No differences" then says
+nothing about a class or reservation that no captured device has used, so the report lists those as untested.
+"""
 
 from __future__ import annotations
 
@@ -31,7 +35,8 @@ class Coverage:
             return
         self._classes.update(each.name for each in applied.classes)
         host = applied.reservation
-        if host is not None and host.address == applied.reserved:  # a visit elsewhere does not test the address
+        # A request from another subnet than that of the reserved address does not test the reservation.
+        if host is not None and host.address == applied.reserved:
             self._reservations.add(host)
         if not applied.denied:
             self._boot_files |= _boot_files(applied.boot_file, applied.options)
@@ -61,9 +66,11 @@ class Coverage:
 
     def untested_leases(self, imported: Iterable[Lease], now: float) -> list[str]:
         """Return the addresses of the active leases whose devices are not in the capture. ``now`` is Unix time."""
-        active = {x.address for x in imported if not x.is_declined and (x.ends_at is None or x.ends_at > now)}
+        unexpired = (lease for lease in imported if lease.ends_at is None or lease.ends_at > now)
+        active = {lease.address for lease in unexpired if not lease.is_declined}
         return [str(each) for each in sorted(active - self._leases)]
 
 
 def _boot_files(field: bytes | None, options: Mapping[int, bytes]) -> set[bytes]:
+    """Return the boot files in the header's ``file`` field and in option 67."""
     return {each.rstrip(b"\0") for each in (field, options.get(c.OPT_BOOT_FILE)) if each}

@@ -1,4 +1,9 @@
-"""Infer the old server's interfaces from its traffic, so that the replay can give ddhcp the same interfaces."""
+"""Infer the old server's interfaces from its traffic, so that the replay can give ddhcp the same interfaces.
+
+To compare replies, ``ddhcp-import`` replays a packet capture against a simulated ddhcp node. Which subnet serves a
+broadcast depends on the interface (*link*) that receives it, but a capture does not list the old server's interfaces.
+An *exchange* is a captured request with the old server's reply, and ``NewServer`` describes this machine.
+"""
 
 from __future__ import annotations
 
@@ -27,14 +32,17 @@ class Links:
         self._subnets = policy.subnets
         self._find = finder([each.network for each in policy.subnets])
         self._networks: dict[int, Network] = {}  # by the server's address
-        self._names: dict[Network, str] = {}
+        self._names: dict[Network, str] = {}  # of the links
         self._links: dict[str, ClientLink] = {}
-        for each in sorted(exchanges, key=lambda each: not each.is_on_link):
-            self._learn(each)
-        for network, server in {network: server for server, network in self._networks.items()}.items():
+        # Exchanges on the server's own link come first, since only their subnet mask is that of the server's network.
+        for exchange in sorted(exchanges, key=lambda each: not each.is_on_link):
+            self._learn(exchange)
+        server_by_network = {network: server for server, network in self._networks.items()}
+        for network, server in server_by_network.items():
             self._add(self._names.setdefault(network, str(network)), Address(server), network)
 
     def _learn(self, exchange: Exchange) -> None:
+        """Record the network of an exchange's server, and the interface name that the configuration has for it."""
         if exchange.server not in self._networks:
             self._networks[exchange.server] = self._network_of_server(exchange)
         subnet = self.subnet_at(exchange.address)
@@ -42,18 +50,20 @@ class Links:
             self._names.setdefault(self._networks[exchange.server], subnet.interface)
 
     def _network_of_server(self, exchange: Exchange) -> Network:
+        """Return the configured subnet of the server's address, or else use the reply's mask, or else a /32."""
         if (subnet := self.subnet_at(exchange.server)) is not None:
             return subnet.network
         mask = exchange.reply.options.get(c.OPT_SUBNET_MASK, b"") if exchange.reply and exchange.is_on_link else b""
         return network_of(exchange.server, int.from_bytes(mask[:4]).bit_count() or _HOST_PREFIX_LEN)
 
     def _add(self, name: str, address: Address, network: Network) -> None:
-        around = self._new_server.surroundings(network)
+        """Add a link, or a further address to the link of this name."""
+        surroundings = self._new_server.surroundings(network)
         if (link := self._links.get(name)) is None:
-            self._links[name] = ClientLink(name, address, network.prefix_len, _MAC, surroundings=around)
+            self._links[name] = ClientLink(name, address, network.prefix_len, _MAC, surroundings=surroundings)
         else:
             more = (*link.more, (address, network.prefix_len))
-            self._links[name] = replace(link, more=more, surroundings=link.surroundings or around)
+            self._links[name] = replace(link, more=more, surroundings=link.surroundings or surroundings)
 
     def subnet_at(self, address: int) -> Subnet | None:
         """Return the configured subnet that contains an address."""

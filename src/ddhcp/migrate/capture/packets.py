@@ -1,4 +1,8 @@
-"""Stream the DHCPv4 messages of a pcap or pcapng file."""
+"""Stream the DHCPv4 messages of a pcap or pcapng file.
+
+``ddhcp-import`` reads such a capture of the old server to compare its replies with ddhcp's. dpkt parses the file's
+records, and this module strips the link-layer headers. Damage is reported as a warning, and what precedes it is used.
+"""
 
 from __future__ import annotations
 
@@ -22,16 +26,19 @@ _LINK_TYPE_MASK = 0xFFFF  # pcap keeps the length of the frame check sequence in
 _ETHERNET = 1
 _LINUX_SLL = 113
 _LINUX_SLL2 = 276
-_TYPED_HEADERS = {_ETHERNET: (12, 14), _LINUX_SLL: (14, 16), _LINUX_SLL2: (0, 20)}  # offsets of EtherType and payload
-_PLAIN_HEADERS = {0: 4, 108: 4, 12: 0, 101: 0, 228: 0}  # sizes, for BSD's tunnels and raw IP
+# For the link types whose header has an EtherType: the offsets of the EtherType and of the payload.
+_TYPED_HEADERS = {_ETHERNET: (12, 14), _LINUX_SLL: (14, 16), _LINUX_SLL2: (0, 20)}
+# For the other link types, the size of the header: 0 and 108 are BSD's loopback and tunnels, the rest are raw IP.
+_PLAIN_HEADERS = {0: 4, 108: 4, 12: 0, 101: 0, 228: 0}
 _VLAN_TYPES = (b"\x81\x00", b"\x88\xa8", b"\x91\x00")
 _VLAN_ID_MASK = 0xFFF
 _IPV4 = b"\x08\x00"
 _UDP = b"\x11"
-_WITHOUT_PACKETS = (pcapng.PCAPNG_BT_SHB, 4, 5, 10)  # also name resolution, statistics and decryption secrets
-_BLOCK_START = 12  # type, length, and in a section header the byte-order magic
+# The pcapng blocks that hold no packets: section header, name resolution, statistics and decryption secrets.
+_WITHOUT_PACKETS = (pcapng.PCAPNG_BT_SHB, 4, 5, 10)
+_BLOCK_START = 12  # bytes: a block's type, its length, and in a section header the byte-order magic
 
-_Frame = tuple[Segment, int, bytes]  # with the link type
+_Frame = tuple[Segment, int, bytes]  # the capturing interface, its link type, and the frame's bytes
 
 
 class _Records:
@@ -74,6 +81,7 @@ def read_packets(path: Path, warn: Callable[[str], None], progress: Callable[[st
 
 
 def _frames(path: Path, warn: Callable[[str], None], progress: Callable[[str], None]) -> Iterator[_Frame]:
+    """Yield the frames of a capture in either format. Raises :class:`ImportFailed` for any other file."""
     count = 0
     size = path.stat().st_size
     with path.open("rb") as file:
@@ -131,25 +139,25 @@ def _unwrap(link_type: int, frame: bytes) -> tuple[list[int], bytes]:
     """Return the interface index and VLAN IDs that a frame has, and its IPv4 datagram or b""."""
     if link_type in _PLAIN_HEADERS:
         return [], frame[_PLAIN_HEADERS[link_type] :]
-    type_at, at = _TYPED_HEADERS[link_type]
+    type_at, payload_at = _TYPED_HEADERS[link_type]
     tags = [int.from_bytes(frame[4:8])] if link_type == _LINUX_SLL2 else []
     while (ether_type := frame[type_at : type_at + 2]) in _VLAN_TYPES:
-        tags.append(int.from_bytes(frame[at : at + 2]) & _VLAN_ID_MASK)
-        type_at = at + 2
-        at = at + 4
-    return tags, frame[at:] if ether_type == _IPV4 else b""
+        tags.append(int.from_bytes(frame[payload_at : payload_at + 2]) & _VLAN_ID_MASK)
+        type_at = payload_at + 2
+        payload_at = payload_at + 4
+    return tags, frame[payload_at:] if ether_type == _IPV4 else b""
 
 
 def _is_dhcp(datagram: bytes) -> bool:
     """Return whether a datagram, which may be truncated, is from or to the server's UDP port."""
     if datagram[9:10] != _UDP:
         return False
-    udp = (datagram[0] & 0xF) * 4
-    return c.SERVER_PORT.to_bytes(2) in (datagram[udp : udp + 2], datagram[udp + 2 : udp + 4])
+    udp_at = (datagram[0] & 0xF) * 4
+    return c.SERVER_PORT.to_bytes(2) in (datagram[udp_at : udp_at + 2], datagram[udp_at + 2 : udp_at + 4])
 
 
 def _decode(segment: Segment, datagram: bytes) -> Packet | None:
-    udp = parse_udp_frame(bytes(12) + _IPV4 + datagram)
+    udp = parse_udp_frame(bytes(12) + _IPV4 + datagram)  # the parser expects an Ethernet header
     try:
         return None if udp is None else Packet(segment, udp.source, udp.destination, Message.decode(udp.payload))
     except DecodeError:

@@ -2,6 +2,9 @@
 
 Each device starts with a lease of its old address. So an address changes only where the configuration forbids the old
 one, and not because ddhcp would have picked another free address.
+
+The *core* is ddhcp's server without any I/O: a ``Node`` that takes events and returns effects, such as a reply to send.
+An *exchange* is a captured request with the old server's reply, and a *link* is a client interface.
 """
 
 from __future__ import annotations
@@ -25,8 +28,9 @@ from .links import Links
 from .traffic import Exchange, device_of
 
 _LEASES_END_AT = 10 * 365 * 86400.0  # after any replay
+# A made-up interface to the other nodes, with a MAC address and fe80::1. No other node ever answers there.
 _SERVER_LINK = events.ServerLinkUp(b"\x02\0\0\0\0\0", b"\xfe\x80" + bytes(13) + b"\x01")
-_ATTEMPTS = 3  # a device retransmits while the node claims a block
+_ATTEMPTS = 3  # a device retransmits while the node is still claiming the block of addresses that it needs
 _PACE_S = 0.001  # between two requests
 
 
@@ -60,11 +64,11 @@ def replay(
 ) -> Iterator[tuple[Exchange, Outcome]]:
     """Yield each exchange with its outcome under ``config``. ``imported``: the leases of the old server's files."""
     config = _without_delays(config, links)
-    for each in _rounds(exchanges):
-        leases = [_lease(holder, imported) for holder in each.holders.values()]
+    for batch in _rounds(exchanges):
+        leases = [_lease(holder, imported) for holder in batch.holders.values()]
         coverage.note_leases(lease for lease in leases if lease is imported.get(lease.address))
         server = _Server(config, links, leases, coverage)
-        for exchange in each.exchanges:
+        for exchange in batch.exchanges:
             yield exchange, server.serve(exchange)
 
 
@@ -87,13 +91,13 @@ def _rounds(exchanges: Sequence[Exchange]) -> list[_Round]:
     """
     rounds = [_Round()]
     placed: dict[tuple[bytes, int], int] = {}  # the round of each pair of device and address
-    first_free: dict[bytes | int, int] = {}  # by device and by address
-    for each in exchanges:
-        if each.reply is None or not each.reply.yiaddr or each.request.message.message_type == c.INFORM:
-            rounds[0].exchanges.append(each)
+    first_free: dict[bytes | int, int] = {}  # for each device and each address, the first round that lacks it
+    for exchange in exchanges:
+        if exchange.reply is None or not exchange.reply.yiaddr or exchange.request.message.message_type == c.INFORM:
+            rounds[0].exchanges.append(exchange)
             continue
-        device = device_of(each.request.message)
-        address = each.address
+        device = device_of(exchange.request.message)
+        address = exchange.address
         pair = (device, address)
         if pair not in placed:
             placed[pair] = max(first_free.get(device, 0), first_free.get(address, 0))
@@ -101,8 +105,8 @@ def _rounds(exchanges: Sequence[Exchange]) -> list[_Round]:
         if placed[pair] == len(rounds):
             rounds.append(_Round())
         chosen = rounds[placed[pair]]
-        chosen.exchanges.append(each)
-        chosen.holders.setdefault(address, each)
+        chosen.exchanges.append(exchange)
+        chosen.holders.setdefault(address, exchange)
     return rounds
 
 
@@ -129,44 +133,50 @@ class _Server:
         self._now = 0.0
         self._xid = 0
         self._patience_s = config.tentative_timeout_s
-        # The places and reasons for which waiting brought no reply. The replay does not wait for these again, or the
-        # other devices' leases would expire meanwhile.
+        # Each link and relayed subnet, with the node's reason, for which waiting brought no reply. The replay does not
+        # wait in such a case again, or the other devices' leases would expire meanwhile.
         self._in_vain: set[tuple[object, ...]] = set()
         first, *more = links.all()
         start = start_with(leases, config, _LEASES_END_AT)
         for event in (events.ClientLinkUp(first, tuple(more)), start, _SERVER_LINK):
             self._node.handle(event, self._now)
+        # A new node listens for other nodes, and then claims its addresses.
         self._wait(config.block_timeout_s + config.tentative_timeout_s)
 
     def serve(self, exchange: Exchange) -> Outcome:
+        """Replay one request. If a DHCPREQUEST fails, let the device start over, as a real client would."""
         if self._links.is_ignored(exchange):
             return Outcome(None, "interface-not-served")
         packet = exchange.request
         link = self._links.of(exchange.server)
         request = packet.message
         options = dict(packet.message.options)
-        own = exchange.server if link.has(exchange.server) else link.address
+        server_address = exchange.server if link.has(exchange.server) else link.address
+        # A request that names the old server must name this node instead.
         if request.server_identifier not in (None, request.server_identifier_override):
-            options[c.OPT_SERVER_ID] = own.to_bytes(4)
+            options[c.OPT_SERVER_ID] = server_address.to_bytes(4)
         is_direct = request.giaddr or is_unicast(packet.destination)
-        outcome = self._ask(replace(request, options=options), link.name, own if is_direct else c.BROADCAST_ADDRESS)
+        destination = server_address if is_direct else c.BROADCAST_ADDRESS
+        outcome = self._ask(replace(request, options=options), link.name, destination)
         if outcome.reply is not None or request.message_type != c.REQUEST:
             return outcome
-        return Outcome(self._start_over(exchange, link, own).reply, outcome.reason, starts_over=True)
+        return Outcome(self._start_over(exchange, link, server_address).reply, outcome.reason, starts_over=True)
 
-    def _start_over(self, exchange: Exchange, link: events.ClientLink, own: int) -> Outcome:
+    def _start_over(self, exchange: Exchange, link: events.ClientLink, server_address: int) -> Outcome:
+        """Turn a failed DHCPREQUEST into a DHCPDISCOVER, and return the outcome of that."""
         request = exchange.request.message
         options = request.options | {c.OPT_MESSAGE_TYPE: bytes((c.DISCOVER,))}
         for code in (c.OPT_SERVER_ID, c.OPT_REQUESTED_ADDRESS):
             options.pop(code, None)
         discover = replace(request, ciaddr=NO_ADDRESS, options=options)
         subnet = self._links.subnet_at(exchange.address)
-        is_attached = subnet is not None and (own in subnet.network or subnet.interface == link.name)
+        is_attached = subnet is not None and (server_address in subnet.network or subnet.interface == link.name)
         if not request.giaddr and not exchange.is_on_link and not is_attached:
             discover.giaddr = request.ciaddr  # in place of the relay agent, which a routed renewal does not name
-        return self._ask(discover, link.name, own if discover.giaddr else c.BROADCAST_ADDRESS)
+        return self._ask(discover, link.name, server_address if discover.giaddr else c.BROADCAST_ADDRESS)
 
     def _ask(self, request: Message, link: str, destination: int) -> Outcome:
+        """Deliver a request to the node, with retransmissions, and return the outcome."""
         self._xid += 1
         self._wait(_PACE_S)
         data = replace(request, xid=self._xid).encode()
@@ -203,5 +213,6 @@ class _Server:
         return None
 
     def _reply_among(self, done: Sequence[effects.Effect]) -> Message | None:
+        """Return the reply to the latest request, if it is among the node's effects."""
         replies = (Message.decode(each.payload) for each in done if isinstance(each, effects.SendDhcp))
         return next((each for each in replies if each.xid == self._xid), None)

@@ -1,4 +1,4 @@
-"""Format a comparison for people."""
+"""Format the result of replaying a packet capture: how ddhcp's replies would differ from the old server's."""
 
 from __future__ import annotations
 
@@ -55,15 +55,15 @@ def lines(comparison: Comparison) -> Iterator[str]:
 
 
 def _group_lines(group: Group) -> Iterator[str]:
+    """Yield the heading of one difference, and a line for each device that has it."""
     heading = _HEADINGS.get(group.what, group.what)
     if group.what not in PER_DEVICE:
         heading += f": {_values(group.devices[0])}"
     yield from wrap(f"{heading} ({counted(len(group.devices), 'device')})")
-    for each in group.devices[:MAX_DEVICES]:
-        value = _values(each) if group.what in PER_DEVICE and each.old != each.new else each.address
-        yield printable(
-            "  " + "  ".join(filter(None, (each.mac, value, each.name, each.reason and f"({each.reason})")))
-        )
+    for device in group.devices[:MAX_DEVICES]:
+        value = _values(device) if group.what in PER_DEVICE and device.old != device.new else device.address
+        columns = (device.mac, value, device.name, device.reason and f"({device.reason})")
+        yield printable("  " + "  ".join(filter(None, columns)))
     if rest := group.devices[MAX_DEVICES:]:
         yield f"  and {len(rest)} more; --json lists all"
 

@@ -1,4 +1,9 @@
-"""Pair captured requests with their replies, and keep each device's latest exchange of each kind."""
+"""Pair captured requests with their replies, and keep each device's latest exchange of each kind.
+
+``ddhcp-import`` replays the requests in a packet capture against ddhcp. A long capture has the same renewal of a device
+many times, and one of them is enough. Two requests are of one kind if they reach the same server by the same path, and
+have the same options.
+"""
 
 from __future__ import annotations
 
@@ -12,8 +17,9 @@ from ..model import ImportFailed
 MAX_EXCHANGES = 250_000  # distinct ones, of about 3 kB each; repeats take no room
 MAX_PENDING = 20_000  # the latest requests, among which a reply finds its own
 BOOTP = 0  # as a message type
+# For each type of reply, the types of request that it can answer.
 _ANSWERS = {c.OFFER: (c.DISCOVER,), c.ACK: (c.REQUEST, c.INFORM, c.DISCOVER), BOOTP: (BOOTP,)}
-_VARYING = (c.OPT_REQUESTED_ADDRESS, c.OPT_SERVER_ID)
+_VARYING = (c.OPT_REQUESTED_ADDRESS, c.OPT_SERVER_ID)  # ignored when deciding whether a request is a repeat
 
 Segment = tuple[object, ...]  # where a packet was seen: the file, its interface and any VLAN IDs
 
@@ -59,10 +65,11 @@ class Traffic:
     """The distinct exchanges of captures. DHCPNAKs are left out: they depend on leases that a capture does not show."""
 
     def __init__(self) -> None:
+        # The latest requests, by xid, hardware address, message type and giaddr.
         self._pending: OrderedDict[tuple[int, bytes, int, int], Packet] = OrderedDict()
         self._answered: dict[object, Exchange] = {}  # the latest last
         self._unanswered: dict[bytes, Packet] = {}  # the DISCOVERs of devices that never got a reply
-        self._served: set[bytes] = set()
+        self._served: set[bytes] = set()  # the devices that got a reply
 
     def add(self, packet: Packet) -> None:
         """Take the next packet. Raises :class:`ImportFailed` beyond the limit."""
@@ -74,6 +81,7 @@ class Traffic:
             raise ImportFailed(f"the capture has over {MAX_EXCHANGES} distinct requests; split it, as with editcap -c")
 
     def _on_request(self, packet: Packet) -> None:
+        """Remember a request until its reply arrives."""
         message = packet.message
         device = device_of(packet.message)
         key = (message.xid, message.hardware_address, message.message_type, message.giaddr)
@@ -93,12 +101,13 @@ class Traffic:
         return None
 
     def _on_reply(self, request: Packet, reply: Packet) -> None:
+        """Record an exchange, in place of the device's earlier exchange of the same kind."""
         message = request.message
         device = device_of(request.message)
         exchange = Exchange(request, reply.message, _server_address(request, reply))
         options = tuple(sorted(each for each in message.options.items() if each[0] not in _VARYING))
         key = (device, exchange.server, message.giaddr, bool(message.ciaddr), options)
-        self._answered.pop(key, None)
+        self._answered.pop(key, None)  # so that the new entry goes to the end
         self._answered[key] = exchange
         self._served.add(device)
         self._unanswered.pop(device, None)
@@ -121,6 +130,7 @@ class Traffic:
 
 
 def _can_answer(reply: Message, kind: int) -> bool:
+    """Return whether a reply's content fits a request of the type ``kind``."""
     if kind == c.INFORM:
         return True
     if kind == c.DISCOVER and reply.message_type == c.ACK:

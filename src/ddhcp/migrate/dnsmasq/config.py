@@ -1,4 +1,14 @@
-"""Read dnsmasq's configuration (dnsmasq(8))."""
+"""Read dnsmasq's configuration (dnsmasq(8)).
+
+``_HANDLERS``, at the end, names the method for each key. The methods only collect what the lines say, since a line may
+depend on a later one. :meth:`Dnsmasq.finish` then builds the subnets and reservations (*hosts*). The readers of
+OpenWrt, Pi-hole and OPNsense generate dnsmasq lines, and pass them here too.
+
+dnsmasq classifies clients by *tags*: ``dhcp-vendorclass=set:pxe,PXEClient`` sets a tag, and
+``dhcp-boot=tag:pxe,boot.0`` requires it. The import stores each tag as a ``Condition``, a test of the client, and each
+setting as a ``Rule``. DHCPv4 and DHCPv6 are collected apart, in ``_service`` and ``_service6``, and a tag that cannot
+occur in one family is ``NEVER`` there.
+"""
 
 from __future__ import annotations
 
@@ -81,11 +91,11 @@ class Dnsmasq:
         self.switch_off = SwitchOff()
         self._service = Service()
         self._service6 = Service6()
-        self._hosts: dict[Host, list[IPv6Address]] = {}
+        self._hosts: dict[Host, list[IPv6Address]] = {}  # each dhcp-host, with its IPv6 addresses
         self._hosts_files: list[tuple[Location, Path]] = []  # besides /etc/hosts
         self._reads_etc_hosts = True
-        self._first_file = ""  # of the configuration; the copies of implied files lie near it
-        self._boots: list[tuple[Location, list[str]]] = []
+        self._first_file = ""  # of the configuration; copies of /etc/hosts and /etc/ethers are looked for near it
+        self._boots: list[tuple[Location, list[str]]] = []  # dhcp-boot lines, which may need the hosts files
 
     def read(self, text: str, name: str, prefix: str = "") -> None:
         """Read a dnsmasq configuration file, or with a ``prefix`` such as "dhcp-host=" a file of values."""
@@ -140,6 +150,7 @@ class Dnsmasq:
                 self._files.skipped.add(each.resolve())
 
     def _ethers(self, location: Location, values: list[str]) -> None:
+        """Read ``read-ethers``. Each line of /etc/ethers, such as "MAC ADDRESS", counts as a dhcp-host."""
         path = locate(str(ETHERS), self._first_file)
         if self._lacks(ETHERS):
             self.model.note_missing(location, "read-ethers", ETHERS, "reservations")
@@ -161,6 +172,10 @@ class Dnsmasq:
     # --- networks ---
 
     def _range(self, location: Location, values: list[str]) -> None:
+        """Read ``dhcp-range=[tag:TAG,][set:TAG,]FIRST,LAST[,MASK[,BROADCAST]][,LEASE_TIME]``.
+
+        In place of LAST, "static" serves only reservations, and "proxy" only PXE. An IPv6 range has its own parser.
+        """
         sets = list[str]()
         requires = list[str]()
         rest = list(values)
@@ -192,10 +207,12 @@ class Dnsmasq:
         self._service6.ra_parameters.append(parse_ra_parameters(location, values))
 
     def _duid(self, location: Location, values: list[str]) -> None:
+        """Read ``dhcp-duid=ENTERPRISE,HEX_IDENTIFIER``."""
         identifier = parse_hex(_value(values)) or b""
         self.model.dhcp6.server_duid = server_duid.build(server_duid.ENTERPRISE, identifier, enterprise=int(values[0]))
 
     def _domain(self, location: Location, values: list[str]) -> None:
+        """Read ``domain=NAME``, which a network, a first and a last address, or an interface may follow."""
         name, *where = values
         if name == "#":
             raise ValueError("the domain in resolv.conf is not imported; set the option domain-name")
@@ -215,10 +232,12 @@ class Dnsmasq:
         self.model.interfaces += [value for value in values if value not in ("", "lo")]
 
     def _no_interface(self, location: Location, values: list[str], versions: tuple[int, ...] = (4, 6)) -> None:
+        """Read ``except-interface=eth0`` and its relatives, which switch DHCP off there for these IP ``versions``."""
         self.model.excluded_interfaces += values if 4 in versions else []
         self.model.dhcp6.excluded_interfaces += values if 6 in versions else []
 
     def _listen(self, location: Location, values: list[str]) -> None:
+        """Read ``listen-address=ADDRESS,...``, which names interfaces by their addresses."""
         for address6 in (IPv6Network(value) for value in values if ":" in value):
             self._interface(location, [self.host_network.interface_in(address6)])
         for address in map(IPv4Interface, filter(is_address, values)):
@@ -227,6 +246,7 @@ class Dnsmasq:
                 self.host_network.add("", address)
 
     def _port(self, location: Location, values: list[str]) -> None:
+        """Read ``port=NUMBER``. 0 switches DNS off, and only on port 53 does dnsmasq announce itself as resolver."""
         self._service.has_dns = values == ["53"]
         self.switch_off.services |= {"DNS"} if values != ["0"] else set()
 
@@ -239,14 +259,19 @@ class Dnsmasq:
         self._reads_etc_hosts = False
 
     def _host_record(self, location: Location, values: list[str]) -> None:
+        """Read ``host-record=NAME,...,ADDRESS,...``."""
         addresses = [value for value in values if is_address(value) or ":" in value]
         for address in addresses:
             self.names.learn(address, [value for value in values if value not in addresses])
 
     def _host(self, location: Location, values: list[str]) -> None:
+        """Read a line such as ``dhcp-host=02:00:00:00:00:01,set:printers,10.0.0.5,[::5],printer,12h``.
+
+        The fields may come in any order, and are told apart by their form.
+        """
         host = Host(location, scopes=[[]])  # one list of rules, for the settings on this line
-        patterns = list[Condition]()
-        foreign = list[str]()
+        mac_patterns = list[Condition]()
+        not_ethernet = list[str]()
         host.declaration = ",".join(values)
         addresses6 = list[IPv6Address]()
         for value in filter(None, values):
@@ -257,27 +282,28 @@ class Dnsmasq:
             elif value.lower().startswith("id:"):
                 host.client_ids += [octets(value[3:])] if value[3:] != "*" else []
             elif "*" in value:
-                patterns.append(_mac_pattern(value))
+                mac_patterns.append(_mac_pattern(value))
             elif value[0] == "[":
                 addresses6 += self._host_address6(location, value)
             elif not _host_field(host, value):
-                foreign.append(value)
-        for value in foreign:  # dnsmasq still finds the host by its other identifiers
+                not_ethernet.append(value)
+        for value in not_ethernet:  # dnsmasq still finds the host by its other identifiers
             severity = Severity.OPERATION if host.macs or host.client_ids else Severity.SERVICE
             self.model.note(location, value, 'not an Ethernet address; a client identifier needs "id:"', severity)
-        if patterns:
-            self._wildcard_host(host, all_of(any_of(patterns), negate(KNOWN)))
+        if mac_patterns:
+            self._wildcard_host(host, all_of(any_of(mac_patterns), negate(KNOWN)))
         # Without a MAC address or client identifier, dnsmasq recognises the host by the name that it sends.
         if host.identity == NEVER and host.hostname:
             host.called = [host.hostname]
             host.hostname = ""
-        if host.identity != NEVER or not patterns:
+        if host.identity != NEVER or not mac_patterns:
             self._hosts[host] = addresses6
             for tag in host.tags:
                 # A client has the tag if the reservation that applies to it has the tag.
                 self._set_tag(tag, Atom(Test.TAG, tag))
 
     def _host_address6(self, location: Location, value: str) -> list[IPv6Address]:
+        """Parse ``[ADDRESS]`` or ``[ADDRESS/LENGTH]`` in a dhcp-host. Report an invalid one, and return nothing."""
         address, _, length = value.strip("[]").partition("/")
         try:
             found = IPv6Address(address)
@@ -305,7 +331,8 @@ class Dnsmasq:
         self._service6.tags.set(tag, condition)
 
     def _vendor_class(self, location: Location, values: list[str]) -> None:
-        if values[2:] and values[1].startswith("enterprise:"):  # DHCPv6 needs it, and DHCPv4 ignores it
+        """Read ``dhcp-vendorclass=set:TAG,[enterprise:NUMBER,]TEXT``."""
+        if values[2:] and values[1].startswith("enterprise:"):  # DHCPv6 needs the field; DHCPv4 ignores it
             self._set_tag(tag_of(values[0]), _contains(VENDOR_CLASS, _value(values[1:]).encode()))
         else:
             self._service.tags.set(tag_of(values[0]), _contains(VENDOR_CLASS, _value(values).encode()))
@@ -315,8 +342,11 @@ class Dnsmasq:
         self._set_tag(tag_of(values[0]), _contains(USER_CLASS, _value(values).encode()))
 
     def _agent(self, location: Location, values: list[str], field: str) -> None:
-        self._service.tags.set(tag_of(values[0]), Atom(Test.EQUALS, field, data := octets(_value(values))))
-        rest = data[ENTERPRISE_BYTES:] if field == REMOTE_ID else b""  # dnsmasq compares the whole of option 37
+        """Read ``dhcp-circuitid=set:TAG,VALUE`` or ``dhcp-remoteid=set:TAG,VALUE``."""
+        data = octets(_value(values))
+        self._service.tags.set(tag_of(values[0]), Atom(Test.EQUALS, field, data))
+        # In DHCPv6, dnsmasq compares the whole of option 37, but ddhcp only what follows the enterprise number.
+        rest = data[ENTERPRISE_BYTES:] if field == REMOTE_ID else b""
         self._service6.tags.set(tag_of(values[0]), Atom(Test.EQUALS, field, rest) if rest else NEVER)
 
     def _subscriber(self, location: Location, values: list[str]) -> None:
@@ -326,6 +356,7 @@ class Dnsmasq:
         self._set_tag(tag_of(values[0]), _mac_pattern(_value(values)))
 
     def _match(self, location: Location, values: list[str]) -> None:
+        """Read ``dhcp-match=set:TAG,OPTION[,VALUE]``, as in ``dhcp-match=set:efi,option:client-arch,7``."""
         if "".join(values[1:2]).startswith(_OPTION6):
             self._service.tags.set(tag_of(values[0]), NEVER)
             self._service6.tags.set(tag_of(values[0]), match6(values[1].removeprefix(_OPTION6), values[2:]))
@@ -340,17 +371,23 @@ class Dnsmasq:
         self._service.tags.set(tag_of(values[0]), _contains(code, data) if is_anywhere else test)
 
     def _name_match(self, location: Location, values: list[str]) -> None:
+        """Read ``dhcp-name-match=set:TAG,NAME``, where a final "*" matches any rest of the client's host name."""
         name = _value(values)
         test = Test.STARTS if name.endswith("*") else Test.EQUALS
         spellings = (name, name.lower(), name.upper(), name.capitalize())  # dnsmasq ignores case, ddhcp does not
         self._set_tag(tag_of(values[0]), any_of(Atom(test, HOST_NAME, x.rstrip("*").encode()) for x in spellings))
 
     def _tag_if(self, location: Location, values: list[str]) -> None:
+        """Read ``tag-if=set:NEW,tag:A,tag:!B``, which gives a tag to the clients that have other tags."""
         added = [tag_of(value) for value in values if value.startswith("set:")]
         for each in (self._service.tags, self._service6.tags):
             each.derived.append(([tag_of(value) for value in values if not value.startswith("set:")], added))
 
     def _flag(self, location: Location, values: list[str], key: str) -> None:
+        """Read ``dhcp-ignore=tag:TAG,...`` or ``dhcp-broadcast[=tag:TAG,...]``.
+
+        ``key`` is the parameter to switch on.
+        """
         if any(values) or key == BROADCAST:
             flag = Tagged(location, [tag_of(value) for value in values if value], [Rule(key, True)])
             self._service.flags.append(flag)
@@ -359,6 +396,7 @@ class Dnsmasq:
     # --- options ---
 
     def _option(self, location: Location, values: list[str], *, is_forced: bool = False) -> None:
+        """Read ``dhcp-option=[tag:TAG,][encap:NUMBER,]OPTION,VALUE,...``. A ``space`` makes the option a sub-option."""
         required, space, (name, *given) = _option_fields(values)
         if name.startswith(_OPTION6):
             rules = option6_rules(name.removeprefix(_OPTION6), space, given, is_forced=is_forced)
@@ -372,7 +410,8 @@ class Dnsmasq:
             rules = [Rule(NEXT_SERVER, IPv4Address(data))]
         else:
             rules = [option_rule(code, data), *([Rule(AlwaysSend(code), True)] if is_forced else [])]
-        self._service.options.append(Tagged(location, required, rules, kind is Kind.ADDRESSES and not space))
+        is_address_list = kind is Kind.ADDRESSES and not space
+        self._service.options.append(Tagged(location, required, rules, has_own_address=is_address_list))
 
     def _boot(self, location: Location, values: list[str]) -> None:
         self._boots.append((location, values))
@@ -410,6 +449,7 @@ class Dnsmasq:
         self.switch_off.services.add("IPv6")
 
     def _read_hosts_files(self) -> None:
+        """Load the hosts files, if a dhcp-host or dhcp-boot line may need an address from them."""
         needs_address = any(
             (host.address is None or self._service6.ranges) and (host.hostname or host.called) for host in self._hosts
         )
@@ -424,6 +464,7 @@ class Dnsmasq:
                     self.model.note(location, "hosts file", error, Severity.SERVICE)
 
     def _resolve_boot(self, location: Location, required: list[str], values: list[str]) -> None:
+        """Convert ``dhcp-boot=FILE,SERVER_NAME,SERVER``, whose ``required`` tags have been split off."""
         file, name, server = [*values, "", "", ""][:3]
         address = IPv4Address(server) if is_address(server) else self.names.address_of(server)
         if server and address is None:
@@ -438,14 +479,14 @@ class Dnsmasq:
         index = SubnetIndex(self.model.subnets)
         subnets6 = self.model.dhcp6.subnets
         reserved = {host.address for host in hosts}
-        domain = "".join(each[1].decode() for each in self._service.domains()[:1])
+        domain = "".join(name.decode() for _, name, _, _ in self._service.domains()[:1])
         lacks_etc_hosts = self._reads_etc_hosts and self._service.has_dns and self._lacks(hosts_file.HOSTS)
         for host, addresses6 in hosts.items():
             name = host.hostname or "".join(host.called)
             address = self.names.address_of(name, domain)
-            listed = self.names.address6_of(name, domain)
-            if not addresses6 and listed and any(listed in each.network for each in subnets6):
-                addresses6.append(listed)
+            address6 = self.names.address6_of(name, domain)
+            if not addresses6 and address6 and any(address6 in each.network for each in subnets6):
+                addresses6.append(address6)
             if host.address is None and address and address not in reserved and index.find(address):
                 host.address = address
                 reserved.add(address)
@@ -455,6 +496,7 @@ class Dnsmasq:
             self._add_host(host, addresses6)
 
     def _add_host(self, host: Host, addresses6: list[IPv6Address]) -> None:
+        """Add a dhcp-host to the import, as a reservation for DHCPv4, for DHCPv6, or for both."""
         subnets6 = self.model.dhcp6.subnets
         # A host with addresses applies only in their families (dhcp-common.c, is_config_in_context).
         if subnets6 and (addresses6 or not host.address):
@@ -468,7 +510,9 @@ class Dnsmasq:
 def _host_field(host: Host, value: str) -> bool:
     """Apply a field of a dhcp-host line. Return False if it is a hardware address of another kind than Ethernet."""
     # A MAC address has five colons or five hyphens. Before the form with colons, "01-" is the hardware type Ethernet.
-    mac = hardware(value.removeprefix("01-") if ":" in value else value) if 5 in map(value.count, ":-") else None
+    looks_like_mac = value.count(":") == 5 or value.count("-") == 5
+    without_type = value.removeprefix("01-") if ":" in value else value
+    mac = hardware(without_type) if looks_like_mac else None
     if mac is not None:
         host.macs.append(mac)
     elif is_address(value):
@@ -486,6 +530,7 @@ def _host_field(host: Host, value: str) -> bool:
 
 
 def _mac_pattern(text: str) -> Condition:
+    """Convert a MAC address with wildcards, such as ``00:11:22:*:*:*``, to a condition. Raises ValueError."""
     prefix = parse_hex(text.rstrip("*:-")) if text.strip("*:-") else b""
     if prefix is None or len(prefix) > 6:
         raise ValueError("only the last bytes of a MAC address may be wildcards")
@@ -512,6 +557,7 @@ def _option_fields(values: list[str]) -> tuple[list[str], str, list[str]]:
 
 
 def _suboption(space: str, code: int, data: bytes, *, is_forced: bool) -> list[Rule]:
+    """Return the rules for a sub-option in ``vendor:CLASS``, ``encap:OPTION`` or ``vi-encap:ENTERPRISE``."""
     kind, _, name = space.partition(":")
     if kind != "vendor" and not name.isdecimal():
         raise ValueError(f"expected a number after {kind}:")
@@ -526,6 +572,7 @@ def _suboption(space: str, code: int, data: bytes, *, is_forced: bool) -> list[R
 
 
 def _value(values: list[str]) -> str:
+    """Return all that follows the tag in ``set:TAG,VALUE``. Raises ValueError."""
     text = ",".join(values[1:])
     if not text:
         raise ValueError("expected a tag and a value")

@@ -1,4 +1,8 @@
-"""Translate Debian's /etc/default/dnsmasq into the options that its start script passes to dnsmasq."""
+"""Translate Debian's /etc/default/dnsmasq into the options that its start script passes to dnsmasq.
+
+For example, ``CONFIG_DIR=/etc/dnsmasq.d`` becomes the line ``conf-dir=/etc/dnsmasq.d``, and ``DNSMASQ_OPTS="-i eth0"``
+becomes ``interface=eth0``. The lines then go to the reader of dnsmasq.conf.
+"""
 
 from __future__ import annotations
 
@@ -8,6 +12,7 @@ from ..report import Location, Severity
 from ..shell_variables import variables
 from .config import Dnsmasq
 
+# The dnsmasq key for each variable: first those with several values separated by spaces, then those with one.
 _LISTS = {"DNSMASQ_INTERFACE": "interface", "DNSMASQ_EXCEPT": "except-interface"}
 _VALUES = {"DHCP_LEASE": "dhcp-leasefile", "DOMAIN_SUFFIX": "domain", "CONFIG_DIR": "conf-dir"}
 _SHORT_OPTIONS = {
@@ -30,12 +35,13 @@ def read(text: str, name: str, dnsmasq: Dnsmasq) -> bool:
 
 
 def _lines(text: str, name: str) -> Iterator[tuple[Location, str]]:
-    found = variables(text, name)
+    """Yield the variables, and then the flags in DNSMASQ_OPTS, as lines of dnsmasq.conf."""
+    assigned = variables(text, name)
     for variable, key in (_LISTS | _VALUES).items():
-        location, value = found.get(variable, (Location(name), ""))
+        location, value = assigned.get(variable, (Location(name), ""))
         for each in value.split() if variable in _LISTS else filter(None, [value]):
             yield location, f"{key}={each}"
-    location, value = found.get("DNSMASQ_OPTS", (Location(name), ""))
+    location, value = assigned.get("DNSMASQ_OPTS", (Location(name), ""))
     for option in f" {value}".split(" -")[1:]:
         flag, *arguments = f"-{option}".split()
         if flag[:2] in _SHORT_OPTIONS:

@@ -1,6 +1,8 @@
 """Read dnsmasq's lease file: expiry, MAC address, IP address, host name and client identifier on each line.
 
 For DHCPv6, the IAID and the DUID take the place of the MAC address and the client identifier (lease.c).
+
+Example: ``1700000000 02:00:00:00:00:01 10.0.0.100 laptop *``, where "*" stands for a missing value.
 """
 
 from __future__ import annotations
@@ -52,6 +54,7 @@ def read(text: str, name: str, model: ImportModel, now: float) -> None:
 
 
 def _lease6(words: list[str], location: Location, now: float) -> Lease6 | None:
+    """Parse the words of a DHCPv6 lease. Return None if they are something else."""
     if len(words) != 5 or not _EXPIRY.fullmatch(words[0]):
         return None
     end, iaid, address, hostname, duid = words
@@ -64,6 +67,7 @@ def _lease6(words: list[str], location: Location, now: float) -> Lease6 | None:
 
 
 def _end(seconds: int, now: float) -> float | None:
+    """Convert the first field to Unix time, or to None for an infinite lease."""
     if seconds in (0, INFINITE_S):
         return None
     is_duration = seconds < _EARLIEST_S  # builds for machines without a clock store the lease time
@@ -71,11 +75,12 @@ def _end(seconds: int, now: float) -> float | None:
 
 
 def _lease(words: list[str], now: float) -> Lease | None:
+    """Parse the words of a DHCPv4 lease. Return None if they are something else."""
     if not 4 <= len(words) <= 5 or not _EXPIRY.fullmatch(words[0]):
         return None
     end, hardware, address, hostname = words[:4]
     client_id = words[4] if len(words) == 5 else _NOTHING
-    kind, dash, rest = hardware.rpartition("-")  # a type, in hexadecimal, only where it is not Ethernet
+    kind, dash, rest = hardware.rpartition("-")  # a hardware type other than Ethernet is a prefix, as in "06-"
     octets = parse_hex(rest) if rest else b""
     identifier = parse_hex(client_id) if client_id != _NOTHING else b""
     if octets is None or identifier is None or len(octets) > 16 or (dash and not _HARDWARE_TYPE.fullmatch(kind)):

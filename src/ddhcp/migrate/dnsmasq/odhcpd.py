@@ -1,6 +1,11 @@
 """Import the DHCPv6 service of OpenWrt's odhcpd (its README, config.c and dhcpv6-ia.c).
 
 Router advertisements stay with odhcpd, which sends the same flags without its DHCPv6.
+
+OpenWrt usually leaves DHCPv4 to dnsmasq and DHCPv6 to odhcpd. Both read /etc/config/dhcp, where a ``config dhcp 'lan'``
+with ``option dhcpv6 'server'`` enables DHCPv6 on the *logical interface* "lan". The section names no prefix: odhcpd
+serves the prefixes that the interface has. So this module works them out from /etc/config/network, where ``ip6assign``
+gives an interface a part of each upstream prefix.
 """
 
 from __future__ import annotations
@@ -28,12 +33,14 @@ from .uci import Section
 
 _LEASE = "leasetime"
 _VALID = "valid-lifetime"
+# odhcpd's defaults: it leases ::100 to ::fff, and delegates prefixes of length 62.
 _FIRST_HOST_ID = 0x100
 _HOST_ID_BITS = 12
 _DELEGATED_BITS = 62
 _SNTP_SERVERS = 31
 _BOOT_URL = 59
 _CAPTIVE_PORTAL = 103
+# The protocols of upstream interfaces that obtain a prefix from the provider.
 _FROM_PROVIDER = ("dhcpv6", "6rd", "6to4")
 _WITH_IPV6 = ("pppoe", "pppoa", "ppp", "l2tp", "qmi", "mbim", "ncm", "3g", "modemmanager")  # unless ipv6 is 0
 _NOT_IMPORTED = ("dnr", "dhcpv6_raw", "prefix_filter", "upstream")
@@ -57,12 +64,12 @@ class Odhcpd:
         """Add the subnets and hosts. Yield the sections that ddhcp takes over, each with an address on its link."""
         model = self.dnsmasq.model
         dhcp6 = self.dnsmasq.model.dhcp6
-        is_free = dhcp6.is_wanted and not dhcp6.subnets  # else dnsmasq's own files have ranges
+        may_import = dhcp6.is_wanted and not dhcp6.subnets  # IPv6 ranges in dnsmasq's own files take precedence
         for section in self._of_kind("dhcp"):
             if not section.is_on("dhcpv6"):
                 continue
             try:
-                if not is_free or section.get("dhcpv6") != "server":
+                if not may_import or section.get("dhcpv6") != "server":
                     raise ValueError("not imported")
                 subnets = self._subnets(section)
             except ValueError as error:
@@ -73,20 +80,21 @@ class Odhcpd:
             for key in filter(section.get, _NOT_IMPORTED):
                 model.note(section.locations[key], f"option {key}", "this setting of odhcpd is not imported")
             yield section, subnets[0].network[0]
-        if is_free and dhcp6.subnets:
+        if may_import and dhcp6.subnets:
             self._complete()
 
     def _of_kind(self, kind: str) -> list[Section]:
         return [each for each in self.sections if each.kind == kind]
 
     def _complete(self) -> None:
+        """After the subnets, add odhcpd's server-wide settings and its reservations."""
         model = self.dnsmasq.model
         dhcp6 = self.dnsmasq.model.dhcp6
         dhcp6.derive = _derive
         dhcp6.routes_prefixes = True
         dhcp6.interfaces = list(dict.fromkeys(each.interface for each in dhcp6.subnets))
         dhcp6.lease_file = "".join(each.get("leasefile") for each in self._of_kind("odhcpd")[:1])
-        with contextlib.suppress(ValueError):  # odhcpd then uses a MAC address too
+        with contextlib.suppress(ValueError):  # without a valid DUID here, odhcpd derives one from a MAC address
             dhcp6.server_duid = server_duid.checked(parse_hex(self.network_globals.get("dhcp_default_duid")))
         for section in self._of_kind("host"):
             try:
@@ -106,10 +114,11 @@ class Odhcpd:
         name = section.get("interface", section.name)
         interface = self.interfaces.get(name) or Section(section.location, "interface", name)
         device = self.device(name)
-        is_stated = device in self.dnsmasq.host_network.stated6
+        is_stated = device in self.dnsmasq.host_network.stated6  # the operator has given its address with --address
         if is_stated or not (device and interface.get("ip6assign") and self._follows_provider(interface)):
             addresses = self._addresses(interface, device)
-            return [self._subnet(section, each, addresses[-1].ip) for each in addresses]  # a unique local one lasts
+            resolver = addresses[-1].ip  # a unique local address, if there is one, since that never changes
+            return [self._subnet(section, address, resolver) for address in addresses]
         if interface.get("ip6assign") != str(LINK_BITS):
             raise ValueError("ddhcp follows a provider's prefix only with ip6assign 64, and delegates no part of it")
         network = stand_in(len(self.dnsmasq.model.dhcp6.subnets))
@@ -120,12 +129,12 @@ class Odhcpd:
     def _addresses(self, section: Section, device: str) -> list[IPv6Interface]:
         """Return the router's addresses on a logical interface, global ones first. Raises ValueError without any."""
         host_network = self.dnsmasq.host_network
-        found = [each for known, each in host_network.addresses6 if known == device and not each.is_link_local]
-        found = found or [*map(IPv6Interface, section.words("ip6addr")), *self._assigned(section)]
-        found = list({each.network: each for each in found if each.network.prefixlen <= LINK_BITS}.values())
-        if not (found and device):
+        addresses = [each for name, each in host_network.addresses6 if name == device and not each.is_link_local]
+        addresses = addresses or [*map(IPv6Interface, section.words("ip6addr")), *self._assigned(section)]
+        addresses = list({each.network: each for each in addresses if each.network.prefixlen <= LINK_BITS}.values())
+        if not (addresses and device):
             raise ValueError("the interface has no known IPv6 prefix; pass --address ADDRESS%IFACE/LENGTH")
-        return sorted(found, key=lambda each: is_unique_local(int(each)))
+        return sorted(addresses, key=lambda each: is_unique_local(int(each)))
 
     def _sources(self, section: Section) -> list[Section]:
         """Return the upstream interfaces whose prefixes the router may subdivide for the interface ``section``."""
@@ -136,6 +145,7 @@ class Odhcpd:
         return [each for each in usable if not classes or {each.name, f"{each.name}_6"} & set(classes)]
 
     def _follows_provider(self, section: Section) -> bool:
+        """Return whether an interface may get a prefix from a provider, which can change at any time."""
         return any(
             each.get("proto") in _FROM_PROVIDER or (each.get("proto") in _WITH_IPV6 and each.is_on("ipv6", "auto"))
             for each in self._sources(section)
@@ -148,21 +158,22 @@ class Odhcpd:
             prefixes += self.network_globals.words("ula_prefix")
         if not section.get("ip6assign") or not prefixes:
             return []
-        has_rivals = sum(bool(each.get("ip6assign")) for each in self.interfaces.values()) > 1
-        own = section.get("ip6ifaceid", "::1")  # or "random" or "eui64"
-        if (has_rivals and not section.get("ip6hint")) or ":" not in own or "auto" in prefixes:
+        shares_prefixes = sum(bool(each.get("ip6assign")) for each in self.interfaces.values()) > 1
+        suffix = section.get("ip6ifaceid", "::1")  # or "random" or "eui64"
+        if (shares_prefixes and not section.get("ip6hint")) or ":" not in suffix or "auto" in prefixes:
             raise ValueError("the router chooses the address at run time; import on the router")
         length = int(section.get("ip6assign"))
         hint = int(section.get("ip6hint", "0"), 16) << LINK_BITS
-        found = []
+        addresses = []
         for prefix in (IPv6Network(each, strict=False) for each in prefixes):
             part = IPv6Network((prefix[hint & int(prefix.hostmask)], max(length, prefix.prefixlen)), strict=False)
-            found.append(IPv6Interface((int(part[0]) + int(IPv6Address(own)), part.prefixlen)))
-        return found
+            addresses.append(IPv6Interface((int(part[0]) + int(IPv6Address(suffix)), part.prefixlen)))
+        return addresses
 
     # --- subnets and hosts ---
 
     def _subnet(self, section: Section, own: IPv6Interface, resolver: IPv6Address) -> Subnet6:
+        """Build the subnet around the router's address ``own``. ``resolver`` is the default DNS server for clients."""
         device = self.device(section.get("interface", section.name))
         link = IPv6Network((own.ip, LINK_BITS), strict=False)
         subnet = Subnet6(section.location, link, interface=device, shared_network=device, rapid_commit=True)
@@ -182,18 +193,19 @@ class Odhcpd:
         return subnet
 
     def _options(self, section: Section, resolver: IPv6Address) -> list[Rule]:
+        """Return the rules for a section's DNS, NTP, captive portal and boot options."""
         own = [resolver] if section.is_on("dns_service", "1") else []
         servers = [IPv6Address(each) for each in section.words("dns") if ":" in each] or own
         domains = section.words("domain") or self.dnsmasq.domain_at(IPv4Address(0)).split()
-        clocks = Addresses(IPv6Address(each) for each in section.words("ntp") if ":" in each)
-        names = [each for each in section.words("ntp") if ":" not in each and not is_address(each)]
-        named = (options.with_length(options.encode_field("fqdn", name)) for name in names)
+        time_servers = Addresses(IPv6Address(each) for each in section.words("ntp") if ":" in each)
+        time_server_names = [each for each in section.words("ntp") if ":" not in each and not is_address(each)]
+        encoded_names = (options.with_length(options.encode_field("fqdn", name)) for name in time_server_names)
         values = {
             options.DNS_SERVERS: b"".join(each.packed for each in servers),
             options.DOMAIN_SEARCH: b"".join(options.encode_field("fqdn", each) for each in domains),
-            _SNTP_SERVERS: b"".join(each.packed for each in clocks),
-            options.NTP_SERVER: clocks.encode(options.NTP_SERVER, lambda address: [address])
-            + b"".join(options.NTP_NAME.to_bytes(options.WIDTH) + each for each in named),
+            _SNTP_SERVERS: b"".join(each.packed for each in time_servers),
+            options.NTP_SERVER: time_servers.encode(options.NTP_SERVER, lambda address: [address])
+            + b"".join(options.NTP_NAME.to_bytes(options.WIDTH) + each for each in encoded_names),
             _CAPTIVE_PORTAL: section.get("captive_portal_uri").encode(),
         }
         return [options.option_rule(code, data) for code, data in values.items() if data] + self._boot_rules()
@@ -208,13 +220,15 @@ class Odhcpd:
         return rules
 
     def _hosts(self, section: Section) -> list[Host6]:
+        """Convert a ``config host``. Return nothing if it has neither a MAC address nor a DUID. Raises ValueError."""
         host = Host6(section.location, hostname=section.get("name"), scopes=[[]])
         host.macs = list(filter(None, map(hardware, section.words("mac"))))
         host.duids = [server_duid.checked(parse_hex(each.partition("%")[0])) for each in section.words("duid")]
         if section.get("leasetime"):
             host.scopes[0].append(Rule(_LEASE, _seconds(section.get("leasetime"))))
         # Without a hostid, the last number of the IPv4 address is read as hexadecimal.
-        host_id = section.get("hostid", section.get("ip").rpartition(".")[2] if is_address(section.get("ip")) else "0")
+        ipv4 = section.get("ip")
+        host_id = section.get("hostid", ipv4.rpartition(".")[2] if is_address(ipv4) else "0")
         if host_id == "ignore":
             host.scopes[0].append(Rule(DENY, True))
         elif number := int(host_id.partition(":")[0] or "0", 16) % (1 << LINK_BITS):
@@ -230,6 +244,7 @@ def _seconds(text: str) -> int:
 
 
 def _derive(parameters: Parameters) -> None:
+    """Compute a client's lifetimes as odhcpd does: the lease time, capped by the two maximum lifetimes."""
     def times(lease_s: int, valid_s: int, preferred_s: int) -> Lifetimes:
         return Lifetimes(min(lease_s, valid_s), min(lease_s, valid_s, preferred_s))
 

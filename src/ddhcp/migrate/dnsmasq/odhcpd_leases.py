@@ -1,4 +1,11 @@
-"""Read the lease file of OpenWrt's odhcpd: a hosts file with each lease in a comment (statefiles.c)."""
+"""Read the lease file of OpenWrt's odhcpd: a hosts file with each lease in a comment (statefiles.c).
+
+A lease has the interface, the DUID, the IAID, the host name, the expiry, the address's suffix, the prefix length, and
+the leased addresses. For DHCPv4, the MAC address and the word "ipv4" replace the DUID and the IAID:
+
+    # br-lan 00030001020000000001 1a2b laptop 1700000000 100 128 fd00::100/128
+    # br-lan 020000000001 ipv4 laptop 1700000000 a000064 32 10.0.0.100/32
+"""
 
 from __future__ import annotations
 
@@ -30,7 +37,9 @@ def read(text: str, name: str, model: ImportModel) -> None:
     """Read the DHCPv4 and DHCPv6 leases from odhcpd's lease file."""
     for number, line in enumerate(text.split("\n"), 1):
         location = Location(name, number)
-        if (found := _LEASE.match(line)) and len(mac := parse_hex(found["mac"]) or b"") == 6:
+        found = _LEASE.match(line)
+        mac = (parse_hex(found["mac"]) or b"") if found else b""
+        if found and len(mac) == 6:
             address = IPv4Address(int(found["address"], 16))
             model.leases[address] = Lease(address, _ETHERNET, mac, b"", _end(found), _hostname(found))
         elif found := _LEASE6.match(line):
@@ -48,5 +57,6 @@ def _end(lease: re.Match[str]) -> int | None:
 
 
 def _hostname(lease: re.Match[str]) -> bytes:
+    """Return a lease's host name with its escapes resolved, or b"" if it has none or an invalid one."""
     name = lease["name"] if lease["name"] != "-" and not lease["name"].startswith(_BROKEN) else ""
     return _ESCAPED.sub(lambda char: bytes((int(char[1], 16),)), name.encode())

@@ -1,4 +1,17 @@
-"""Translate OpenWrt's /etc/config/dhcp and network into the settings that its init script generates for dnsmasq."""
+"""Translate OpenWrt's /etc/config/dhcp and network into the settings that its init script generates for dnsmasq.
+
+Both files are in UCI's syntax. The lines below become
+``dhcp-range=set:lan,10.0.0.100,10.0.0.249,255.255.255.0,12h`` if the *logical interface* "lan" has the address
+10.0.0.1/24:
+
+    config dhcp 'lan'
+        option interface 'lan'
+        option start '100'
+        option limit '150'
+
+A logical interface is a ``config interface`` of the file "network", and its *device* is the Linux interface, such as
+br-lan. ``_SECTIONS``, at the end, names the method for each kind of section.
+"""
 
 from __future__ import annotations
 
@@ -24,6 +37,7 @@ _DEFAULT_MASK = "255.255.255.0"
 _MAX_ALIASES = 8  # in a chain of "@NAME" devices, which may be a loop
 _ODHCPD = "odhcpd keeps serving router advertisements and neighbour discovery beside ddhcp"
 _BROADCAST_TAG = "needs-broadcast"
+# The dnsmasq key for each option of ``config dnsmasq``: first the options with a value, then the Boolean ones.
 _VALUES = {
     "domain": "domain", "leasefile": "dhcp-leasefile", "port": "port", "dhcphostsfile": "dhcp-hostsfile",
     "dhcpscript": "dhcp-script", "dhcp_boot": "dhcp-boot", "addnhosts": "addn-hosts", "dhcpleasemax": "dhcp-lease-max",
@@ -62,6 +76,7 @@ class OpenWrt:
         sections = parse(text, name, self.dnsmasq.model)
         interfaces = {each.name: each for each in sections if each.kind == "interface"}
         self._interfaces |= interfaces
+        # Only the file "network" has interfaces. Its other sections, such as routes, need no report.
         self._globals = next((each for each in sections if each.kind == "globals" and interfaces), self._globals)
         self._sections += [each for each in sections if each.kind in _SECTIONS or not interfaces]
 
@@ -88,6 +103,7 @@ class OpenWrt:
         self.dnsmasq.switch_off.commands |= dict.fromkeys(("uci commit dhcp", "reload_config"))
 
     def _advise_disabling(self, section: Section, service: str, address: IPv4Address | IPv6Address) -> None:
+        """Add the command that switches ``service`` off in a section. It is shown if ``address`` is imported."""
         at = [each for each in self._sections if each.kind == "dhcp"].index(section)
         command = "uci set " + shlex.quote(f"dhcp.{section.name or f'@dhcp[{at}]'}.{service}=disabled")
         self.dnsmasq.switch_off.commands[command] = address
@@ -97,6 +113,7 @@ class OpenWrt:
             self.dnsmasq.keeps_ipv6(section.locations[key], f"option {key} {section.get(key)}", _ODHCPD)
 
     def _translate(self, section: Section) -> None:
+        """Translate one section, and report its options that the translation has not read."""
         note = self.dnsmasq.model.note
         title = f"config {section.kind} {section.name}".strip()
         if section.kind not in _SECTIONS:
@@ -112,9 +129,14 @@ class OpenWrt:
                 note(location, f"option {key}", NO_EQUIVALENT)
 
     def _emit(self, section: Section, key: str, *values: str, option: str = "") -> None:
+        """Pass the line ``key=value,...`` to dnsmasq's reader.
+
+        A report then points to the line of the UCI ``option``.
+        """
         self.dnsmasq.read_line(section.locations.get(option, section.location), f"{key}={','.join(values)}")
 
     def _server(self, section: Section) -> None:
+        """Translate ``config dnsmasq``, which has the server-wide settings."""
         directory = Path(section.location.file).absolute().parent
         etc = directory.parent if directory.name == "config" else directory
         own_files = (etc / name for name in (f"dnsmasq.{section.name}.conf", "dnsmasq.conf"))
@@ -126,7 +148,8 @@ class OpenWrt:
         for option, key in _SWITCHES.items():
             if section.is_on(option):
                 self._emit(section, key, option=option)
-        if section.get("confdir") and not section.get("confdir").startswith("/tmp/"):  # else generated block lists
+        # A directory in /tmp has only generated files, such as an ad blocker's lists.
+        if section.get("confdir") and not section.get("confdir").startswith("/tmp/"):
             self._emit(section, "conf-dir", section.get("confdir"), option="confdir")
         for line in section.get("extraconftext").split("\\n"):
             self.dnsmasq.read_line(section.locations.get("extraconftext", section.location), line)
@@ -134,7 +157,7 @@ class OpenWrt:
         self._options(section, "")
 
     def _odhcpd(self, section: Section) -> None:
-        if section.is_on("maindhcp"):  # it then serves DHCPv4 from the same sections
+        if section.is_on("maindhcp"):  # odhcpd then serves DHCPv4 in dnsmasq's place, from the same sections
             self.dnsmasq.model.lease_file = section.get("leasefile")
             cause = "read as settings of dnsmasq; odhcpd's dns, domain and ntp lists are not imported for DHCPv4"
             self.dnsmasq.model.note(section.location, "option maindhcp", cause)
@@ -168,7 +191,7 @@ class OpenWrt:
         if section is None or not (section.get("ipaddr") or section.get("ip6addr")) or section.get("type") == "bridge":
             return f"br-{name}"
         device = section.get("device") or section.get("ifname")
-        if device.startswith("@"):
+        if device.startswith("@"):  # "@lan.5" is VLAN 5 on the device of the logical interface "lan"
             parent, dot, vlan = device[1:].partition(".")
             return self._device(parent, aliases - 1) + dot + vlan if aliases else ""
         # A radio joins its network from /etc/config/wireless, and gets its device name at run time.
@@ -189,6 +212,7 @@ class OpenWrt:
         return IPv4Interface(address if "/" in address else f"{address}/{section.get('netmask', _DEFAULT_MASK)}")
 
     def _pool(self, section: Section) -> None:
+        """Translate ``config dhcp``, whose range is ``limit`` addresses from the offset ``start`` in the network."""
         name = section.get("interface", section.name)
         if not section.is_on("dhcpv4", "server") or not self._is_served(section, name):
             section.read.update(section.options)
@@ -201,11 +225,11 @@ class OpenWrt:
         self.dnsmasq.host_network.add(device, address)
         self.dnsmasq.model.interfaces += [device] if device else []
         network = IPv4Network(f"{address.ip}/{section.get('netmask', str(address.netmask))}", strict=False)
-        high = network.num_addresses - 2
-        first = min(max(1, _offset(section.get("start", _DEFAULT_START)) % network.num_addresses), high)
-        last = min(first + max(1, _offset(section.get("limit", _DEFAULT_LIMIT))) - 1, high)
-        if section.get("end"):  # vendor firmware
-            last = max(first, min(_offset(section.get("end")) % network.num_addresses, high))
+        highest = network.num_addresses - 2
+        first = min(max(1, _offset(section.get("start", _DEFAULT_START)) % network.num_addresses), highest)
+        last = min(first + max(1, _offset(section.get("limit", _DEFAULT_LIMIT))) - 1, highest)
+        if section.get("end"):  # some vendors' firmware has this option
+            last = max(first, min(_offset(section.get("end")) % network.num_addresses, highest))
         tag = section.get("networkid", name)
         end = network[last] if section.is_on("dynamicdhcp", "1") else "static"
         fields = f"set:{tag},{network[first]},{end},{network.netmask},{section.get('leasetime', _DEFAULT_LEASE)}"
@@ -214,6 +238,7 @@ class OpenWrt:
         self._advise_disabling(section, "dhcpv4", address.ip)
 
     def _options(self, section: Section, tag: str) -> None:
+        """Translate a section's lists such as ``dhcp_option '3,10.0.0.1'``, for the clients with ``tag`` or for all."""
         is_forced = section.kind != "dhcp" and section.is_on("force")  # in a pool, it means "ignore other servers"
         for option in ("dhcp_option", "dhcp_option_force"):
             key = "dhcp-option-force" if is_forced else option.replace("_", "-")
@@ -221,6 +246,7 @@ class OpenWrt:
                 self._emit(section, key, *([f"tag:{tag}"] if tag else []), value, option=option)
 
     def _host(self, section: Section) -> None:
+        """Translate ``config host`` into a ``dhcp-host`` line."""
         if section.get("networkid"):
             self._options(section, section.get("networkid"))
         added = [*section.words("networkid"), *section.words("tag")]
@@ -248,6 +274,7 @@ class OpenWrt:
         self._options(section, section.name)
 
     def _class(self, section: Section) -> None:
+        """Translate a section such as ``config vendorclass``, which tags some clients and gives them options."""
         tag = section.get("networkid") or section.name
         value = section.get("subscriberid" if section.kind == "subscrid" else section.kind)
         self._emit(section, f"dhcp-{section.kind}", f"set:{tag}", value)

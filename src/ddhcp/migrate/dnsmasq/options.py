@@ -1,4 +1,8 @@
-"""Encode dnsmasq option values, inferring unknown types from their syntax (option.c, parse_dhcp_opt)."""
+"""Encode dnsmasq option values, inferring unknown types from their syntax (option.c, parse_dhcp_opt).
+
+In ``dhcp-option=OPTION,VALUE``, dnsmasq takes ``01:02`` as bytes, ``1500`` as a number, ``10.0.0.1`` as an address, and
+anything else as text. The import must guess alike, so that clients get the same bytes.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +13,9 @@ from ...dhcp import Kind
 from ..options import DOMAIN_SEARCH, REBINDING_TIME, RENEWAL_TIME, SIP_SERVERS, encode, is_address, kind_of, parse_hex
 from .syntax import Quoted, duration_s
 
+# The options that are text whatever their value looks like.
 _TEXTS = frozenset((12, 15, 17, 18, 40, 64, 66, 67, 100, 101, 114))
+# The size of a number in bytes: by option code, or by a suffix as in "1500s".
 _SIZES = {2: 4, 13: 2, 22: 2, 26: 2, 35: 4, 38: 4, 51: 4, 93: 2, 108: 4}
 _SUFFIXES = {"b": 1, "s": 2, "i": 4}
 _NUMBER = re.compile(r"(-?[0-9]{1,10})([bsi]?)")

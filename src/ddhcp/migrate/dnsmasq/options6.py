@@ -1,4 +1,9 @@
-"""Encode the values of dnsmasq's option6 settings (option.c, parse_dhcp_opt; rfc3315.c, add_options)."""
+"""Encode the values of dnsmasq's option6 settings (option.c, parse_dhcp_opt; rfc3315.c, add_options).
+
+An example is ``dhcp-option=option6:dns-server,[::],[2001:db8::53]``. Each becomes a ``Rule``, which sets one option. A
+list of addresses stays an :class:`Addresses` until the subnet is known, since it may refer to the server's address
+there.
+"""
 
 from __future__ import annotations
 
@@ -46,29 +51,36 @@ def option6_rules(name: str, space: str, values: list[str], *, is_forced: bool) 
     data = value.encode(code, lambda address: [address]) if isinstance(value, Addresses) else value
     rule = options.option_rule(code, data, inner)
     forced = [Rule(AlwaysSend(options.VENDOR_OPTIONS if space else code), True)] if is_forced else []
-    return [replace(rule, value=value) if isinstance(value, Addresses) and not space else rule, *forced]
+    if isinstance(value, Addresses) and not space:
+        rule = replace(rule, value=value)  # keep the placeholders; the bytes above served only to check the length
+    return [rule, *forced]
 
 
 def _value(code: int, values: list[str]) -> bytes | Addresses:
     """Return the value of a DHCPv6 option. ``code`` is 0 for a sub-option. Raises ValueError."""
     text = ",".join(values)
     form = options.format_of(code) if code in _TYPED else options.BYTES
-    is_plain = form == options.BYTES and not any(isinstance(value, Quoted) for value in values)
+    is_untyped = form == options.BYTES and not any(isinstance(value, Quoted) for value in values)
     if code == options.REFRESH_TIME and (seconds := duration_s(text)) is not None:
         return seconds.to_bytes(4, "big")
-    if is_plain and _HEX.fullmatch(text):
+    if is_untyped and _HEX.fullmatch(text):
         return parse_hex(text) or b""
-    if form == ADDRESSES or (is_plain and all(map(_ADDRESS.fullmatch, values))):
+    if form == ADDRESSES or (is_untyped and all(map(_ADDRESS.fullmatch, values))):
         return Addresses(IPv6Address(value.strip("[] ")) for value in values)
     if code == NTP_SERVER:
         return b"".join(_suboption(options.NTP_NAME, encode_field("fqdn", value)) for value in values)
     if form in (DOMAINS, STRINGS):
         return b"".join(encode_field(form.types[0], value) for value in values)
-    return value_of(0, values)[0] if is_plain and re.fullmatch(r"-?[0-9]+[bsi]?", text) else text.encode()
+    if is_untyped and re.fullmatch(r"-?[0-9]+[bsi]?", text):  # a number, which is encoded as in DHCPv4
+        return value_of(0, values)[0]
+    return text.encode()
 
 
 def match6(name: str, values: list[str]) -> Condition:
-    """Convert a dhcp-match for a DHCPv6 option to a test of the corresponding DHCPv4 option. Raises ValueError."""
+    """Convert a dhcp-match for a DHCPv6 option to a test of the corresponding DHCPv4 option. Raises ValueError.
+
+    A ddhcp class has the same criteria for both families, under their DHCPv4 names.
+    """
     code = options.code_of(name)
     text = ",".join(values)
     if code == options.USER_CLASS and not _HEX.fullmatch(text):

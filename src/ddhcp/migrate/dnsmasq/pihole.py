@@ -1,4 +1,8 @@
-"""Translate Pi-hole's pihole.toml (version 6) into the settings that it generates for dnsmasq."""
+"""Translate Pi-hole's pihole.toml (version 6) into the settings that it generates for dnsmasq.
+
+For example, ``start`` and ``end`` in the table [dhcp] become a ``dhcp-range`` line. The lines then go to the reader of
+dnsmasq.conf. Each is paired with its Pi-hole key, so that the import report can point to the right line of pihole.toml.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +19,8 @@ from .config import Dnsmasq
 
 LEASE_FILE = "/etc/pihole/dhcp.leases"
 NO_EFFECT = frozenset(("logging",))  # keys of [dhcp] that do not affect replies
-_READS_ALL = re.compile(r"# Pi-hole configuration file \(v6\.0(\.[0-3])?\)")  # later versions read only *.conf
+# These versions read all files in /etc/dnsmasq.d. Later versions read only *.conf.
+_READS_ALL = re.compile(r"# Pi-hole configuration file \(v6\.0(\.[0-3])?\)")
 _SWITCHES = {
     "multiDNS": "dhcp-option=option:dns-server,0.0.0.0,0.0.0.0,0.0.0.0", "rapidCommit": "dhcp-rapid-commit",
     "ignoreUnknownClients": "dhcp-ignore=tag:!known",
@@ -64,7 +69,9 @@ def _dhcp_lines(dhcp: dict[str, Any], dns: dict[str, Any], interface: str) -> li
     if router := dhcp.pop("router", ""):
         lines.append(("dhcp.router", f"dhcp-option=option:router,{router}"))
     domain = dns.get("domain", dhcp.pop("domain", ""))
-    if domain := domain.get("name") if isinstance(domain, dict) else domain:  # a table since 6.3
+    if isinstance(domain, dict):  # since version 6.3
+        domain = domain.get("name")
+    if domain:
         lines.append(("dns.domain", f"domain={domain}"))
     if dns.get("listeningMode") in ("SINGLE", "BIND"):
         lines.append(("dns.interface", f"interface={dns.get('interface', '')}"))
@@ -91,6 +98,7 @@ def _strings(value: object) -> list[str]:
 
 
 def _location(text: str, name: str, path: str) -> Location:
+    """Find the line of a key such as "dhcp.start". tomllib reports no line numbers."""
     table, _, key = path.partition(".")
     found = re.search(rf"^[ \t]*\[{table}\b.*?^[ \t]*{re.escape(key)} *=", text, re.MULTILINE | re.DOTALL)
     return Location(name, text.count("\n", 0, found.end()) + 1 if found else 0)

@@ -1,4 +1,8 @@
-"""Write a radvd.conf(5) that advertises what dnsmasq does (radv.c)."""
+"""Write a radvd.conf(5) that advertises what dnsmasq does (radv.c).
+
+ddhcp sends no router advertisements, and dnsmasq stops its own when the operator removes an IPv6 range. The import
+therefore prints this file among its next steps.
+"""
 
 from __future__ import annotations
 
@@ -44,7 +48,10 @@ class Link:
 
 
 def parse_ra_parameters(location: Location, values: list[str]) -> RaParameters:
-    """Parse the fields of an ra-param, and bring its times into their bounds as dnsmasq does. Raises ValueError."""
+    """Parse the fields of an ra-param, and bring its times into their bounds as dnsmasq does. Raises ValueError.
+
+    The syntax is ``ra-param=INTERFACE,[mtu:VALUE,][high|low,]INTERVAL[,ROUTER_LIFETIME]``. A lifetime of 0 stays 0.
+    """
     pattern, *rest = values
     mtu = rest.pop(0)[4:] if rest and rest[0].lower().startswith("mtu:") else ""
     preference = rest.pop(0).lower() if rest and rest[0].lower() in ("high", "low") else ""
@@ -52,17 +59,17 @@ def parse_ra_parameters(location: Location, values: list[str]) -> RaParameters:
         raise ValueError("expected an interval and a router lifetime, in seconds")
     interval_s, *lifetimes = [int(each or 0) for each in rest] or [0]
     interval_s = min(max(interval_s or _DEFAULT_INTERVAL_S, _MIN_INTERVAL_S), _MAX_INTERVAL_S)
-    found = RaParameters(location, pattern, mtu, preference, interval_s)
+    parameters = RaParameters(location, pattern, mtu, preference, interval_s)
     for lifetime_s in lifetimes:
-        found = replace(found, lifetime_s=lifetime_s and min(max(lifetime_s, interval_s), _MAX_LIFETIME_S))
-    return found
+        parameters = replace(parameters, lifetime_s=lifetime_s and min(max(lifetime_s, interval_s), _MAX_LIFETIME_S))
+    return parameters
 
 
 def radvd_lines(link: Link) -> Iterator[str]:
     """Yield the section of an interface."""
     given = link.parameters
     serving = [each for ranges in link.networks.values() for each in ranges if each.serves_dhcp]
-    settings = {
+    settings = {  # each line, and whether it is needed
         "AdvSendAdvert on": True,
         "AdvManagedFlag on": any(STATELESS not in each.modes for each in serving),
         "AdvOtherConfigFlag on": serving,
@@ -84,6 +91,7 @@ def radvd_lines(link: Link) -> Iterator[str]:
 
 
 def _prefix_settings(ranges: list[Range6], interval_s: int) -> list[str]:
+    """Return the flags and lifetimes of a prefix. The shortest explicit lease time sets the lifetimes."""
     times = [max(each.lease_s, 3 * interval_s) for each in ranges if each.has_lease_time]
     valid = "infinity" if min(times, default=0) >= INFINITE_S else min(times, default=0)
     is_deprecated = any(each.is_deprecated for each in ranges)

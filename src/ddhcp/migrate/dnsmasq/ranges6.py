@@ -1,4 +1,9 @@
-"""Parse dnsmasq's IPv6 dhcp-range (option.c)."""
+"""Parse dnsmasq's IPv6 dhcp-range (option.c).
+
+The syntax is ``FIRST[,LAST][,constructor:INTERFACE][,MODE...][,PREFIX_LENGTH][,LEASE_TIME]``. For example,
+``::100,::1ff,constructor:eth0,slaac,64,12h`` leases these suffixes in each prefix of eth0, and advertises the prefixes
+for SLAAC.
+"""
 
 from __future__ import annotations
 
@@ -23,6 +28,9 @@ class Range6:
     """An IPv6 dhcp-range. ``last`` is None if it has no end address.
 
     ``constructor``: the interfaces, with wildcards, whose addresses supply the prefix.
+
+    ``text``: the whole line. ``sets`` and ``requires``: the tags that the range gives to its clients, and demands of
+    them.
     """
 
     location: Location
@@ -54,32 +62,33 @@ class Range6:
         return bool(self.modes & _ADVERTISING)
 
 
-def _read_lease_time(found: Range6, rest: list[str]) -> None:
+def _read_lease_time(parsed: Range6, rest: list[str]) -> None:
     """Apply the last field of a dhcp-range, if there is one. Raises ValueError."""
     if rest == ["deprecated"]:
-        found.is_deprecated = True
+        parsed.is_deprecated = True
     elif rest:
         if rest[1:] or (lease_s := duration_s(rest[0])) is None:
             raise ValueError("the mode or lease time is invalid")
-        found.lease_s = lease_s
-        found.has_lease_time = True
+        parsed.lease_s = lease_s
+        parsed.has_lease_time = True
 
 
 def parse_range(location: Location, text: str, sets: list[str], requires: list[str], values: list[str]) -> Range6:
     """Parse the fields of a dhcp-range that follow its tags. Raises ValueError."""
-    found = Range6(location, text, sets, requires, IPv6Address(values[0]))
+    parsed = Range6(location, text, sets, requires, IPv6Address(values[0]))
     rest = list(filter(None, values[1:]))
     if rest and ":" in rest[0] and not rest[0].startswith("constructor:"):
-        found.first, found.last = sorted((found.first, IPv6Address(rest.pop(0))))
+        parsed.first, parsed.last = sorted((parsed.first, IPv6Address(rest.pop(0))))
     while rest and (rest[0] in (*_ADVERTISING, _STATIC, OFF_LINK) or rest[0].startswith("constructor:")):
         mode, _, interface = rest.pop(0).partition(":")
-        found.modes.add(mode)
-        found.constructor = interface or found.constructor
+        parsed.modes.add(mode)
+        parsed.constructor = interface or parsed.constructor
     if rest and rest[0].isascii() and rest[0].isdecimal() and int(rest[0]) <= ADDRESS_BITS:
-        found.length = int(rest.pop(0))
-    _read_lease_time(found, rest)
-    if found.length < LINK_BITS or (found.constructor and int(found.last or found.first) >> LINK_BITS):
+        parsed.length = int(rest.pop(0))
+    _read_lease_time(parsed, rest)
+    has_prefix = int(parsed.last or parsed.first) >> LINK_BITS != 0
+    if parsed.length < LINK_BITS or (parsed.constructor and has_prefix):
         raise ValueError("dnsmasq needs a prefix length of at least 64, and with constructor: an empty prefix")
-    if found.first.is_unspecified and not found.constructor:
-        found.constructor = "*"  # dnsmasq's spelling of "any interface"
-    return found
+    if parsed.first.is_unspecified and not parsed.constructor:
+        parsed.constructor = "*"  # dnsmasq's spelling of "any interface"
+    return parsed

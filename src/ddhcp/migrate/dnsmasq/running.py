@@ -24,6 +24,7 @@ def is_read_by_running_dnsmasq(files: Sequence[Path]) -> bool:
 
 
 def _files_in_use() -> Iterator[str]:
+    """Yield the configuration paths of each running dnsmasq: those on its command line, or else its defaults."""
     for process in Path("/proc").glob("[0-9]*"):
         with contextlib.suppress(OSError):  # the process has ended
             command = os.fsdecode((process / "cmdline").read_bytes())

@@ -1,4 +1,12 @@
-"""Build subnets from dnsmasq's ranges, with its defaults and the tagged settings that apply in each."""
+"""Build subnets from dnsmasq's ranges, with its defaults and the tagged settings that apply in each.
+
+dnsmasq declares no subnets, so the ranges in one network form a subnet. Its settings apply by *tags*: a client gets
+tags from its request, from the name of its interface, and from its range, and ``dhcp-option=tag:guest,...`` applies to
+the clients with that tag. This runs after ``config`` has read the last line.
+
+The result is each subnet's ``scopes``: lists of rules, lowest precedence first. A rule sets one option or parameter for
+the clients that meet a condition.
+"""
 
 from __future__ import annotations
 
@@ -41,14 +49,17 @@ from .tags import Tagged, Tags, matches, select
 
 DEFAULT_LEASE_S = 3600
 MIN_LEASE_S = 120
-OWN_ADDRESS = IPv4Address(0)
+OWN_ADDRESS = IPv4Address(0)  # in an option, 0.0.0.0 stands for dnsmasq's address
 PROTOCOL_TAG = "dhcpv6"  # dnsmasq sets it for every DHCPv6 request
 DEFAULT_DOMAIN = "default-domain"  # the value of option 15 unless a dhcp-option sets it
 
 
 @dataclass
 class Range:
-    """A dnsmasq dhcp-range. ``last`` is None for a static one."""
+    """A dnsmasq dhcp-range. ``last`` is None for a static one, and ``network`` if the line has no subnet mask.
+
+    ``sets`` are the tags that the range gives to its clients, and ``requires`` those that it demands of them.
+    """
 
     location: Location
     sets: list[str]
@@ -67,8 +78,9 @@ class Service:
     ranges: list[Range] = field(default_factory=list)
     options: list[Tagged] = field(default_factory=list)
     boots: list[Tagged] = field(default_factory=list)
-    flags: list[Tagged] = field(default_factory=list)  # evaluated before a range is chosen
-    # Each for an interface, or for a first and last address.
+    # dhcp-ignore, dhcp-broadcast and wildcard hosts, which dnsmasq evaluates before it chooses a range.
+    flags: list[Tagged] = field(default_factory=list)
+    # The ``domain=`` lines, each for an interface, or for a first and last address.
     stated_domains: list[tuple[Location, bytes, str | tuple[IPv4Address, IPv4Address]]] = field(default_factory=list)
     networks_on: dict[str, list[IPv4Network]] = field(default_factory=dict)  # by interface, after the last file
     switches: dict[str, bool] = field(default_factory=dict)
@@ -80,7 +92,7 @@ class Service:
         for location, name, where in self.stated_domains:
             spans = [(x[0], x[-1]) for x in self.networks_on.get(where, ())] if isinstance(where, str) else [where]
             found += ((location, name, first, last) for first, last in spans)
-        return sorted(found, key=lambda each: not each[2].is_unspecified)
+        return sorted(found, key=lambda each: not each[2].is_unspecified)  # a domain for all addresses comes first
 
 
 class SubnetBuilder:
@@ -90,7 +102,7 @@ class SubnetBuilder:
         self._service = service
         self._model = model
         self._host_network = host_network
-        self._set_tags = {
+        self._defined_tags = {
             PROTOCOL_TAG,
             *service.tags.evaluate(()),
             *(tag for each in service.ranges for tag in each.sets),
@@ -110,8 +122,9 @@ class SubnetBuilder:
         interfaces = {network: self._interface_of(network, ranges) for network, ranges in networks.items()}
         self._locate_domains(interfaces)
         model.subnets += (self._subnet(network, ranges, interfaces[network]) for network, ranges in networks.items())
+        known_tags = self._defined_tags | set(interfaces.values())
         for setting in (*service.options, *service.boots, *service.flags) if networks else ():
-            for tag in sorted({tag.lstrip("!") for tag in setting.tags} - self._set_tags - set(interfaces.values())):
+            for tag in sorted({tag.lstrip("!") for tag in setting.tags} - known_tags):
                 cause = "nothing sets this tag; if it names an interface, import on the old server"
                 severity = Severity.OPERATION if all(interfaces.values()) else Severity.OPTIONS
                 model.note(setting.location, f"tag:{tag}", cause, severity)
@@ -130,20 +143,25 @@ class SubnetBuilder:
                     cause = f"no range is known to be on {where}; set the option domain-name in its subnet"
                     self._model.note(location, name.decode(), cause)
 
-    def _network_of(self, each: Range) -> IPv4Network:
-        last = each.last or each.first
-        known = each.network or self._host_network.network_of(each.first, last)
+    def _network_of(self, dhcp_range: Range) -> IPv4Network:
+        """Return a range's network: by its mask, by an interface's address, or else guessed as a /24 or wider."""
+        last = dhcp_range.last or dhcp_range.first
+        known = dhcp_range.network or self._host_network.network_of(dhcp_range.first, last)
         if known is not None:
             return known
-        network = IPv4Network((each.first, min(24, 32 - (int(each.first) ^ int(last)).bit_length())), strict=False)
-        self._model.note(each.location, network, "the subnet mask is a guess; pass --address ADDRESS/LENGTH")
+        common_bits = 32 - (int(dhcp_range.first) ^ int(last)).bit_length()
+        network = IPv4Network((dhcp_range.first, min(24, common_bits)), strict=False)
+        self._model.note(dhcp_range.location, network, "the subnet mask is a guess; pass --address ADDRESS/LENGTH")
         return network
 
     def _interface_of(self, network: IPv4Network, ranges: list[Range]) -> str:
-        """Return the imported DHCP server's interface for a network; dnsmasq sets its name as a tag."""
+        """Return the imported DHCP server's interface for a network; dnsmasq sets its name as a tag.
+
+        So if a range requires a tag that no line sets, that tag is probably the name of the interface.
+        """
         listed = self._model.interfaces
         here = self._host_network.interface_in(network)
-        required = [tag for each in ranges for tag in each.requires if tag not in self._set_tags and tag[:1] != "!"]
+        required = [tag for each in ranges for tag in each.requires if tag not in self._defined_tags and tag[:1] != "!"]
         if here and (here in listed or here in required):
             return here
         if required and (required[0] in listed or all(required[0] in each.requires for each in ranges)):
@@ -151,6 +169,7 @@ class SubnetBuilder:
         return listed[0] if len(set(listed)) == 1 and "*" not in listed[0] else here
 
     def _subnet(self, network: IPv4Network, ranges: list[Range], interface: str) -> Subnet:
+        """Build the subnet of one network, with a pool for each range and the rules that apply on ``interface``."""
         service = self._service
         subnet = Subnet(ranges[0].location, network, switches=service.switches)
         ranges = ranges[::-1]  # dnsmasq tries the last one first
@@ -162,7 +181,8 @@ class SubnetBuilder:
             subnet.pools.append(
                 Pool(each.location, [(each.first, each.last)] if each.last else [], matches(each.requires, early))
             )
-        defaults = [Rule(code, OWN_ADDRESS.packed) for code in (ROUTERS, DNS_SERVERS)[: 1 + service.has_dns]]
+        own_roles = (ROUTERS, DNS_SERVERS) if service.has_dns else (ROUTERS,)
+        defaults = [Rule(code, OWN_ADDRESS.packed) for code in own_roles]
         defaults.append(Rule(BROADCAST_ADDRESS, subnet.network[-1].packed))
         settings = [Tagged(subnet.location, [], defaults, has_own_address=True), *service.options]
         options = [self._with_own_address(each, network) for each in settings]
@@ -170,15 +190,17 @@ class SubnetBuilder:
         subnet.scopes = [
             [Rule(LEASE_TIME, each.lease_s, pool) for each, pool in pools],
             [Rule(DEFAULT_DOMAIN, self._domain(each), pool) for each, pool in pools],
-            [Rule(DOMAIN_NAME, DEFAULT_DOMAIN)],
+            [Rule(DOMAIN_NAME, DEFAULT_DOMAIN)],  # a marker, which ``_derive`` replaces with the domain
             select(options, late),
-            select([each for each in options if each.tags], late, early),  # these beat the tags of a range
+            # An option that matches without the range's tags wins over an option that needs them.
+            select([each for each in options if each.tags], late, early),
             select(service.boots, late),
             select(service.flags, early),
         ]
         return subnet
 
     def _domain(self, pool: Range) -> bytes | None:
+        """Return the domain that covers a whole range, and report a domain that covers only a part."""
         for location, name, first, last in reversed(self._service.domains()):
             if first <= pool.first and (pool.last or pool.first) <= last:
                 return name
@@ -199,7 +221,8 @@ class SubnetBuilder:
                 return rule
             own = self._own_address(network, rule.key if isinstance(rule.key, int) else 0)
             parts = [rule.value[at : at + 4] for at in range(0, len(rule.value), 4)]
-            data = b"".join(part if any(part) else own.packed if own else b"" for part in parts)
+            replacement = own.packed if own else b""
+            data = b"".join(part if any(part) else replacement for part in parts)
             return replace(rule, value=data if len(data) == len(rule.value) else IncompleteAddresses(data))
 
         return replace(setting, rules=list(map(fill, setting.rules))) if setting.has_own_address else setting
@@ -213,6 +236,7 @@ def _ranges_of_reserved(subnet: Subnet, address: IPv4Address) -> list[tuple[int,
 
 
 def _derive(parameters: Parameters) -> None:
+    """Complete a client's parameters as dnsmasq does: lease times, boot file, domain, and packed sub-options."""
     parameters[TIMES] = combine(
         _times, *(parameters.pop(key, UNSET) for key in (LEASE_TIME, RENEWAL_TIME, REBINDING_TIME))
     )
@@ -230,6 +254,7 @@ def _derive(parameters: Parameters) -> None:
 
 
 def _append(plain: bytes | None, packed: bytes | None) -> bytes | None:
+    """Append packed sub-options and their end marker to an option's own bytes."""
     return (plain or b"") + packed + b"\xff" if packed else plain
 
 

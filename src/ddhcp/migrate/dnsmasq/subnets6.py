@@ -1,4 +1,13 @@
-"""Build IPv6 subnets and reservations from dnsmasq's ranges and hosts (dhcp6.c, rfc3315.c)."""
+"""Build IPv6 subnets and reservations from dnsmasq's ranges and hosts (dhcp6.c, rfc3315.c).
+
+This runs after ``config`` has read the last line. The ranges in one network form a subnet. Settings apply by *tags*,
+which a client gets from its request, its interface and its range. The result is each subnet's ``scopes``: lists of
+rules, lowest precedence first.
+
+A range such as ``::100,::1ff,constructor:eth0`` takes its prefixes from an interface. Where possible it becomes a
+subnet that *follows* the interface: ddhcp's ``::/64``, which serves whichever prefixes the interface has. Until the
+TOML is written, one prefix stands for all of them.
+"""
 
 from __future__ import annotations
 
@@ -27,6 +36,7 @@ from .subnets import MIN_LEASE_S, PROTOCOL_TAG, Service
 from .tags import Tagged, Tags, matches, select
 
 VALID = "valid-lifetime"
+# In an option, these stand for dnsmasq's own global, unique local and link-local address.
 _GLOBAL, _UNIQUE_LOCAL, _LINK_LOCAL = map(IPv6Address, ("::", "fd00::", "fe80::"))
 _MIN_REFRESH_S = 600  # RFC 8415 21.23
 _Ranges = dict[IPv6Network, list[Range6]]
@@ -78,8 +88,8 @@ class SubnetBuilder6:
     def _place(self, given: Range6) -> None:
         """Record a range under its network. A range with ``constructor:`` is recorded once for each prefix it gets."""
         note = self._model.note
-        found = self._constructed(given) if given.constructor else [(given, "")]
-        for each, interface in found:
+        expanded = self._constructed(given) if given.constructor else [(given, "")]
+        for each, interface in expanded:
             network = IPv6Network((each.first, each.length), strict=False)
             self._networks.setdefault(network, []).append(each)
             self._interfaces[network] = interface or self._interfaces.get(network) or self._interface_of(network, each)
@@ -88,14 +98,14 @@ class SubnetBuilder6:
                 "ddhcp sends no router advertisements; leave them to dnsmasq where it serves no DHCPv6, or run radvd"
             )
             note(given.location, given.text, cause, Severity.SERVICE if given.serves_dhcp else Severity.OPERATION)
-        self._placed += [(given, each.first) for each, _ in found[:1]]
+        self._placed += [(given, each.first) for each, _ in expanded[:1]]
         if not given.serves_dhcp:
             return
-        if not found:
+        if not expanded:
             cause = "not imported, as the interface has no known IPv6 prefix; pass --address ADDRESS%IFACE/64"
             note(given.location, given.text, cause, Severity.SERVICE)
             return
-        if given.constructor and not self._can_follow(given, found[0][1]):
+        if given.constructor and not self._can_follow(given, expanded[0][1]):
             cause = "the prefix is now fixed as the interface has it today; edit the subnet if your provider changes it"
             note(given.location, given.text, cause, Severity.SERVICE)
         if given.is_deprecated:
@@ -116,24 +126,30 @@ class SubnetBuilder6:
             if name and fnmatchcase(name, template.constructor) and _matches(name, listening)
             and not _matches(name, excluded)
         ]  # fmt: skip
+        # An --address without an interface is unambiguous if all ranges have the same constructor.
         if not found and len({each.constructor for each in self._service.ranges} - {""}) == 1:
             found = [("" if is_wild else template.constructor, each) for name, each in known if not name]
         return found
 
     def _constructed(self, template: Range6) -> list[tuple[Range6, str]]:
         """Expand a range with ``constructor:`` into a range for each prefix, with the prefix's interface."""
-        found = self._constructor_addresses(template)
+        addresses = self._constructor_addresses(template)
         named_interface = "" if "*" in template.constructor else template.constructor
-        first_interface = found[0][0] if found else named_interface
+        first_interface = addresses[0][0] if addresses else named_interface
         if self._can_follow(template, first_interface):
-            names = dict.fromkeys(name for name, _ in found) or [template.constructor]
-            prefixes = {self._followed(x, [each for name, each in found if name == x]): x for x in names}
+            names = dict.fromkeys(name for name, _ in addresses) or [template.constructor]
+            prefixes = {
+                self._followed(interface, [each for name, each in addresses if name == interface]): interface
+                for interface in names
+            }
         else:
-            prefixes = {_link_of(each): name for name, each in found if each.network.prefixlen <= LINK_BITS}
-        return [
-            (replace(template, first=x[int(template.first)], last=template.last and x[int(template.last)]), name)
-            for x, name in prefixes.items()
-        ]
+            prefixes = {_link_of(each): name for name, each in addresses if each.network.prefixlen <= LINK_BITS}
+        ranges = []
+        for prefix, name in prefixes.items():
+            first = prefix[int(template.first)]
+            last = None if template.last is None else prefix[int(template.last)]
+            ranges.append((replace(template, first=first, last=last), name))
+        return ranges
 
     def _can_follow(self, template: Range6, interface: str) -> bool:
         """Return whether a range with ``constructor:`` can become a subnet ::/64, which follows its interface's prefix.
@@ -157,6 +173,7 @@ class SubnetBuilder6:
         return prefixes[0]
 
     def _interface_of(self, network: IPv6Network, given: Range6) -> str:
+        """Return a fixed range's interface: by address, by a required tag that no line sets, or the only one."""
         set_tags = self._service.tags.evaluate([(PROTOCOL_TAG, ALWAYS)])
         listed = self._model.dhcp6.interfaces
         required = [tag for tag in given.requires if tag not in set_tags and tag[:1] != "!"]
@@ -165,6 +182,7 @@ class SubnetBuilder6:
         return here or next((name for name in (*required, *only) if "*" not in name), "")
 
     def _subnet(self, network: IPv6Network, ranges: list[Range6]) -> Subnet6:
+        """Build the subnet of one network, with a pool for each dynamic range and the rules that apply there."""
         service = self._service
         interface = self._interfaces[network]
         subnet = Subnet6(ranges[0].location, network, rapid_commit=True, follows=self._follows.get(network, []))
@@ -180,6 +198,7 @@ class SubnetBuilder6:
             pool = Pool6(each.location, each.first, each.last or each.first, condition=matches(each.requires, early))
             subnet.pools.append(pool)
         in_pool = [Atom(Test.POOL, at) for at in range(len(dynamic))]
+        # The range that gives its lease time and tags to a client without an address from a pool.
         fallback = next((each for each in reversed(ranges) if not each.is_dynamic), ranges[-1])
         used = [(fallback, negate(any_of(in_pool))), *zip(dynamic, in_pool, strict=True)]
         late = service.tags.evaluate([*local, *((tag, pool) for each, pool in used for tag in each.sets)])
@@ -187,7 +206,8 @@ class SubnetBuilder6:
         subnet.scopes = [
             [Rule(VALID, each.lease_s, pool) for each, pool in used],
             select(options, late),
-            select([each for each in options if each.tags], late, early),  # these beat the tags of a range
+            # An option that matches without the range's tags wins over an option that needs them.
+            select([each for each in options if each.tags], late, early),
             select(service.flags, early),
         ]
         self._note_unset_tags(set(late))
@@ -209,19 +229,25 @@ class SubnetBuilder6:
         return [Tagged(location, [], defaults), *self._service.options]
 
     def _with_addresses(self, setting: Tagged, network: IPv6Network) -> Tagged:
+        """Encode a setting's address lists, with the server's addresses in ``network`` for the placeholders."""
         def encode(rule: Rule) -> Rule:
             if not isinstance(rule.value, Addresses):
                 return rule
             code = rule.key if isinstance(rule.key, int) else 0
-            # ddhcp too takes :: for its own address, whose suffix may change with the prefix.
-            is_kept = code == DNS_SERVERS and network in self._follows and not self._host_network.stated6
-            data = rule.value.encode(code, lambda x: [x] if is_kept and x == _GLOBAL else self._own(x, network))
-            is_incomplete = _GLOBAL in rule.value and not (is_kept or self._own(_GLOBAL, network))
+            # In a subnet that follows its interface, :: can stay as a DNS server: ddhcp too reads it as its own
+            # address, which may change with the prefix.
+            keeps_placeholder = code == DNS_SERVERS and network in self._follows and not self._host_network.stated6
+
+            def expand(address: IPv6Address) -> list[IPv6Address]:
+                return [address] if keeps_placeholder and address == _GLOBAL else self._expand(address, network)
+
+            data = rule.value.encode(code, expand)
+            is_incomplete = _GLOBAL in rule.value and not (keeps_placeholder or self._expand(_GLOBAL, network))
             return replace(rule, value=IncompleteAddresses(data) if is_incomplete else data or None)
 
         return replace(setting, rules=list(map(encode, setting.rules)))
 
-    def _own(self, address: IPv6Address, network: IPv6Network) -> list[IPv6Address]:
+    def _expand(self, address: IPv6Address, network: IPv6Network) -> list[IPv6Address]:
         """Expand an address in an option: ::, fd00:: and fe80:: are placeholders for the server's own addresses."""
         known = self._host_network.addresses6
         interface = self._interfaces[network]
@@ -248,11 +274,12 @@ class SubnetBuilder6:
         return True
 
     def _advertised_resolvers(self, values: Mapping[Key, object], network: IPv6Network) -> list[IPv6Address]:
-        own = self._own(_LINK_LOCAL, network) or self._own(_GLOBAL, network)
+        """Return the DNS servers for router advertisements: those of the option, or else the server itself."""
+        own = self._expand(_LINK_LOCAL, network) or self._expand(_GLOBAL, network)
         given = values.get(DNS_SERVERS, Addresses(own if self._has_dns else ()))
-        servers = [x for each in given for x in self._own(each, network)] if isinstance(given, Addresses) else []
+        servers = [x for each in given for x in self._expand(each, network)] if isinstance(given, Addresses) else []
         if network in self._follows:  # radvd has no way to name the router's address in a changing prefix
-            servers = [own[0] if own and [each] == self._own(_GLOBAL, network) else each for each in servers]
+            servers = [own[0] if own and [each] == self._expand(_GLOBAL, network) else each for each in servers]
         return servers
 
     def _link(self, interface: str, networks: _Ranges) -> Link:
@@ -274,6 +301,7 @@ class SubnetBuilder6:
         return Link(interface, networks, parameters, mtu, list(dict.fromkeys(servers)), domains)
 
     def _mtu(self, interface: str, parameters: RaParameters) -> int:
+        """Return the MTU to advertise, or 0 for none. ``ra-param`` may give a number, "off", or another interface."""
         if parameters.mtu.isdecimal() or parameters.mtu.lower() == "off":
             return int(parameters.mtu) if parameters.mtu.isdecimal() else 0
         mtu = self._host_network.mtus.get(parameters.mtu or interface, 0)
@@ -311,6 +339,7 @@ def _matches(name: str, patterns: list[str]) -> bool:
 
 
 def _derive(parameters: Parameters) -> None:
+    """Complete a client's parameters: pack the sub-options, and compute the lifetimes."""
     pack_spaces(parameters, {})
     parameters[TIMES] = combine(_times, parameters.pop(VALID, UNSET))
 

@@ -1,4 +1,9 @@
-"""Explain how to switch off the DHCP service of a dnsmasq that keeps its other services."""
+"""Explain how to switch off the DHCP service of a dnsmasq that keeps its other services.
+
+dnsmasq often provides DNS or TFTP as well, so the operator cannot simply stop it. The reader records here what dnsmasq
+does, and :meth:`SwitchOff.advise` adds instructions to the import report. ``within`` is the network of ``--network``,
+if the operator imports only some ranges.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +24,7 @@ class SwitchOff:
     needed.
 
     ``keeps_port``: a PXE proxy or a relay agent stays on port 67. ``binds``: dnsmasq has bind-interfaces or
-    bind-dynamic.
+    bind-dynamic. ``has_menu``: dnsmasq has a PXE boot menu, which ddhcp lacks.
     """
 
     services: set[str] = field(default_factory=set)

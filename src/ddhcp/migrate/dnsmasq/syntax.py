@@ -1,4 +1,7 @@
-"""Parse dnsmasq's configuration lines, lease times and byte strings."""
+"""Parse dnsmasq's configuration lines, lease times and byte strings.
+
+A line is a key, perhaps with fields: ``dhcp-option=15,"a,b"  # comment`` has the fields ``15`` and ``a,b``.
+"""
 
 from __future__ import annotations
 
@@ -12,6 +15,7 @@ _UNITS_S = {"": 1, "s": 1, "m": 60, "h": 3600, "d": 86400, "w": 604800}
 _ADDRESS_LETTERS = re.compile(r"[ .:0-9a-fA-F]*")
 _ESCAPES = {"t": "\t", "n": "\n", "b": "\b", "r": "\r", "e": "\033", '"': '"', "\\": "\\"}
 _STRING = r'"(?:\\.|[^"\\])*"'
+# A "#" starts a comment only after white space, and outside quotes.
 _BEFORE_COMMENT = re.compile(rf'(?:{_STRING}|[^"#]|(?<!\s)#)*')
 _FIELD = re.compile(rf'((?:{_STRING}|[^",])*),')
 
@@ -30,9 +34,10 @@ def duration_s(text: str) -> int | None:
 
 def fields_of(line: str) -> tuple[str, list[str]]:
     """Split a dnsmasq line into its key and comma-separated fields, without the comment. Raises ValueError."""
-    code = _BEFORE_COMMENT.match(f" {line}")
+    padded = f" {line}"  # so that a "#" in the first column starts a comment
+    code = _BEFORE_COMMENT.match(padded)
     text = code[0] if code else ""
-    if f" {line}"[len(text) :].startswith('"'):
+    if padded[len(text) :].startswith('"'):
         raise ValueError("a quote is not closed")
     key, equals, value = text.partition("=")
     return key.strip().removeprefix("--"), list(map(_unquoted, _FIELD.findall(f"{value},"))) if equals else []

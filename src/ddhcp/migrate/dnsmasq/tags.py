@@ -1,4 +1,9 @@
-"""Evaluate dnsmasq's tags, and select tagged settings in its order of precedence (dhcp-common.c, option_filter)."""
+"""Evaluate dnsmasq's tags, and select tagged settings in its order of precedence (dhcp-common.c, option_filter).
+
+A *tag* is dnsmasq's client class. ``dhcp-vendorclass=set:pxe,PXEClient`` gives the tag "pxe" to some clients, and
+``dhcp-boot=tag:pxe,boot.0`` applies only to them. The import replaces each tag with a ``Condition``, the test that a
+client must pass to get the tag. A ``Rule`` sets one option or parameter under such a condition.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +30,11 @@ class Tagged:
 
 @dataclass
 class Tags:
-    """The statements that set dnsmasq tags."""
+    """The statements that set dnsmasq tags.
+
+    ``direct`` has each tag's conditions, of which any one suffices. dnsmasq itself sets "known" for a client with a
+    dhcp-host that applies, and "known-othernet" if the client's dhcp-host is for another network.
+    """
 
     direct: dict[str, list[Condition]] = field(
         default_factory=lambda: {"known": [KNOWN], "known-othernet": [all_of(DECLARED, negate(KNOWN))]}
@@ -38,13 +47,13 @@ class Tags:
 
     def evaluate(self, local: Iterable[tuple[str, Condition]]) -> Assigned:
         """Return the client match condition of each dnsmasq tag. ``local``: the tags set by the interface and range."""
-        found = {tag: any_of(conditions) for tag, conditions in self.direct.items()}
+        assigned = {tag: any_of(conditions) for tag, conditions in self.direct.items()}
         for tag, condition in local:
-            found[tag] = any_of((found.get(tag, NEVER), condition))
+            assigned[tag] = any_of((assigned.get(tag, NEVER), condition))
         for required, added in self.derived:
-            condition = matches(required, found)
-            found |= {tag: any_of((found.get(tag, NEVER), condition)) for tag in added}
-        return found
+            condition = matches(required, assigned)
+            assigned |= {tag: any_of((assigned.get(tag, NEVER), condition)) for tag in added}
+        return assigned
 
 
 def matches(tags: list[str], assigned: Assigned) -> Condition:
@@ -53,6 +62,7 @@ def matches(tags: list[str], assigned: Assigned) -> Condition:
 
 
 def _has(tag: str, assigned: Assigned) -> Condition:
+    """Return the condition that a client has a tag. A final "*" matches every tag with that prefix."""
     if tag.endswith("*"):
         return any_of(condition for name, condition in assigned.items() if name.startswith(tag[:-1]))
     return assigned.get(tag, NEVER)
@@ -64,12 +74,12 @@ def select(settings: list[Tagged], *assignments: Assigned) -> list[Rule]:
     Each of the ``assignments`` says which clients have which tags. A setting applies to a client that has the setting's
     tags in all of them. Tagged settings override untagged settings, and a later setting overrides an earlier one.
     """
-    return [
-        rule
-        for each in sorted(settings, key=lambda each: bool(each.tags))
-        if (condition := all_of(*(matches(each.tags, assigned) for assigned in assignments))) != NEVER
-        for rule in restrict(each.rules, condition)
-    ]
+    rules = list[Rule]()
+    for setting in sorted(settings, key=lambda each: bool(each.tags)):
+        condition = all_of(*(matches(setting.tags, assigned) for assigned in assignments))
+        if condition != NEVER:
+            rules += restrict(setting.rules, condition)
+    return rules
 
 
 def tag_of(text: str) -> str:

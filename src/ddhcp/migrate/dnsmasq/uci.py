@@ -1,4 +1,11 @@
-"""Parse OpenWrt's UCI files into sections that track line numbers and unread options."""
+"""Parse OpenWrt's UCI files into sections that track line numbers and unread options.
+
+The import reports the options that it has not read. A section looks like this:
+
+    config dhcp 'lan'
+        option start '100'
+        list dhcp_option '3,10.0.0.1'
+"""
 
 from __future__ import annotations
 
@@ -44,7 +51,7 @@ class Section:
 
 def parse(text: str, name: str, model: ImportModel) -> list[Section]:
     """Return the sections of an OpenWrt UCI file, and report invalid lines."""
-    found: list[Section] = []
+    sections: list[Section] = []
     for number, line in enumerate(text.split("\n"), 1):
         location = Location(name, number)
         try:
@@ -53,13 +60,16 @@ def parse(text: str, name: str, model: ImportModel) -> list[Section]:
             model.note(location, "", "a quote is not closed")
             continue
         if words[:1] == ["config"] and len(words) in (2, 3):
-            found.append(Section(location, words[1], "".join(words[2:])))
-        elif words[:1] in (["option"], ["list"]) and len(words) in (2, 3) and found:
-            section = found[-1]
+            sections.append(Section(location, words[1], "".join(words[2:])))
+        elif words[:1] in (["option"], ["list"]) and len(words) in (2, 3) and sections:
+            section = sections[-1]
             key = words[1]
             section.locations.setdefault(key, location)
-            section.options[key] = (section.options.get(key, []) if words[0] == "list" else []) + words[2:]
-            section.lists |= {key} if words[0] == "list" else set()
+            if words[0] == "list":
+                section.options[key] = section.options.get(key, []) + words[2:]
+                section.lists.add(key)
+            else:
+                section.options[key] = words[2:]
         elif words and words[0] != "package":
             model.note(location, words[0], "not a valid UCI line")
-    return found
+    return sections

@@ -2,6 +2,11 @@
 
 The old servers keep the reservations of the two address families apart, but a ddhcp reservation applies to both. If an
 unmerged reservation would change what the other family's clients get, it is therefore limited to its own subnets.
+
+Example: Kea's DHCPv4 file reserves an address for a MAC address, and its DHCPv6 file admits only known clients. Without
+a ``subnets`` key, the DHCPv4 reservation would make that client known in DHCPv6 too.
+
+A ``Host`` is an imported reservation, and its *table* is the [[reservation]] that was generated for it.
 """
 
 from __future__ import annotations
@@ -12,11 +17,11 @@ from ..tables import FOR_BOTH_FAMILIES, Tables, reaches_dhcpv6
 from ..toml_values import Table
 from ..validation import IDENTIFIERS
 
-# a client identifier with an IAID and a DUID (RFC 4361 6.1)
+# A DHCPv4 client identifier of this type has an IAID, and from byte 5 on a DUID (RFC 4361 6.1).
 _DUID_TYPE = b"\xff"
 _DUID_AT = 5
 _IDENTIFIERS = ("mac", "duid", "called", "circuit-id", "remote-id")  # those that match in both families
-_LOCATING = ("address", "subnets")
+_LOCATING = ("address", "subnets")  # the keys that tie a reservation to particular subnets
 
 
 class _Family:
@@ -42,7 +47,8 @@ class _Family:
 
         The reservation could make a client known, or hide a reservation that identifies the client in another way.
         """
-        may_hide = any(each != _kinds(host) or sum(each) > 1 for each in self._kinds)
+        # Hiding is ruled out only if all reservations use one and the same kind of identifier.
+        may_hide = any(kinds != _kinds(host) or sum(kinds) > 1 for kinds in self._kinds)
         return self._tests_known or may_hide or bool(self.matching(host))
 
     def places(self, host: Host) -> list[str]:
@@ -56,7 +62,7 @@ class _Family:
         taken = {network for each in others for network in self._places[each]}
         return [network for network in self._places[host] if network not in taken]
 
-    def kept_from(self, other: _Family, host: Host) -> Table:
+    def isolated_from(self, other: _Family, host: Host) -> Table:
         """Limit a reservation to its own subnets if it would change what the other family's clients get."""
         table = self.tables[host]
         is_needed = reaches_dhcpv6(table) or table.keys() & FOR_BOTH_FAMILIES or other.is_affected_by(host)
@@ -65,22 +71,23 @@ class _Family:
 
 def join_reservations(model: ImportModel, tables4: Tables, tables6: Tables) -> list[Table]:
     """Return the reservations of both families, with one table for each host that they have in common."""
-    four = _Family(tables4, model)
-    six = _Family(tables6, model)
-    partners: dict[Host, Host] = {}
-    for host, table in six.tables.items():
-        others = four.matching(host)
+    family4 = _Family(tables4, model)
+    family6 = _Family(tables6, model)
+    host6_of: dict[Host, Host] = {}
+    for host, table in family6.tables.items():
+        others = family4.matching(host)
         for other in others:
-            is_same = _identifiers(other) == _identifiers(host) or len(others) == len(six.matching(other)) == 1
-            if is_same and other not in partners and _agree(four.tables[other], table):
-                partners[other] = host
+            # Two reservations are for one device if their identifiers are equal, or if each matches only the other.
+            is_same = _identifiers(other) == _identifiers(host) or len(others) == len(family6.matching(other)) == 1
+            if is_same and other not in host6_of and _agree(family4.tables[other], table):
+                host6_of[other] = host
                 break
     tables = [
-        _merged(four, host, six, partners[host]) if host in partners else four.kept_from(six, host)
-        for host in four.tables
+        _merged(family4, host, family6, host6_of[host]) if host in host6_of else family4.isolated_from(family6, host)
+        for host in family4.tables
     ]
-    paired = set(partners.values())
-    tables += (six.kept_from(four, host) for host in six.tables if host not in paired)
+    paired = set(host6_of.values())
+    tables += (family6.isolated_from(family4, host) for host in family6.tables if host not in paired)
     return [table for table in tables if table.get("subnets") != []]
 
 
@@ -90,6 +97,7 @@ def _kinds(host: Host) -> tuple[bool, ...]:
 
 
 def _identifiers(host: Host) -> dict[object, None]:
+    """Return a host's identifiers in a form that compares across the families, as an ordered set."""
     duids = [*host.duids, *(each[_DUID_AT:] for each in host.client_ids if each.startswith(_DUID_TYPE))]
     kinds = {"mac": host.macs, "duid": duids, "circuit": host.circuit_ids, "remote": host.remote_ids}
     found = [(kind, value) for kind, values in kinds.items() for value in values]
@@ -97,26 +105,29 @@ def _identifiers(host: Host) -> dict[object, None]:
 
 
 def _keys(host: Host) -> list[object]:
+    """Return what a host may share with its counterpart in the other family: its statement, or an identifier."""
     return [*([(host.location, host.declaration)] if host.declaration else []), *_identifiers(host)]
 
 
-def _agree(four: Table, six: Table) -> bool:
+def _agree(table4: Table, table6: Table) -> bool:
     """Return whether one reservation can give the host what it had in each family."""
-    names = {each["hostname"].partition(".")[0].lower() for each in (four, six) if "hostname" in each}
-    return len(names) < 2 and not reaches_dhcpv6(four) and all(four.get(x) == six.get(x) for x in FOR_BOTH_FAMILIES)
+    names = {each["hostname"].partition(".")[0].lower() for each in (table4, table6) if "hostname" in each}
+    shared_keys_agree = all(table4.get(key) == table6.get(key) for key in FOR_BOTH_FAMILIES)
+    return len(names) < 2 and not reaches_dhcpv6(table4) and shared_keys_agree
 
 
 def _merged(family4: _Family, host4: Host, family6: _Family, host6: Host) -> Table:
-    four = family4.tables[host4]
-    six = family6.tables[host6]
-    table = four | {key: value for key, value in six.items() if key not in four}
-    for key in four.keys() & six.keys() & {*_IDENTIFIERS, "classes", "address"}:
-        values = list(dict.fromkeys((*_listed(four[key]), *_listed(six[key]))))
+    """Return one table with the keys of both reservations. Identifiers, classes and addresses are joined."""
+    table4 = family4.tables[host4]
+    table6 = family6.tables[host6]
+    table = table4 | {key: value for key, value in table6.items() if key not in table4}
+    for key in table4.keys() & table6.keys() & {*_IDENTIFIERS, "classes", "address"}:
+        values = list(dict.fromkeys((*_listed(table4[key]), *_listed(table6[key]))))
         table[key] = values if values[1:] or key == "classes" else values[0]
     if "subnets" in table:
         table["subnets"] = family4.places(host4) + family6.places(host6)
-    first = [key for key in ("mac", "client-id", *_IDENTIFIERS, "address", "prefix") if key in table]
-    return {key: table[key] for key in (*first, *table)}
+    leading_keys = [key for key in ("mac", "client-id", *_IDENTIFIERS, "address", "prefix") if key in table]
+    return {key: table[key] for key in (*leading_keys, *table)}
 
 
 def _listed(value: object) -> list[object]:

@@ -2,6 +2,10 @@
 
 A ddhcp class has the same criteria for both families. Each test of a DHCPv6 option is therefore rewritten to the test
 of its DHCPv4 counterpart: the first vendor class string is option 60, a user class 77, and the architecture 93.
+
+The expression's text is rewritten, and then passed to the evaluator for DHCPv4. For example, Kea's
+``substring(option[16].hex, 6, 4)`` becomes ``substring(option vendor-class-data, 0, 4)``, since an enterprise number
+and a length precede the string in option 16.
 """
 
 from __future__ import annotations
@@ -25,10 +29,12 @@ _OPTIONS = {
     options.INTERFACE_ID: ("agent.circuit-id", 0),
     options.REMOTE_ID: ("agent.remote-id", options.ENTERPRISE_BYTES),
 }
+# A reference to an option: dhcpd's "option dhcp6.NAME" or "exists dhcp6.NAME", or Kea's "option[CODE].hex".
 _OPTION = (
     r"(?:(?P<keyword>option|exists) dhcp6\.(?P<name>[\w-]+)"
     r"|(?:relay6\[-?\d+\]\.)?option\[\s*(?P<code>[\w-]+)\s*\]\.(?P<suffix>hex|text|exists))"
 )
+# A string, which must stay as it is, or a reference to an option, perhaps inside substring().
 _TEST = re.compile(
     rf"""'[^']*'|"[^"]*"|(?P<slice>substring\s*\(\s*)?{_OPTION}(?(slice)\s*,\s*(?P<start>\d+)\s*,\s*(?P<size>\w+)\s*\))""",
     re.IGNORECASE,
@@ -75,6 +81,7 @@ def _code(name: str) -> int:
 
 
 def _counterpart(code6: Callable[[str], int], found: re.Match[str]) -> str:
+    """Rewrite one match of ``_TEST``. ``code6`` looks up an option's code. Raises ValueError."""
     if not (found["name"] or found["code"]):
         return found[0]  # a string
     name, offset = _OPTIONS.get(code6(found["name"] or found["code"]), ("", 0))

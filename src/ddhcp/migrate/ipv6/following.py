@@ -2,6 +2,9 @@
 
 Such a subnet "follows" its interface: ddhcp serves whichever prefixes the interface has. During the import, one prefix
 represents them all. That prefix is replaced when the TOML tables are written.
+
+Example: dnsmasq has ``dhcp-range=::100,::1ff,constructor:eth0``, and eth0 has 2001:db8::/64. The import works with
+2001:db8::100-2001:db8::1ff, and :class:`Following` turns that back into ``::100-::1ff``.
 """
 
 from __future__ import annotations
@@ -24,7 +27,7 @@ _DNS = "dns-servers"  # the one option that takes suffixes
 
 def stand_in(number: int) -> IPv6Network:
     """Return a placeholder prefix for an interface whose prefixes are unknown."""
-    return IPv6Network((_STAND_INS[number << ADDRESS_BITS - FOLLOWED.prefixlen], FOLLOWED.prefixlen))
+    return IPv6Network((_STAND_INS[number << (ADDRESS_BITS - FOLLOWED.prefixlen)], FOLLOWED.prefixlen))
 
 
 def suffix_of(address: IPv6Address) -> int:
@@ -41,8 +44,12 @@ def reserved_addresses(given: Iterable[IPv6Address], subnets: Sequence[Subnet6])
     fixed = [each.network for each in subnets if not each.follows and each.network.prefixlen == FOLLOWED.prefixlen]
     found: list[IPv6Address] = []
     for address in given:
-        networks = followed[:1] if any(address in each for each in followed) else []
-        networks = [*fixed, *followed[:1]] if address in FOLLOWED else networks
+        if address in FOLLOWED:  # only a suffix
+            networks = [*fixed, *followed[:1]]
+        elif any(address in prefix for prefix in followed):
+            networks = followed[:1]
+        else:
+            networks = []
         found += [each[suffix_of(address)] for each in networks] or [address]
     return list(dict.fromkeys(found))
 
@@ -76,14 +83,17 @@ class Following:
                 table["address"] = list(map(self._suffix, given)) if isinstance(given, list) else self._suffix(given)
 
     def _check_class(self, table: Table) -> None:
+        """Report a class that is for only some of the subnets ``::/64``, since its table cannot tell them apart."""
         starts = [ip_address(each.partition("-")[0].partition("/")[0]) for each in table.get("ranges", ())]
-        named = [x for name, x in self._subnets.items() if name in table.get("subnets", ())]
-        named = named or [x for x in self._subnets.values() if any(start in x.network for start in starts)]
+        named = [subnet for name, subnet in self._subnets.items() if name in table.get("subnets", ())]
+        if not named:  # the class may be tied to subnets by its ranges instead
+            named = [subnet for subnet in self._subnets.values() if any(start in subnet.network for start in starts)]
         if 0 < len(named) < len(self._subnets):
             cause = f"the class now applies on every interface with a subnet {FOLLOWED}; write out this prefix instead"
             self._model.note(named[0].location, table["name"], cause, Severity.SERVICE)
 
     def _rewrite_options(self, options: Table) -> None:
+        """Write DNS servers in today's prefixes as suffixes. Report such addresses in any other option."""
         for name, value in options.items():
             if isinstance(value, list) and name == _DNS:
                 options[name] = list(dict.fromkeys(map(self._suffix, value)))
@@ -96,6 +106,7 @@ class Following:
         return "-".join(map(self._suffix, first.split("-"))) + slash + length
 
     def _suffix(self, text: str) -> str:
+        """If the text is an address in one of today's prefixes, return only its suffix. Otherwise return the text."""
         try:
             address = IPv6Address(text)
         except ValueError:
@@ -118,8 +129,10 @@ def with_leased_prefixes(config: NodeConfig, leases: Iterable[Lease6]) -> NodeCo
     derived = []
     for prefix, suffixes in list(by_prefix.items())[:MAX_PREFIXES]:
         if not any(prefix.overlaps(each.network) for each in policy.subnets6):
+            # A lease does not name its interface, so take the subnet ::/64 whose ranges hold most of these leases.
             follower = max(
-                policy.followed6, key=lambda x: sum(y.first <= each <= y.last for y in x.ranges for each in suffixes)
+                policy.followed6,
+                key=lambda subnet: sum(span.first <= each <= span.last for span in subnet.ranges for each in suffixes),
             )
             derived.append(follower.with_prefix(prefix, follower.interface, has_pools=False, is_retired=False))
     return replace(config, policy=replace(policy, subnets6=(*policy.subnets6, *derived))) if derived else config

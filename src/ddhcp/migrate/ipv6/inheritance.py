@@ -1,4 +1,9 @@
-"""Assign imported DHCPv6 options and lifetimes to ddhcp's inheritance levels."""
+"""Assign imported DHCPv6 options and lifetimes to ddhcp's inheritance levels.
+
+The levels are global, subnet, class and reservation (``host``). The base class ``Levels`` does the work, and documents
+the methods; this module supplies what is specific to DHCPv6. ``Parameters`` maps each option to pairs of a condition
+and a value, of which the last match wins. A ``Profile`` is the set of plain values at one level.
+"""
 
 from __future__ import annotations
 
@@ -29,8 +34,10 @@ class Levels6(Levels[Subnet6]):
 
         if isinstance(host, Host6) and (host.addresses or host.prefixes):
             return in_pool(_pool_of(host, subnet))
-        # ddhcp tries the ranges of classes before those of the subnet.
-        order = sorted(enumerate(subnet.pools), key=lambda x: (x[1].length != ADDRESS_BITS, x[1].condition == ALWAYS))
+        # Address pools come before prefix pools. ddhcp tries the ranges of classes before those of the subnet.
+        order = sorted(
+            enumerate(subnet.pools), key=lambda pair: (pair[1].length != ADDRESS_BITS, pair[1].condition == ALWAYS)
+        )
         pools: list[tuple[int, Condition]] = [(at, pool.condition) for at, pool in order if pool.spans]
         return across_pools(pools, host, in_pool, partial(self._note_pool, subnet))
 
@@ -38,6 +45,7 @@ class Levels6(Levels[Subnet6]):
         self._model.note(subnet.pools[at].location, subnet.pools[at], cause)
 
     def _check_vendors(self, parameters: Parameters, subnet: Subnet6) -> None:
+        """Report a subnet whose clients get the options of several vendors, since ddhcp sends only one option 17."""
         spaces = {key.space for key, each in parameters.items() if isinstance(key, Suboption) and each != UNSET}
         if sum(enterprise_of(space) is not None for space in spaces) > 1:
             cause = f"ddhcp sends the options of one vendor (option {VENDOR_OPTIONS}); give each a class with options6"
@@ -47,6 +55,7 @@ class Levels6(Levels[Subnet6]):
         if any(isinstance(value, IncompleteAddresses) for each in parameters.values() for _, value in each):
             cause = "dnsmasq named itself in an option, and its IPv6 address is unknown; pass --address ADDRESS/LENGTH"
             self._model.note(subnet.location, subnet.network, cause)
+        # ddhcp has one DDNS domain for a subnet. Report any that depend on the client, and keep the unconditional one.
         domains = parameters.get(DNS_DOMAIN, UNSET)
         if self._model.ddns.enabled_at and not all(value and value == domains[0][1] for _, value in domains):
             cause = "ddhcp registers the names of all DHCPv6 clients here, under the subnet's option domain-name"
@@ -60,15 +69,16 @@ class Levels6(Levels[Subnet6]):
     def _reserved(self, host: Host) -> object:
         return next(iter([*host.addresses, *host.prefixes]), None) if isinstance(host, Host6) else None
 
-    def _place(self, host: Host, subnets: list[Subnet6]) -> Hashable:
-        return (
-            tuple(_pool_of(host, each) for each in subnets) if isinstance(host, Host6) and self._reserved(host) else ""
-        )
+    def _pool_key(self, host: Host, subnets: list[Subnet6]) -> Hashable:
+        if isinstance(host, Host6) and self._reserved(host):
+            return tuple(_pool_of(host, subnet) for subnet in subnets)
+        return ""
 
     def _local_keys(self) -> set[Key]:
         return {TIMES, DNS_DOMAIN}  # at the global level, these would apply to DHCPv4 too
 
 
 def _pool_of(host: Host6, subnet: Subnet6) -> int | None:
+    """Return the index of the pool that contains a host's first reserved address or prefix, if any."""
     reserved = host.addresses[0] if host.addresses else host.prefixes[0][0]
     return next((at for at, pool in enumerate(subnet.pools) if pool.first <= reserved <= pool.last), None)

@@ -1,4 +1,9 @@
-"""Convert imported DHCPv6 leases to records of the lease table, and report those that clients will not keep."""
+"""Convert imported DHCPv6 leases to records of the lease table, and report those that clients will not keep.
+
+The lease table keeps each IPv6 address or prefix under a number, its *slot*. The ``SlotPlan`` has the slots of the
+configured ranges, prefix pools and reservations; it is None without an IPv6 subnet. A lease outside the plan cannot be
+renewed.
+"""
 
 from __future__ import annotations
 
@@ -42,7 +47,7 @@ def stored_slot(lease: Lease6, slots: SlotPlan | None) -> Address | None:
 
     A prefix whose length differs from the pool's is stored too, so that no part of it is delegated again.
     """
-    if slots is None or not _is_in_pool(lease, slots):
+    if slots is None or not _overlaps_pool_of_other_length(lease, slots):
         return slot_for(lease, slots)
     return slot_of(int(lease.leased.network_address), lease.leased.prefixlen)
 
@@ -54,7 +59,7 @@ def record(lease: Lease6, slot: Address, state: str, expires_at: float) -> Store
     return StoredLease(slot, identity, ia_chaddr(identity), state, expires_at, lease.hostname, ipv6=ipv6)
 
 
-def _is_in_pool(lease: Lease6, slots: SlotPlan) -> bool:
+def _overlaps_pool_of_other_length(lease: Lease6, slots: SlotPlan) -> bool:
     leased = Prefix(int(lease.leased.network_address), lease.leased.prefixlen)
     pools = (pool for subnet in slots.subnets for pool in subnet.prefix_pools) if leased.length != ADDRESS_BITS else ()
     return any(pool.length != leased.length and pool.prefix.overlaps(leased) for pool in pools)
@@ -73,23 +78,28 @@ def report(model: ImportModel, config: NodeConfig, now: float) -> None:
     """Report the running leases that their clients will lose. ``now`` is wall-clock time."""
     slots = config.policy.slots
     duid = model.dhcp6.server_duid
-    leases = [x for x in model.dhcp6.leases.values() if not x.is_declined and (x.ends_at is None or x.ends_at > now)]
+    leases = [
+        lease
+        for lease in model.dhcp6.leases.values()
+        if not lease.is_declined and (lease.ends_at is None or lease.ends_at > now)
+    ]
     if slots is None:
         if leases:
             cause = "DHCPv6 leases are skipped, as the configuration has no IPv6 subnet; import that first"
             model.note(Location(leases[0].location.file), "", cause, Severity.OPERATION)
         return
-    counts = Counter[bytes]()
+    leases_per_ia = Counter[bytes]()
     for lease in leases:
         text = lease.leased.network_address if lease.leased.prefixlen == ADDRESS_BITS else lease.leased
         if slot_for(lease, slots) is None:
-            model.note(lease.location, text, _OVERLAPS if _is_in_pool(lease, slots) else _OUTSIDE, Severity.SERVICE)
+            cause = _OVERLAPS if _overlaps_pool_of_other_length(lease, slots) else _OUTSIDE
+            model.note(lease.location, text, cause, Severity.SERVICE)
             continue
-        counts[identity_of(lease)] += 1
-        if counts[identity_of(lease)] > 1:
+        leases_per_ia[identity_of(lease)] += 1
+        if leases_per_ia[identity_of(lease)] > 1:
             model.note(lease.location, text, _SECOND, Severity.SERVICE)
-    if counts and duid and duid != config.server_duid:
+    if leases_per_ia and duid and duid != config.server_duid:
         step = "To answer the DHCPv6 clients that renew with the old server, add to the table [dhcp]:"
         model.next_steps[step] = [f'server-duid = "{duid.hex(":")}"']
-    elif counts and not config.server_duid:
+    elif leases_per_ia and not config.server_duid:
         note_new_server(model)

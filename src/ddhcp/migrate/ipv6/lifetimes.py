@@ -1,4 +1,4 @@
-"""The lifetimes and timers of a DHCPv6 binding."""
+"""The lifetimes and timers of a DHCPv6 binding, as the import computes them from the old server's settings."""
 
 from __future__ import annotations
 
@@ -19,7 +19,10 @@ class Lifetimes(NamedTuple):
 
 
 def lifetimes(valid_s: int, preferred_s: int | None, renew_s: int | None, rebind_s: int | None) -> Lifetimes:
-    """Complete lifetimes as Kea and ISC dhcpd do, omitting timers that are invalid or the default (RFC 8415 21.4)."""
+    """Complete lifetimes as Kea and ISC dhcpd do, omitting timers that are invalid or the default (RFC 8415 21.4).
+
+    The preferred lifetime defaults to 5/8 of the valid lifetime. T1 and T2 default to 0.5 and 0.8 of the preferred one.
+    """
     if not preferred_s or preferred_s > valid_s:
         preferred_s = valid_s if valid_s == INFINITE_S else max(1, valid_s * 5 // 8)
     rebind_s = rebind_s if rebind_s and rebind_s < valid_s else None

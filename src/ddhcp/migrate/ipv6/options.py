@@ -1,4 +1,8 @@
-"""DHCPv6 option names and value formats of ISC dhcpd, Kea and dnsmasq."""
+"""DHCPv6 option names and value formats of ISC dhcpd, Kea and dnsmasq.
+
+The readers use these helpers to turn an option into its code and its bytes on the wire. A ``Rule`` sets one option. A
+*space* is a named set of sub-options, such as "vendor-4491" for the options of one enterprise in option 17.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +28,7 @@ REMOTE_ID = 37
 NTP_SERVER = 56
 ARCHITECTURE = 61
 LINK_LAYER_ADDRESS = 79
-# sub-options (RFC 5908 4)
+# The sub-options of NTP_SERVER (RFC 5908 4).
 NTP_ADDRESS = 1
 NTP_MULTICAST = 2
 NTP_NAME = 3
@@ -48,7 +52,7 @@ _FORMATS = {
     Kind.MAX_RT: SECONDS, Kind.U16S: Format(("uint16",), is_array=True), Kind.STRING: TEXT, Kind.STRINGS: STRINGS,
     Kind.DOMAIN: DOMAIN, Kind.DOMAINS: DOMAINS,
 }  # fmt: skip
-# Opaque bytes to ddhcp, or of another type (Kea's std_option_defs.h).
+# The options that ddhcp treats as opaque bytes, or to which Kea gives another type than ddhcp (std_option_defs.h).
 _RECORDS = {
     USER_CLASS: BYTES, VENDOR_CLASS: Format(("uint32", "binary")), 29: DOMAINS, 30: DOMAINS,
     36: Format(("uint8", "uint16", "binary")), REMOTE_ID: Format(("uint32", "binary")),
@@ -68,7 +72,9 @@ def format_of(code: int) -> Format:
 
 def fields(form: Format, values: list[str]) -> list[tuple[str, str]]:
     """Pair the values of an option with their types. Raises ValueError."""
-    types = form.types + form.types[-1:] * (len(values) - len(form.types) if form.is_array else 0)
+    types = form.types
+    if form.is_array:
+        types += types[-1:] * (len(values) - len(types))
     if len(values) < len(types):
         raise ValueError("the option has fewer values than its definition")
     return list(zip(types, values, strict=False))
@@ -127,4 +133,5 @@ def pack_spaces(parameters: Parameters, containers: Mapping[str, int]) -> None:
 
 
 def _of_vendor(enterprise: int, options: Decisions) -> Decisions:
+    """Put the enterprise number before each of the packed ``options``, which vary by client."""
     return combine(lambda data: enterprise.to_bytes(ENTERPRISE_BYTES, "big") + data if data else None, options)

@@ -1,4 +1,7 @@
-"""Find the DUID of the imported DHCPv6 server. A stored one takes precedence over a configured one."""
+"""Find the DUID of the imported DHCPv6 server. A stored one takes precedence over a configured one.
+
+Clients address their renewals to that DUID, so ddhcp must adopt it in order to answer them.
+"""
 
 from __future__ import annotations
 
@@ -45,6 +48,7 @@ def read_stored(lease_file: Path, model: ImportModel) -> None:
     for path in filter(os.path.isfile, (lease_file, lease_file.parent / _KEA_FILE)):
         with contextlib.suppress(ImportFailed, ValueError, IndexError):
             text = Files().include(path)
+            # Kea's file has only the hexadecimal bytes. As "duid VALUE", all three forms suit dhcpd's parser.
             line = f"duid {text}" if path.name == _KEA_FILE else _IN_LEASE_FILE.findall(text)[-1]
             model.dhcp6.server_duid = checked(octets(parse(line, str(path))[0].words[1]))
             return

@@ -1,4 +1,9 @@
-"""Build the TOML tables of the imported IPv6 subnets, and of their classes and reservations."""
+"""Build the TOML tables of the imported IPv6 subnets, and of their classes and reservations.
+
+``writer`` calls this after it has built the tables for DHCPv4. ``Levels6`` has decided which options go into the global
+settings, a subnet, a class or a reservation (*host*); a *profile* is the set of values for one such table. An imported
+subnet gets several tables, its *parts*, if delegated prefixes had to be cut out of it.
+"""
 
 from __future__ import annotations
 
@@ -23,21 +28,21 @@ _LONGEST_AS_PREFIX = 112  # smaller ranges read better as FIRST-LAST
 
 
 class Builder6:
-    """Builds the DHCPv6 part of the generated configuration, beside the DHCPv4 part ``four``. Raises ValueError."""
+    """Builds the DHCPv6 part of the generated configuration, beside the DHCPv4 part ``tables4``. Raises ValueError."""
 
     def __init__(
         self, model: ImportModel, subnets: list[Subnet6], hosts: dict[Host6, list[Subnet6]], links: ClientInterfaces6,
-        four: Tables,
+        tables4: Tables,
     ) -> None:  # fmt: skip
         self._model = model
         self._subnets = subnets
         self._hosts = hosts
         self._links = links
-        self._is_dual_stack = bool(four.subnets)
-        self._inherited = four.global_times
+        self._is_dual_stack = bool(tables4.subnets)
+        self._inherited = tables4.global_times
         self._levels = levels = Levels6(model, subnets, dict(hosts.items()))
         tags = {tag for host in hosts for tag in host.tags}
-        taken = [each["name"] for each in four.classes]
+        taken = [each["name"] for each in tables4.classes]
         self._classes = Classes(model.dhcp6.class_names, KNOWN, tags, taken)
         profiles = (*levels.subnets.values(), *(each.profile for each in levels.classes))
         self._all_times = {*self._inherited, *(each[TIMES] for each in profiles if TIMES in each)}
@@ -45,12 +50,13 @@ class Builder6:
     def build(self) -> Tables:
         """Return the tables."""
         classes = self._classes
-        for layer in self._levels.classes:
-            settings = profile_table(layer.profile, self._all_times)
-            if settings and (condition := classes.simplify(layer.condition)) != NEVER:
+        for client_class in self._levels.classes:
+            settings = profile_table(client_class.profile, self._all_times)
+            if settings and (condition := classes.simplify(client_class.condition)) != NEVER:
+                # Naming the IPv6 subnets keeps a lease time or denial away from DHCPv4 clients.
                 is_for_both = self._is_dual_stack and settings.keys() & FOR_BOTH_FAMILIES
-                if is_for_both or len(layer.subnets) < len(self._subnets):
-                    settings = {"subnets": _networks(layer.subnets)} | settings
+                if is_for_both or len(client_class.subnets) < len(self._subnets):
+                    settings = {"subnets": _networks(client_class.subnets)} | settings
                 classes.add(condition).update(settings)
         subnets = [table for subnet in self._subnets for table in self._subnet(subnet)]
         hosts: dict[Host, Table] = {host: self._reservation(host, each) for host, each in self._hosts.items()}
@@ -61,10 +67,12 @@ class Builder6:
     def _subnet(self, subnet: Subnet6) -> Iterator[Table]:
         """Yield a table for each part of a subnet. The first has the prefix pools."""
         profile = self._levels.subnets[subnet]
+        # Inside an IPv6 subnet, the keys are "options" and "force-options", without the 6.
         settings = {key.removesuffix("6"): value for key, value in profile_table(profile, self._inherited).items()}
         if domain := self._domain(subnet, profile.get(DNS_DOMAIN)):
             settings.setdefault("options", {})["domain-name"] = domain
-        pools = [(x, test) for x in subnet.pools if x.spans and (test := self._classes.simplify(x.condition)) != NEVER]
+        pools = [(pool, self._classes.simplify(pool.condition)) for pool in subnet.pools if pool.spans]
+        pools = [(pool, condition) for pool, condition in pools if condition != NEVER]
         prefix_pools = [
             {"prefix": str(cover(*span)), "length": pool.length} | self._only(condition)
             for pool, condition in pools if pool.length != ADDRESS_BITS for span in pool.spans
@@ -83,6 +91,7 @@ class Builder6:
         return {} if condition == ALWAYS else {"only": [self._classes.name_of(condition)]}
 
     def _domain(self, subnet: Subnet6, name: bytes | None) -> str:
+        """Return the DDNS domain as text. Return "" if there is none, or if it is invalid, which is reported."""
         text = (name or b"").decode(errors="replace").rstrip(".")
         try:
             check_domain(text)
@@ -97,8 +106,9 @@ class Builder6:
         table |= {key: str(each[0]) for key, each in (("address", host.addresses), ("prefix", host.prefixes)) if each}
         settings = host_settings(host, self._classes.tags, self._model)
         settings |= profile_table(self._levels.hosts[host], self._all_times)
-        matters = settings or self._classes.tables or self._classes.tests_known or not host.addresses
-        if matters and len(subnets) < len(self._subnets):
+        # A reservation that only fixes an address has no effect in other subnets, so it needs no list of subnets.
+        acts_elsewhere = settings or self._classes.tables or self._classes.tests_known or not host.addresses
+        if acts_elsewhere and len(subnets) < len(self._subnets):
             table["subnets"] = _networks(subnets)
         return table | settings
 
@@ -108,6 +118,7 @@ def _networks(subnets: list[Subnet6]) -> list[str]:
 
 
 def _range(first: IPv6Address, last: IPv6Address) -> str:
+    """Format a range as a prefix if it is exactly one large prefix, and otherwise as FIRST-LAST."""
     network: IPv6Network = cover(first, last)
     is_whole = (network[0], network[-1]) == (first, last) and network.prefixlen <= _LONGEST_AS_PREFIX
     return str(network) if is_whole else f"{first}-{last}"

@@ -1,4 +1,8 @@
-"""Convert imported DHCPv6 settings to their most readable form in ``ddhcp.toml``."""
+"""Convert imported DHCPv6 settings to their most readable form in ``ddhcp.toml``.
+
+The import keeps each option as its bytes on the wire, and this module writes them as an operator would. A *profile* is
+the set of options and lifetimes of one table, such as a subnet or a class.
+"""
 
 from __future__ import annotations
 
@@ -33,6 +37,7 @@ def _times(times: Lifetimes, inherited: Collection[Lifetimes | LeaseTimes]) -> T
     table = {"lease-time": valid_s}
     if any(isinstance(each, Lifetimes) and each.preferred_s != each.valid_s for each in (times, *inherited)):
         table[PREFERRED] = preferred_s
+    # T1 and T2 are written as a pair, also to override inherited timers. A missing one gets the default of RFC 8415.
     if any(map(_has_timers, (times, *inherited))):
         rebind_s = rebind_s or min(valid_s - 1, max(preferred_s * 4 // 5, (renew_s or 0) + 1))
         renew_s = renew_s or min(preferred_s // 2, rebind_s - 1)
@@ -56,7 +61,11 @@ def option_value(code: int, data: bytes) -> object:
     text = option_text(code, data)
     kind = kind_of(code)
     with contextlib.suppress(ValueError):
-        value = text.split(", ") if kind in _LISTS else int(text) if kind in _NUMBERS else text
+        value: list[str] | int | str = text
+        if kind in _LISTS:
+            value = text.split(", ")
+        elif kind in _NUMBERS:
+            value = int(text)
         if not text.startswith("hex:") and encode_option(code, value) == data:
             return value
     return text

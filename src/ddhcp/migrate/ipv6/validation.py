@@ -1,4 +1,10 @@
-"""Validate imported IPv6 subnets, pools and reservations. Drop and report those that ddhcp cannot serve."""
+"""Validate imported IPv6 subnets, pools and reservations. Drop and report those that ddhcp cannot serve.
+
+``writer`` calls the ``select_*`` functions before it builds any table, since one invalid entry would make the whole
+generated file invalid. A pool holds addresses if its ``length`` is 128, and otherwise prefixes to delegate. Its *spans*
+are the pieces that ddhcp will serve. A subnet's *parts* are the networks that remain when delegated prefixes are cut
+out. A *host* is a reservation, and subnets are on one *link* if they are in one shared network.
+"""
 
 from __future__ import annotations
 
@@ -43,6 +49,7 @@ def select_subnets(model: ImportModel, within: IPv4Network | IPv6Network | None)
     """Return the IPv6 subnets that ddhcp can serve, in file order, with their usable pools and their parts."""
     chosen = list[Subnet6]()
     taken = Networks()
+    # Of overlapping subnets, the first is served: preferably one with pools, and then the smaller.
     for subnet in sorted(model.dhcp6.subnets, key=lambda each: (not each.pools, -each.network.prefixlen)):
         network = subnet.network
         if within is not None and not (isinstance(within, IPv6Network) and network.subnet_of(within)):
@@ -56,7 +63,8 @@ def select_subnets(model: ImportModel, within: IPv4Network | IPv6Network | None)
         else:
             chosen.append(subnet)
             taken.add(network)
-    subnets = list(filter(set(chosen).__contains__, model.dhcp6.subnets))
+    served = set(chosen)
+    subnets = [subnet for subnet in model.dhcp6.subnets if subnet in served]
     for subnet in subnets:
         _check_pools(subnet, model)
     _divide(subnets, model)
@@ -78,10 +86,12 @@ def cover(first: IPv6Address, last: IPv6Address, longest: int = ADDRESS_BITS) ->
 
 
 def _check_pools(subnet: Subnet6, model: ImportModel) -> None:
+    """Set the spans of a subnet's pools. An invalid range gets none, and an overlap goes to the earlier range."""
     taken: list[tuple[IPv6Address, IPv6Address]] = []
     for pool in subnet.pools:
         condition = all_of(subnet.guard, pool.condition)
         given = (pool.first, pool.last)
+        # If ddhcp cannot evaluate a test, admit each client that the pool would admit with either outcome.
         pool.condition = any_of(assume(condition, UNSUPPORTED, holds) for holds in (True, False))
         cause = ""
         if pool.condition == NEVER:
@@ -104,9 +114,11 @@ def _check_pools(subnet: Subnet6, model: ImportModel) -> None:
 def _used_part(
     pool: Pool6, first: IPv6Address, last: IPv6Address, model: ImportModel
 ) -> tuple[IPv6Address, IPv6Address]:
+    """Return the span to configure for a range, and report a range with more addresses than ddhcp uses."""
     if int(last) - int(first) < MAX_RANGE:
         return first, last
-    if pool.is_sequential:  # given a whole /64, ddhcp would use scattered addresses, and no client would keep its own
+    # In a whole /64, ddhcp would lease addresses that look random. The old server's leases would lie outside that set.
+    if pool.is_sequential:
         cause = f"the range is cut to its first {MAX_RANGE:,} addresses, which the old server has used first"
         model.note(pool.location, pool, cause, Severity.OPERATION)
         return first, first + (MAX_RANGE - 1)
@@ -122,7 +134,8 @@ def _delegated_inside(
     subnets: list[Subnet6], hosts: list[Host6], index: Networks
 ) -> dict[IPv6Network | None, list[IPv6Network]]:
     """Return the prefix pools and reserved prefixes that lie within a subnet, by that subnet's network."""
-    delegated = [cover(*span) for each in subnets for x in each.pools if x.length != ADDRESS_BITS for span in x.spans]
+    prefix_pools = [pool for subnet in subnets for pool in subnet.pools if pool.length != ADDRESS_BITS]
+    delegated = [cover(*span) for pool in prefix_pools for span in pool.spans]
     inside: dict[IPv6Network | None, list[IPv6Network]] = {}
     for prefix in (*delegated, *(prefix for host in hosts for prefix in host.prefixes)):
         if (around := index.overlapping(prefix[0], prefix[-1])) and prefix.subnet_of(around):
@@ -155,14 +168,17 @@ def _divide(subnets: list[Subnet6], model: ImportModel) -> None:
 
 
 def _part(span: tuple[IPv6Address, IPv6Address], network: IPv6Network, prefixes: Networks) -> IPv6Network:
+    """Return a network around a span: its /64 if that has no delegated prefix, and otherwise a smaller network."""
     link = cover(*span, max(_LINK_BITS, network.prefixlen))
     if prefixes.overlapping(link[0], link[-1]) is None:
         return link
     part = cover(*span, max(_SMALLEST_PART, network.prefixlen))
-    return part.supernet() if span[1] == part[0] and part != network else part  # never end at the anycast address
+    # A network's first address is its anycast address. If the span is only that address, take the next larger network.
+    return part.supernet() if span[1] == part[0] and part != network else part
 
 
 def _check_prefix_pools(subnets: list[Subnet6], model: ImportModel) -> None:
+    """Split each prefix pool into whole prefixes, and drop those that overlap a subnet or another pool."""
     links = Networks(part for subnet in subnets for part in subnet.parts)
     taken = Networks()
     for subnet in subnets:
@@ -179,7 +195,7 @@ def _check_prefix_pools(subnets: list[Subnet6], model: ImportModel) -> None:
             pool.spans = [(each[0], each[-1]) for each in networks]
             for each in networks:
                 taken.add(each)
-            if any(1 << pool.length - each.prefixlen > MAX_PREFIXES for each in networks):
+            if any(2 ** (pool.length - each.prefixlen) > MAX_PREFIXES for each in networks):
                 cause = f"ddhcp uses the first {MAX_PREFIXES:,} prefixes of a pool; reserve others that must stay"
                 model.note(pool.location, pool, cause, Severity.SERVICE)
             if networks and links.overlapping(pool.first, pool.last):
@@ -187,7 +203,10 @@ def _check_prefix_pools(subnets: list[Subnet6], model: ImportModel) -> None:
 
 
 def _delegable(pool: Pool6, links: Networks, taken: Networks) -> Iterator[IPv6Network]:
-    """Yield the prefixes that make up a pool. Raises ValueError."""
+    """Yield the prefixes that make up a pool, except those inside a subnet. Raises ValueError.
+
+    ``links`` are the networks of all subnets, and ``taken`` are the prefixes of earlier pools.
+    """
     if pool.first > pool.last or not 0 < pool.length < ADDRESS_BITS:
         raise ValueError("its bounds or its length are invalid")
     if other := taken.overlapping(pool.first, pool.last):
@@ -216,16 +235,18 @@ def select_hosts(model: ImportModel, subnets: list[Subnet6], *, is_partial: bool
 
 
 class _Hosts:
+    """Collects the valid reservations in ``found``. If two conflict, the one that was added first wins."""
+
     def __init__(self, model: ImportModel, subnets: list[Subnet6], *, is_partial: bool) -> None:
         self._model = model
         self._subnets = subnets
         self._is_partial = is_partial
-        self._homes = {part: subnet for subnet in subnets for part in subnet.parts}
-        self._links = Networks(self._homes)
+        self._subnet_of_part = {part: subnet for subnet in subnets for part in subnet.parts}
+        self._links = Networks(self._subnet_of_part)
         self._prefixes = Networks()
         self._served = set(subnets)
-        self._claimed = set[tuple[str, object, str]]()
-        self._owners: dict[IPv6Address, Host6] = {}
+        self._claimed = set[tuple[str, object, str]]()  # the identifiers in use, as (kind, value, link)
+        self._by_address: dict[IPv6Address, Host6] = {}
         self.found: dict[Host6, list[Subnet6]] = {}
 
     def add(self, given: Host6) -> None:
@@ -237,23 +258,29 @@ class _Hosts:
             if part is None or address == part[0]:
                 if not self._is_partial:
                     self._note(given, address, "the reserved address is in no served subnet")
-            elif by_link.setdefault(self._homes[part].link, (address, self._homes[part]))[0] != address:
+                continue
+            subnet = self._subnet_of_part[part]
+            first_on_link, _ = by_link.setdefault(subnet.link, (address, subnet))
+            if first_on_link != address:
                 self._note(given, address, "dropped; ddhcp reserves one IPv6 address for a host on each link")
-        for address, home in by_link.values():
-            self._add(given, address, [home], with_prefix=address == next(iter(by_link.values()))[0])
+        for position, (address, subnet) in enumerate(by_link.values()):
+            self._add(given, address, [subnet], with_prefix=position == 0)
         if applies and not by_link and (given.prefixes or not given.addresses):
             self._add(given, None, applies, with_prefix=True)
 
     def _add(self, given: Host6, address: IPv6Address | None, applies: list[Subnet6], *, with_prefix: bool) -> None:
+        """Add a copy of a host with one address or none. If the address is reserved already, merge the two hosts."""
         host = replace(given, addresses=[address] if address else [], prefixes=[])
+        # An identifier must be unique on each link where the reservation applies, and within the address's /64, which
+        # may hold several subnets. The place "" stands for all links.
         places = {each.link for each in applies} if address or len(applies) < len(self._subnets) else {""}
-        places |= {f"in {cover(address, address, _LINK_BITS)}"} if address else set()  # subnets may be smaller
+        places |= {f"in {cover(address, address, _LINK_BITS)}"} if address else set()
         for place in sorted(places):
             if place == min(places) or host.identity != NEVER:
                 validate_identifiers(host, place, self._claimed, self._model)
         if host.identity == NEVER:
             return
-        if address and (owner := self._owners.get(address)):
+        if address and (owner := self._by_address.get(address)):
             for kind in IDENTIFIERS:
                 getattr(owner, kind).extend(getattr(host, kind))
             if (host.hostname, host.scopes, given.prefixes) != (owner.hostname, owner.scopes, owner.prefixes):
@@ -263,7 +290,7 @@ class _Hosts:
         elif len(self.found) >= MAX_RESERVATIONS:
             self._note(host, "", f"the limit is {MAX_RESERVATIONS} reservations")
         else:
-            self._owners |= {address: host} if address else {}
+            self._by_address |= {address: host} if address else {}
             self.found[host] = applies
             for prefix in given.prefixes if with_prefix else ():
                 self._add_prefix(host, prefix)

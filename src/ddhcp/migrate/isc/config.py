@@ -1,4 +1,12 @@
-"""Read ISC dhcpd's DHCPv4 configuration (dhcpd.conf(5))."""
+"""Read ISC dhcpd's DHCPv4 configuration (dhcpd.conf(5)).
+
+The base class ``Reader`` walks the blocks, and calls the method that ``_handlers`` names for each keyword. Each block
+is a ``Scope``. A statement such as ``option routers 10.0.0.1;`` adds a ``Rule`` to the current scope, under the
+condition of any enclosing ``if``. :meth:`Isc4.finish` then gives each subnet and reservation (*host*) the rules of all
+scopes that apply to it.
+
+An option *space* is a named set of sub-options, as in ``option pxe.mtftp-ip``.
+"""
 
 from __future__ import annotations
 
@@ -35,6 +43,7 @@ from .syntax import Quoted, Statement
 
 LEASE_FILE = "/var/lib/dhcp/dhcpd.leases"
 
+# For each keyword, the parameter that it sets. Flags can vary by client; switches are settings of ddhcp's [dhcp].
 _BOOT_TEXTS = {"filename": BOOT_FILE, "server-name": SERVER_NAME}
 _TEXTS = _BOOT_TEXTS | {"ddns-domainname": DNS_DOMAIN}
 _FLAGS = {"always-broadcast": BROADCAST, "use-host-decl-names": scopes.NAME_HOSTS, "ddns-updates": scopes.DDNS_UPDATES}
@@ -51,8 +60,8 @@ class Isc4(Reader):
         self._subnets: dict[Subnet, Scope] = {}
         self._hosts: list[HostScope] = []
         self._space_values: dict[str, Location] = {}  # the first value in each option space
-        self._selected_spaces = set[str]()
-        self._for_dhcpv6: list[tuple[Location, str]] = []
+        self._selected_spaces = set[str]()  # named by vendor-option-space or site-option-space
+        self._for_dhcpv6: list[tuple[Location, str]] = []  # skipped statements; reported unless DHCPv6 is imported too
         self._referred = set[Key]()  # what computed values refer to
         self._handlers |= {
             **dict.fromkeys(_TEXTS, self._text), **dict.fromkeys(_FLAGS, self._flag),
@@ -72,6 +81,7 @@ class Isc4(Reader):
     # --- parameters ---
 
     def _option(self, statement: Statement) -> None:
+        """Read ``option space NAME``, a definition ``option NAME code N = TYPE``, or an option's value."""
         words = statement.words
         name = statement.words[1].lower().removeprefix("dhcp.")
         space, _, short_name = name.rpartition(".")
@@ -87,6 +97,7 @@ class Isc4(Reader):
             self._option_value(statement, name, space)
 
     def _option_value(self, statement: Statement, name: str, space: str) -> None:
+        """Read ``option NAME VALUE`` or ``option NAME = EXPRESSION``."""
         code = self._options.code(name)
         is_computed = statement.words[2] == "="
         if code == PARAMETER_LIST and not space:
@@ -107,6 +118,7 @@ class Isc4(Reader):
             self._space_values.setdefault(space, self._location(statement))
 
     def _computed(self, statement: Statement, start: int) -> bytes | Computed:
+        """Evaluate the expression from word ``start`` on: to bytes, or to a value that refers to other settings."""
         value = self._evaluate(statement, start)
         if not isinstance(value, Template):
             return self._dialect.data(value)
@@ -115,6 +127,7 @@ class Isc4(Reader):
         return Computed(parts)
 
     def _key_of(self, reference: str) -> Key:
+        """Return the parameter that a variable's name or ``config-option NAME`` refers to. Raises ValueError."""
         name = reference.removeprefix("config-option ")
         if name == reference:
             return VARIABLE + name
@@ -150,7 +163,9 @@ class Isc4(Reader):
             self._note(statement, "ddhcp also sends the other options that a client requests")
 
     def _resolve(self, statement: Statement, name: str) -> list[IPv4Address]:
+        """Return the addresses of a host name or dotted quad. A lookup in DNS is reported."""
         if re.fullmatch(r"[0-9]+(\.[0-9]+){3}", name):
+            # IPv4Address refuses leading zeros, as in 010.0.0.1.
             return [IPv4Address(".".join(str(int(part)) for part in name.split(".")))]
         found = self._host_network.resolve(name)
         if found:
@@ -164,6 +179,7 @@ class Isc4(Reader):
         return found
 
     def _text(self, statement: Statement) -> None:
+        """Read ``filename``, ``server-name`` or ``ddns-domainname``, with a string or with ``= EXPRESSION``."""
         if statement.words[1] == "=":
             data = self._computed(statement, 2)
         else:
@@ -178,6 +194,7 @@ class Isc4(Reader):
             self._set(NEXT_SERVER, found[0])
 
     def _server_identifier(self, statement: Statement) -> None:
+        """Report a server identifier that is no known address of the server, as ddhcp will send another."""
         name = statement.words[-1]
         addresses = [IPv4Address(name)] if is_address(name) else self._host_network.resolve(name)
         if not any(self._host_network.interface_in(IPv4Network(each)) for each in addresses):
@@ -201,6 +218,7 @@ class Isc4(Reader):
         self._block(statement.block, self._subnets[subnet])
 
     def _range(self, statement: Statement) -> None:
+        """Read ``range [dynamic-bootp] FIRST [LAST]``. Outside a ``pool``, the ranges of one block form a pool."""
         ends = sorted(IPv4Address(word) for word in statement.words[1:] if word.lower() != "dynamic-bootp")
         pool = self._pools.setdefault(self._scope, PoolScope(self._location(statement), self._scope))
         pool.ranges.append((ends[0], ends[-1]))
@@ -213,10 +231,13 @@ class Isc4(Reader):
         skipped = len(self._for_dhcpv6)
         scope.host.declaration = scope.name
         self._block(statement.block, scope)
-        if scope.addresses or scope.host.identity != NEVER or len(self._for_dhcpv6) == skipped:  # else a DHCPv6 host
+        has_dhcpv6_statements = len(self._for_dhcpv6) > skipped
+        is_only_dhcpv6 = has_dhcpv6_statements and not scope.addresses and scope.host.identity == NEVER
+        if not is_only_dhcpv6:
             self._hosts.append(scope)
 
     def _host_identifier(self, statement: Statement) -> None:
+        """Read ``host-identifier option NAME VALUE`` or ``uid VALUE`` in a host."""
         host = self._inside(HostScope).host
         name = "uid" if statement.keyword == "uid" else statement.words[2].lower()
         identifiers = {
@@ -237,6 +258,7 @@ class Isc4(Reader):
     # --- the server ---
 
     def _authoritative(self, statement: Statement) -> None:
+        """Read ``authoritative`` or ``not authoritative``."""
         if statement.words[-1].lower() != "authoritative":
             raise ValueError("unexpected words; is a semicolon missing?")
         self._scope.switches["authoritative"] = statement.keyword != "not"
@@ -258,8 +280,9 @@ class Isc4(Reader):
         model.derive = self._derive
         model.ddns.enabled_at = self._ddns_at or model.ddns.enabled_at
         model.subnets += self._subnets
-        for host in self._hosts if self._referred & {DECLARED_NAME, HOST_NAME} else ():
-            host.rules += (Rule(DECLARED_NAME, host.name.encode()), *host.name_rules(RESERVED_NAME))
+        if self._referred & {DECLARED_NAME, HOST_NAME}:  # some computed value needs each host's name
+            for host in self._hosts:
+                host.rules += (Rule(DECLARED_NAME, host.name.encode()), *host.name_rules(RESERVED_NAME))
         model.hosts += (host for scope in self._hosts for host in scope.reservations())
         classes = {each: each.condition() for each in self._classes.values()}
         model.class_names |= {condition: each.name for each, condition in reversed(classes.items())}
@@ -277,6 +300,7 @@ class Isc4(Reader):
             scopes.fill(subnet, scope, list(pools.get(subnet, ())), classes)
 
     def _pools_by_subnet(self) -> dict[Subnet, dict[PoolScope, None]]:
+        """Assign pools to subnets by their ranges, since a pool may be declared in the shared network."""
         index = SubnetIndex(self._subnets)
         found = dict[Subnet, dict[PoolScope, None]]()
         for pool in self._pools.values():

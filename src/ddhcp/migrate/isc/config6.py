@@ -1,4 +1,10 @@
-"""Read ISC dhcpd's DHCPv6 configuration (dhcpd.conf(5), server/dhcpv6.c)."""
+"""Read ISC dhcpd's DHCPv6 configuration (dhcpd.conf(5), server/dhcpv6.c).
+
+The base class ``Reader`` walks the blocks, and calls the method that ``_handlers`` names for each keyword. Each block
+is a ``Scope``, and a statement that sets an option or lifetime adds a ``Rule`` to the current scope.
+:meth:`Isc6.finish` then gives each subnet and reservation (*host*) the rules of all scopes that apply to it. DHCPv4
+statements are skipped, since both daemons may read one file.
+"""
 
 from __future__ import annotations
 
@@ -54,6 +60,7 @@ class Isc6(Reader):
     # --- parameters ---
 
     def _option(self, statement: Statement) -> None:
+        """Read ``option space NAME``, a definition ``option NAME code N = TYPE``, or an option's value."""
         words = statement.words
         name = statement.words[1].lower()
         if name == "space":
@@ -77,6 +84,7 @@ class Isc6(Reader):
         self._set(DNS_DOMAIN, argument(statement).encode())
 
     def _admission(self, statement: Statement) -> None:
+        """Read ``allow``, ``deny``, ``ignore`` or ``boot-unknown-clients``. Some forms have no effect in DHCPv6."""
         whom = statement.text(1).lower().replace("-", " ")
         is_for_dhcpv4 = statement.keyword == "boot-unknown-clients" or whom in ("booting", "unknown clients", "bootp")
         if whom == "leasequery" and statement.keyword == "allow":
@@ -93,6 +101,10 @@ class Isc6(Reader):
         self._model.dhcp6.lease_file = argument(statement)
 
     def _server_duid(self, statement: Statement) -> None:
+        """Read ``server-duid``.
+
+        Its forms are ``EN NUMBER ID``, ``LLT ethernet TIME MAC``, ``LL ethernet MAC`` and ``TYPE_NUMBER BYTES``.
+        """
         kind, *given = statement.words[1:]
         if not given:  # only the type; dhcpd takes the rest from an interface
             return
@@ -114,6 +126,7 @@ class Isc6(Reader):
         self._block(statement.block, scope)
 
     def _range(self, statement: Statement) -> None:
+        """Read ``range6 FIRST LAST`` or ``range6 PREFIX/LENGTH``."""
         if statement.words[-1].lower() == "temporary":
             raise ValueError(NO_TEMPORARY)
         if "/" in statement.text():
@@ -124,11 +137,13 @@ class Isc6(Reader):
         self._add_pool(Pool6(self._location(statement), ends[0], ends[-1]))
 
     def _prefixes(self, statement: Statement) -> None:
+        """Read ``prefix6 FIRST LAST /LENGTH``, a pool of prefixes to delegate."""
         first = IPv6Address(statement.words[1])
         last = IPv6Network("".join(statement.words[2:]))
         self._add_pool(Pool6(self._location(statement), first, last[-1], last.prefixlen))
 
     def _add_pool(self, pool: Pool6) -> None:
+        """Add a pool to the enclosing subnet6. Raises ValueError outside one."""
         subnet = next(filter(None, map(self._subnets.get, self._scope.chain())), None)
         if subnet is None:
             raise ValueError("the statement is valid only in a subnet6")
@@ -147,6 +162,7 @@ class Isc6(Reader):
         return self._hosts[self._inside(HostScope)]
 
     def _host_identifier(self, statement: Statement) -> None:
+        """Read ``host-identifier option NAME VALUE``, its form with ``v6relopt``, or ``uid VALUE`` in a host."""
         host = self._current_host()
         data = octets(statement.words[-1])
         name = f"{TOP}.client-id" if statement.keyword == "uid" else statement.words[-2].lower()
@@ -187,14 +203,16 @@ class Isc6(Reader):
             subnet.rapid_commit = any(each.switches.get(_RAPID_COMMIT) for each in chain)
             subnet.scopes = [each.rules for each in chain]
             for at, pool in enumerate(subnet.pools):
-                inner = self._pool_scopes[pool]
-                pool.condition = inner.condition() if isinstance(inner, PoolScope) else pool.condition
-                subnet.scopes.append(restrict(inner.rules_outside(chain), Atom(Test.POOL, at)))
+                pool_scope = self._pool_scopes[pool]
+                pool.condition = pool_scope.condition() if isinstance(pool_scope, PoolScope) else pool.condition
+                subnet.scopes.append(restrict(pool_scope.rules_outside(chain), Atom(Test.POOL, at)))
             subnet.scopes += scopes.class_scopes(scope, classes)
             dhcp6.subnets.append(subnet)
-        dhcp6.hosts += (replace(host, scopes=[x.rules for x in scope.chain()]) for scope, host in self._hosts.items())
+        for scope, host in self._hosts.items():
+            dhcp6.hosts.append(replace(host, scopes=[outer.rules for outer in scope.chain()]))
 
     def _derive(self, parameters: Parameters) -> None:
+        """Complete a client's parameters as dhcpd does: packed sub-options, lifetimes, and the DDNS domain."""
         options.pack_spaces(parameters, self._options.containers)
         keys = (_VALID, PREFERRED, *_TIMERS, _SETS_TIMERS)
         parameters[TIMES] = combine(_times, *(parameters.pop(key, UNSET) for key in keys))
@@ -206,6 +224,7 @@ class Isc6(Reader):
 def _times(
     valid_s: int | None, preferred_s: int | None, renew_s: int | None, rebind_s: int | None, sets_timers: bool | None
 ) -> Lifetimes:
+    """Compute the lifetimes. With dhcpv6-set-tee-times, T1 and T2 default to 0.5 and 0.8 of the preferred one."""
     times = lifetimes(valid_s or _DEFAULT_VALID_S, preferred_s, None, None)
     if sets_timers and times.preferred_s != INFINITE_S:
         renew_s = renew_s or times.preferred_s // 2

@@ -1,4 +1,9 @@
-"""Pass ISC dhcpd's files to the reader for dhcpd -4, for dhcpd -6, or to both."""
+"""Pass ISC dhcpd's files to the reader for dhcpd -4, for dhcpd -6, or to both.
+
+The two daemons share one syntax, and a file does not say which of them reads it. So its statements decide: ``subnet``
+means DHCPv4, and ``subnet6`` DHCPv6. A lease file may add reservations too, since dhcpd stores there the hosts that
+were created through its management protocol OMAPI.
+"""
 
 from __future__ import annotations
 
@@ -74,13 +79,16 @@ class Isc:
             if not self._was_given_leases:
                 self._model.note_missing(location, "OMAPI", lease_file, "reservations")
         elif text := self._files.read(path):
-            self.read_leases(text, str(path), ImportModel())
+            self.read_leases(text, str(path), ImportModel())  # the operator has not asked for the leases; discard them
 
 
 def _versions(statements: list[Statement], name: str) -> set[int]:
-    found = set(_keywords(statements, name, Files()))
-    shown = ({version for keyword, version in each.items() if keyword in found} for each in _EVIDENCE)
-    return next(filter(None, shown), {6 if Path(name).name.startswith("dhcpd6") else 4})
+    """Return the IP versions that a file is for: by its statements, or else by its name."""
+    used = set(_keywords(statements, name, Files()))
+    for evidence in _EVIDENCE:
+        if versions := {version for keyword, version in evidence.items() if keyword in used}:
+            return versions
+    return {6 if Path(name).name.startswith("dhcpd6") else 4}
 
 
 def _keywords(statements: list[Statement], name: str, files: Files) -> Iterator[str]:

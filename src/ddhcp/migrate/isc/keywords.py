@@ -13,11 +13,12 @@ NO_EFFECT = frozenset((
     "always-reply-rfc1048", "set", "unset", "dhcpv6-lease-file-name", "dhcpv6-pid-file-name", "server-duid",
     "persist-eui-64-leases",
 ))  # fmt: skip
+# Only for DHCPv6, so the reader for DHCPv4 skips them.
 IPV6 = frozenset((
     "subnet6", "pool6", "range6", "prefix6", "fixed-address6", "fixed-prefix6", "preferred-lifetime",
     "dhcpv6-set-tee-times", "prefix-length-mode", "limit-addrs-per-ia", "limit-prefs-per-ia", "use-eui-64",
 ))  # fmt: skip
-# No effect on DHCPv6 clients.
+# Only for DHCPv4, so the reader for DHCPv6 skips them.
 IPV4 = frozenset((
     "subnet", "pool", "range", "fixed-address", "authoritative", "not", "max-lease-time", "min-lease-time", "filename",
     "next-server", "server-name", "server-identifier", "always-broadcast", "use-host-decl-names", "ignore-client-uids",
@@ -35,6 +36,7 @@ SAME_BEHAVIOUR = frozenset((
     "prefix-length-mode prefer",
 ))  # fmt: skip
 
+# An unsupported statement with one of these prefixes is reported only if dynamic DNS is on.
 DDNS_PREFIXES = ("ddns-", "update-", "do-", "client-updates")
 
 # Explanations for the import report, in place of the generic "no equivalent".

@@ -1,4 +1,10 @@
-"""Read ISC dhcpd's lease files for DHCPv4 and DHCPv6 (dhcpd.leases(5)), append-only logs with times in UTC."""
+"""Read ISC dhcpd's lease files for DHCPv4 and DHCPv6 (dhcpd.leases(5)), append-only logs with times in UTC.
+
+The last entry for an address wins. The entries look like this:
+
+    lease 10.0.0.100 { ends 2 2024/01/02 03:04:05; binding state active; hardware ethernet 02:00:00:00:00:01; }
+    ia-na "IAID and DUID" { iaaddr 2001:db8::100 { binding state active; ends epoch 1700000000; } }
+"""
 
 from __future__ import annotations
 
@@ -12,9 +18,9 @@ from ..report import Location, Severity
 from .options import octets
 from .syntax import IA_KEYWORDS, Quoted, Statement, parse
 
-_TYPES = {"ethernet": 1, "token-ring": 6, "fddi": 8, "infiniband": 32}
+_HARDWARE_TYPES = {"ethernet": 1, "token-ring": 6, "fddi": 8, "infiniband": 32}
 _IAID_BYTES = 4
-_ENDED = ("free", "backup", "expired", "released", "reset")
+_ENDED_STATES = ("free", "backup", "expired", "released", "reset")
 
 
 def read(text: str, name: str, model: ImportModel, now: float) -> list[Statement]:
@@ -36,6 +42,7 @@ def read(text: str, name: str, model: ImportModel, now: float) -> list[Statement
         elif statement.keyword in IA_KEYWORDS:
             _read_ia(statement, Location(name, statement.line), model, now, is_little_endian=is_little_endian)
         elif statement.words[:1] == ["host"] and len(statement.words) == 2 and statement.block is not None:
+            # A later entry replaces a host, or removes it with "deleted;".
             hosts.pop(statement.words[1], None)
             if all(each.words != ["deleted"] for each in statement.block):
                 hosts[statement.words[1]] = statement
@@ -44,7 +51,7 @@ def read(text: str, name: str, model: ImportModel, now: float) -> list[Statement
 
 def _lease(address: str, block: list[Statement], now: float) -> Lease:
     hardware = b""
-    kind = 1
+    hardware_type = _HARDWARE_TYPES["ethernet"]
     client_id = b""
     hostname = b""
     state = "active"
@@ -56,15 +63,16 @@ def _lease(address: str, block: list[Statement], now: float) -> Lease:
         elif words[:2] == ["binding", "state"]:
             state = words[2]
         elif words[0] == "hardware":
-            kind = _TYPES.get(words[1], 0)
+            hardware_type = _HARDWARE_TYPES.get(words[1], 0)
             hardware = parse_hex(words[2]) or b""
         elif words[0] == "uid":
             client_id = words[1].encode("latin-1") if isinstance(words[1], Quoted) else parse_hex(words[1]) or b""
         elif words[0] == "client-hostname":
             hostname = words[1].encode("latin-1", "replace")
-    if state in _ENDED:
+    if state in _ENDED_STATES:
         ends_at = min(ends_at or 0.0, now)
-    return Lease(IPv4Address(address), kind, hardware, client_id, ends_at, hostname, is_declined=state == "abandoned")
+    is_declined = state == "abandoned"
+    return Lease(IPv4Address(address), hardware_type, hardware, client_id, ends_at, hostname, is_declined)
 
 
 def _read_ia(ia: Statement, location: Location, model: ImportModel, now: float, *, is_little_endian: bool) -> None:
@@ -80,7 +88,7 @@ def _read_ia(ia: Statement, location: Location, model: ImportModel, now: float, 
             leased = IPv6Network(each.words[1])
             state = given["binding"][2]
             ends_at = _parse_expiry(given["ends"])
-            if state in _ENDED:
+            if state in _ENDED_STATES:
                 ends_at = min(ends_at or 0.0, now)
             if ia.keyword != "ia-ta":
                 name = _dns_label(each.block or [])
@@ -93,6 +101,7 @@ def _read_ia(ia: Statement, location: Location, model: ImportModel, now: float, 
 
 
 def _dns_label(block: list[Statement]) -> bytes:
+    """Return the host name under which dhcpd has registered a binding in DNS, without the domain."""
     names = [each.words[-1] for each in block if each.words[:2] == ["set", "ddns-fwd-name"]]
     return "".join(names[:1]).partition(".")[0].encode("latin-1", "replace")
 

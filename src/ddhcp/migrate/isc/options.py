@@ -1,4 +1,15 @@
-"""Option definitions, values and option spaces of ISC dhcpd (dhcp-options(5))."""
+"""Option definitions, values and option spaces of ISC dhcpd (dhcp-options(5)).
+
+A *space* is a named set of sub-options. It reaches clients only if an option *encapsulates* it, or if
+``vendor-option-space`` selects it for option 43, or ``site-option-space`` for the codes from 128 on:
+
+    option space pxe;
+    option pxe.mtftp-ip code 1 = ip-address;
+    option pxe-options code 43 = encapsulate pxe;
+    option pxe.mtftp-ip 10.0.0.1;
+
+A ``Rule`` sets one option. ``Parameters`` has the resulting values of all options, which may vary by client.
+"""
 
 from __future__ import annotations
 
@@ -31,6 +42,7 @@ from .syntax import Quoted, Statement
 
 VENDOR_SPACE = "vendor-option-space"
 SITE_SPACE = "site-option-space"
+# The types of standard options in dhcpd's words: by ddhcp's type, and for some options by code.
 _TYPES = {Kind.ADDRESS: "ip-address", Kind.ADDRESSES: "array of ip-address", Kind.STRING: "text"}
 _SPECIAL_TYPES = {VENDOR_CLASS: "string", 78: "boolean, array of ip-address", 79: "boolean, text"}
 _AGENT_CODES = {"agent-id": 3, "docsis-device-class": 4, "link-selection": 5, "subscriber-id": 6, "relay-port": 19}
@@ -55,7 +67,7 @@ class Options:
 
     def __init__(self) -> None:
         # dhcpd still has the captive portal at the code of RFC 7710.
-        self._defined: dict[str, tuple[int, str]] = {"v4-captive-portal": (160, "text")}
+        self._defined: dict[str, tuple[int, str]] = {"v4-captive-portal": (160, "text")}  # code and type, by name
         self._defined |= {f"agent.{name}": (code, "string") for name, code in _AGENT_CODES.items()}
         # The option that encapsulates each space.
         self._containers: dict[str, int | Suboption] = {"vendor": VENDOR_IDENTIFYING, "vendor-class": 124}
@@ -75,16 +87,17 @@ class Options:
         code = int(statement.words[3])
         kind = statement.text(5).lower()
         space = name.rpartition(".")[0]
-        if not 0 <= code < (limit := 1 << 8 * self.space(space).code_bytes):
+        limit = 256 ** self.space(space).code_bytes
+        if not 0 <= code < limit:
             raise ValueError(f"option codes range from 0 to {limit - 1}")
         if kind.startswith("encapsulate "):
             inner = kind.split()[1].strip('"')
-            if inner in self._around(space):
+            if inner in self._enclosing_spaces(space):
                 raise ValueError("an option space cannot contain itself")
             self._containers[inner] = Suboption(space, code) if space else code
         self._defined[name] = code, kind
 
-    def _around(self, space: str) -> list[str]:
+    def _enclosing_spaces(self, space: str) -> list[str]:
         """Return a space and those that contain it, from the inside out."""
         spaces = [space]
         while isinstance(container := self._containers.get(spaces[-1]), Suboption):
@@ -93,7 +106,7 @@ class Options:
 
     def is_sent(self, space: str, selected: Set[str]) -> bool:
         """Return whether a space is inside an option, or inside one of the ``selected`` vendor and site spaces."""
-        spaces = self._around(space)
+        spaces = self._enclosing_spaces(space)
         return spaces[-1] in self._containers or not selected.isdisjoint(spaces)
 
     def code(self, name: str) -> int:
@@ -115,9 +128,11 @@ class Options:
             return codes[0]
         if space == "agent":
             return suboption_field(RELAY_AGENT, *codes)
-        for each in self._around(space):
+        for each in self._enclosing_spaces(space):
             container = self._containers.get(each)
-            if container is None or self.space(each) != (_BY_ENTERPRISE if container in BY_ENTERPRISE else Space()):
+            # ddhcp can look inside an option only if codes and lengths have their usual sizes.
+            usual_format = _BY_ENTERPRISE if container in BY_ENTERPRISE else Space()
+            if container is None or self.space(each) != usual_format:
                 raise ValueError("ddhcp cannot test this sub-option")
             codes.insert(0, container if isinstance(container, int) else container.code)
         return suboption_field(*codes)
@@ -151,11 +166,13 @@ class Options:
 
     def derive(self, parameters: Parameters) -> None:
         """Encode the sub-options of each dhcpd option space into its encapsulating option, such as option 43."""
-        for space in sorted(self._containers, key=lambda each: -len(self._around(each))):
+        # Innermost spaces first, since a packed space may be a sub-option of another.
+        for space in sorted(self._containers, key=lambda each: -len(self._enclosing_spaces(each))):
             if space in spaces_of(parameters):
                 outer = self._containers[space]
                 packed = encapsulate(parameters, space, *self.space(space))
                 parameters[outer] = first_set(parameters.get(outer, UNSET), packed)
+        # The name of the space that each client's vendor-option-space and site-option-space select.
         vendor = parameters.pop(VENDOR_SPACE, UNSET)
         site = parameters.pop(SITE_SPACE, UNSET)
         for space in spaces_of(parameters):
@@ -176,7 +193,10 @@ def space_of(statement: Statement) -> Space:
 
 
 def typed_words(kind: str, statement: Statement) -> list[tuple[str, str]]:
-    """Pair the values of ``option NAME VALUE`` with the fields of a declared type. Raises ValueError."""
+    """Pair the values of ``option NAME VALUE`` with the fields of a declared type. Raises ValueError.
+
+    Example: the type ``{ boolean, array of ip-address }`` has two fields, of which the last repeats.
+    """
     fields = [each.strip() for each in re.sub(r"array of|[{}]", "", kind).split(",")]
     words: list[str] = []
     for word in statement.words[2:]:

@@ -1,4 +1,9 @@
-"""DHCPv6 option definitions, values and option spaces of ISC dhcpd (dhcp-options(5))."""
+"""DHCPv6 option definitions, values and option spaces of ISC dhcpd (dhcp-options(5)).
+
+A *space* is a named set of options. The standard ones are in "dhcp6", as in ``option dhcp6.name-servers``. Another
+space is sent only if an option *encapsulates* it. For a vendor's options in option 17, that is a definition in the
+space "vsio": ``option vsio.cable code 4491 = encapsulate cable;``. A ``Rule`` sets one option.
+"""
 
 from __future__ import annotations
 
@@ -7,9 +12,9 @@ from ..rules import Rule
 from .options import DHCPV6_SPACE, encode_word, space_of, typed_words
 from .syntax import Statement
 
-# the codes of the second space are enterprise numbers
 TOP = "dhcp6"
-_ENTERPRISES = "vsio"
+_ENTERPRISES = "vsio"  # the codes in this space are enterprise numbers
+# The types of standard options in dhcpd's words: by format, and for some options by code.
 _TYPES = {
     options.ADDRESSES: "array of ip6-address", options.ADDRESS: "ip6-address", options.DOMAINS: "domain-list",
     options.DOMAIN: "domain-name", options.TEXT: "text", options.SECONDS: "unsigned integer 32",
@@ -26,7 +31,7 @@ class Options6:
 
     def __init__(self) -> None:
         self.containers: dict[str, int] = {}  # the option that encapsulates each space
-        self._defined: dict[str, tuple[int, str]] = {}
+        self._defined: dict[str, tuple[int, str]] = {}  # code and type, by name
         self._spaces = {TOP: "", _ENTERPRISES: _ENTERPRISES}  # the name that rules use, by dhcpd's name
 
     def is_for_dhcpv6(self, name: str) -> bool:
@@ -34,7 +39,7 @@ class Options6:
         return name.rpartition(".")[0] in self._spaces
 
     def declare_space(self, statement: Statement) -> None:
-        """Read ``option space NAME``."""
+        """Read ``option space NAME``. Only a space with two bytes each for code and length is for DHCPv6."""
         if space_of(statement) == DHCPV6_SPACE:
             name = statement.words[2].lower()
             self._spaces.setdefault(name, name)

@@ -1,4 +1,12 @@
-"""Read the statements that ISC dhcpd has for both address families (dhcpd.conf(5))."""
+"""Read the statements that ISC dhcpd has for both address families (dhcpd.conf(5)).
+
+:class:`Reader` walks the parsed blocks, and calls the method that ``_handlers`` names for each keyword. Each
+declaration, such as ``group`` or ``class``, opens a ``Scope``. A statement that sets a value adds a ``Rule`` to the
+current scope. An ``if`` or ``switch`` opens no scope: its test becomes the ``Condition`` of the rules inside.
+
+A handler raises ValueError for a statement that cannot be imported. The statement then gets a *note* in the import
+report, and reading goes on.
+"""
 
 from __future__ import annotations
 
@@ -19,11 +27,13 @@ from .options import octets
 from .scopes import ClassScope, HostScope, PoolScope, Scope, SharedNetwork
 from .syntax import MAX_DEPTH, Statement, parse
 
+# Whom a pool's "allow" or "deny" can name. DECLARED: the client has a host declaration.
 _PERMITS = {
     "known clients": DECLARED, "unknown clients": negate(DECLARED), "unknown": negate(DECLARED),
     "all clients": ALWAYS, "dynamic bootp clients": NEVER, "authenticated clients": NEVER,
     "unauthenticated clients": ALWAYS,
 }  # fmt: skip
+# The keywords that a block in braces may follow.
 _BLOCKS = (
     "subnet", "subnet6", "shared-network", "group", "pool", "pool6", "host", "class", "subclass", "switch", "key",
     "zone", "failover",
@@ -70,6 +80,7 @@ class Reader:
             self._file = outer
 
     def _block(self, statements: list[Statement] | None, scope: Scope, condition: Condition = ALWAYS) -> None:
+        """Read statements into ``scope``. Their rules apply only to the clients that also meet ``condition``."""
         if self._depth >= MAX_DEPTH:
             raise ValueError("nested too deeply; check for an include loop")
         outer = self._scope, self._condition, self._depth
@@ -101,6 +112,7 @@ class Reader:
             self._handlers.get(keyword, self._unread)(statement)
 
     def _unread(self, statement: Statement) -> None:
+        """Report a statement that has no handler, unless it has no effect or ddhcp behaves that way anyway."""
         text = " ".join({"on": "true", "off": "false"}.get(word, word) for word in statement.text().lower().split())
         keyword = statement.words[1].lower() if statement.keyword in ("allow", "deny", "ignore") else statement.keyword
         if keyword in keywords.NO_EFFECT or text in keywords.SAME_BEHAVIOUR:
@@ -108,6 +120,7 @@ class Reader:
         if keyword.startswith(keywords.DDNS_PREFIXES):
             self._model.ddns.unsupported.append((self._location(statement), statement.text()))
         else:
+            # The report must not quote a password.
             shown = Statement(statement.line, [keyword]) if keyword in ("ldap-password", "secret") else statement
             self._note(shown, *keywords.CAUSES.get(keyword, (NO_EQUIVALENT, Severity.OPTIONS)))
 
@@ -121,6 +134,7 @@ class Reader:
         self._scope.rules.append(Rule(key, value, self._condition))
 
     def _inside(self, kind: type[S]) -> S:
+        """Return the current scope. Raises ValueError unless it is of this kind."""
         if not isinstance(self._scope, kind):
             raise ValueError("the statement is not valid in this block")
         return self._scope
@@ -128,6 +142,10 @@ class Reader:
     # --- conditions ---
 
     def _test(self, statement: Statement, start: int) -> Condition:
+        """Evaluate the test from word ``start`` on.
+
+        Report an unsupported one, unless its block has no effect anyway.
+        """
         try:
             return self._dialect.condition(statement.expression(start))
         except ValueError as error:
@@ -136,10 +154,17 @@ class Reader:
             return UNSUPPORTED
 
     def _branch(self, statement: Statement, remaining: Condition, start: int) -> Condition:
+        """Read one branch of an ``if``, and return the condition for the clients that are left for later branches.
+
+        ``remaining`` is that condition before this branch, and ``start`` is the index of the first rule of the ``if``.
+        """
         if statement.block is None:
             raise ValueError("the branch has no block")
         is_else = statement.keyword == "else"
-        test = ALWAYS if is_else and len(statement.words) == 1 else self._test(statement, 2 if is_else else 1)
+        if is_else and len(statement.words) == 1:
+            test = ALWAYS
+        else:
+            test = self._test(statement, 2 if is_else else 1)  # after "else if", or after "if" or "elsif"
         rules = self._scope.rules
         end = len(self._scope.rules)
         self._block(statement.block, self._scope, all_of(remaining, test))
@@ -148,11 +173,13 @@ class Reader:
         return all_of(remaining, negate(test))
 
     def _switch(self, statement: Statement) -> None:
+        """Read ``switch (EXPRESSION) { case VALUE: ...; break; default: ...; }``."""
         selector = self._dialect.evaluate(statement.expression(1))
         labelled = [_labels(each) for each in statement.block or ()]
         values = [label for labels, _ in labelled for label in labels if label]
         cases = {value: self._dialect.equals(selector, self._dialect.evaluate(value)) for value in values}
         cases[""] = negate(any_of(cases.values()))
+        # Each run is a stretch of statements without a label or break, with the condition for reaching it.
         runs: list[tuple[Condition, list[Statement]]] = [(NEVER, [])]
         for labels, each in labelled:
             if labels:  # control falls through from the case before
@@ -170,18 +197,24 @@ class Reader:
         return self._dialect.data(self._evaluate(statement, start))
 
     def _evaluate(self, statement: Statement, start: int) -> Value:
+        """Evaluate the expression from word ``start`` on. Inside a host, ``host-decl-name`` is that host's name."""
         text = statement.expression(start)
         if isinstance(self._scope, HostScope):
             text = text.replace("host-decl-name", f'"{self._scope.name}"')
         return self._dialect.evaluate(text)
 
     def _time(self, statement: Statement) -> None:
+        """Read a statement such as ``default-lease-time 3600``. As in dhcpd, -1 means infinite."""
         text = argument(statement).lower()
         if not re.fullmatch(r"infinite|-?[0-9]+", text):
             raise ValueError("expected a number of seconds")
         self._set(statement.keyword, INFINITE_S if text == "infinite" else int(text) & INFINITE_S)
 
     def _allow_or_deny(self, statement: Statement) -> None:
+        """Read ``allow``, ``deny`` or ``ignore``.
+
+        In a pool, ``allow members of "CLASS"`` and the like admit clients.
+        """
         whom = statement.text(1).lower().replace("-", " ")
         is_allowed = statement.keyword == "allow"
         if isinstance(self._scope, PoolScope) and statement.keyword != "ignore":
@@ -217,6 +250,7 @@ class Reader:
         self._inside(HostScope).host.macs = [mac]
 
     def _class_named(self, statement: Statement, at: int) -> ClassScope:
+        """Return the class that word ``at`` names. A class may be mentioned before it is declared."""
         name = statement.words[at]
         return self._classes.setdefault(name, ClassScope(self._location(statement), self._global, name))
 
@@ -228,6 +262,7 @@ class Reader:
         self._block(statement.block, scope)
 
     def _match(self, statement: Statement) -> None:
+        """Read ``match if TEST``, or ``match VALUE`` or ``spawn with VALUE``, whose value selects a subclass."""
         scope = self._inside(ClassScope)
         if statement.words[1].lower() == "if":
             scope.test = self._test(statement, 2)
@@ -237,11 +272,12 @@ class Reader:
         scope.test = UNSUPPORTED
         scope.spawns = statement.keyword == "spawn"
         scope.selector = self._dialect.evaluate(statement.expression(2 if scope.spawns else 1))
-        if scope.spawns and test is None:
+        if scope.spawns and test is None:  # every client that sends the option becomes a member
             test = self._dialect.condition(statement.expression(2).replace("option", "exists", 1))
         scope.test = test
 
     def _subclass(self, statement: Statement) -> None:
+        """Read ``subclass "CLASS" VALUE``, which adds the clients for which the class's ``match`` gives this value."""
         parent = self._class_named(statement, 1)
         if parent.selector is None:
             raise ValueError("its class has no match statement that ddhcp can evaluate")
@@ -273,10 +309,12 @@ class Reader:
         self._model.ddns.ttl_s = int(argument(statement))
 
     def _key(self, statement: Statement) -> None:
+        """Read a TSIG key: ``key NAME { algorithm ...; secret ...; }``."""
         given = {each.keyword: "".join(each.words[1:]) for each in statement.block or ()}
         self._model.ddns.keys[argument(statement)] = given.get("algorithm", ""), given.get("secret", "")
 
     def _zone(self, statement: Statement) -> None:
+        """Read a zone for dynamic DNS: ``zone NAME { primary ADDRESS; key NAME; }``."""
         zone = Zone(self._location(statement), argument(statement))
         ddns = self._model.ddns
         for each in statement.block or ():

@@ -2,6 +2,10 @@
 
 dhcpd evaluates such a reference when it builds a reply. So a global value that uses ``config-option domain-name`` gets
 the domain of the client's subnet or host, if one of these overrides the global domain.
+
+The reader therefore stores ``concat("tftp.", config-option domain-name)`` as a :class:`Computed`, and :func:`resolve`
+runs once the settings of a subnet or host are known. ``Parameters`` maps each setting's key to its ``Decisions``: pairs
+of a test of the client and a value.
 """
 
 from __future__ import annotations
@@ -33,6 +37,7 @@ def resolve(parameters: Parameters) -> None:
 
 
 def _resolved(parameters: Parameters, key: Key, depth: int) -> Decisions:
+    """Return a parameter with its references replaced. ``depth`` is how many more levels may be followed."""
     decisions = parameters.get(key, UNSET)
     parts = (part for _, value in decisions if isinstance(value, Computed) for part in value.parts)
     keys = list(dict.fromkeys(part for part in parts if not isinstance(part, bytes)))
@@ -44,14 +49,14 @@ def _resolved(parameters: Parameters, key: Key, depth: int) -> Decisions:
     def compute(value: object, *inputs: bytes | IPv4Address | None) -> object:
         if not isinstance(value, Computed):
             return value
-        known = {
-            x: each.packed if isinstance(each, IPv4Address) else each for x, each in zip(keys, inputs, strict=True)
-        }
+        as_bytes = [each.packed if isinstance(each, IPv4Address) else each for each in inputs]
+        known = dict(zip(keys, as_bytes, strict=True))
         pieces = [part if isinstance(part, bytes) else known[part] for part in value.parts]
         return None if None in pieces else b"".join(filter(None, pieces))
 
     def referred(other: Key) -> Decisions:
         found = _resolved(parameters, other, depth - 1)
+        # For option 12, the name from the client's host declaration takes precedence.
         return first_set(parameters.get(RESERVED_NAME, UNSET), found) if other == HOST_NAME else found
 
     return combine(compute, decisions, *map(referred, keys))

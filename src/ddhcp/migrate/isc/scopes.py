@@ -1,4 +1,9 @@
-"""Apply ISC dhcpd's precedence: global, shared network, subnet, pool, classes, then host (dhcp.c, ack_lease)."""
+"""Apply ISC dhcpd's precedence: global, shared network, subnet, pool, classes, then host (dhcp.c, ack_lease).
+
+A *scope* is a block of dhcpd.conf with the *rules* in it; a rule sets one option or parameter for the clients that meet
+a condition. The readers build a tree of scopes. This module flattens the tree into a list of rule lists for each subnet
+and host, in which the last matching rule wins.
+"""
 
 from __future__ import annotations
 
@@ -44,7 +49,8 @@ class Scope:
     rules: list[Rule] = field(default_factory=list)
     interface: str = ""
     switches: dict[str, bool] = field(default_factory=dict)
-    repeated: list[Rule] = field(default_factory=list)  # applied once more, for hosts and classes declared inside
+    # The rules that dhcpd applies a second time, for the hosts and classes that are declared in this block; see fill().
+    repeated: list[Rule] = field(default_factory=list)
 
     def chain(self) -> list[Scope]:
         """Return this dhcpd.conf scope and those around it, outermost first."""
@@ -109,9 +115,11 @@ class HostScope(Scope):
         """Return rules that set the parameter ``key`` to this declaration's host name."""
         if self._is_named_by_declaration():
             return [Rule(key, self.name.encode())]
-        return [replace(x, key=key) for x in self.rules if x.key == HOST_NAME and isinstance(x.value, bytes)]
+        options = [rule for rule in self.rules if rule.key == HOST_NAME and isinstance(rule.value, bytes)]
+        return [replace(rule, key=key) for rule in options]
 
     def _is_named_by_declaration(self) -> bool:
+        """Return whether use-host-decl-names is on here, and no ``option host-name`` overrides it."""
         rules = self.rules_outside([])
         naming = [rule.value for rule in rules if rule.key == NAME_HOSTS]
         return bool(naming and naming[-1]) and not any(rule.key == HOST_NAME for rule in rules)
@@ -121,21 +129,22 @@ def link_of(scope: Scope) -> tuple[str, str]:
     """Return the interface and the shared network of a dhcpd subnet; "" for none."""
     chain = scope.chain()
     interface = next((each.interface for each in reversed(chain) if each.interface), "")
-    return interface, next((f"{each.name} {each.location}" for each in chain if isinstance(each, SharedNetwork)), "")
+    shared_network = next((f"{each.name} {each.location}" for each in chain if isinstance(each, SharedNetwork)), "")
+    return interface, shared_network
 
 
 def class_scopes(scope: Scope, classes: dict[ClassScope, Condition]) -> list[list[Rule]]:
     """Return the rules of dhcpd's classes in the subnet of ``scope``, lowest precedence first."""
     chain = scope.chain()
-    found = list[list[Rule]]()
+    rule_lists = list[list[Rule]]()
     # The first class wins. A class is global even if declared in a subnet, and takes that subnet's options along.
-    for each, condition in reversed(classes.items()):
-        repeated = scope.repeated if scope in each.chain() else ()
-        found.append(restrict([*repeated, *each.rules_outside(chain)], condition))
-        for selected, subclass in each.subclasses:
+    for class_scope, condition in reversed(classes.items()):
+        repeated = scope.repeated if scope in class_scope.chain() else ()
+        rule_lists.append(restrict([*repeated, *class_scope.rules_outside(chain)], condition))
+        for selected, subclass in class_scope.subclasses:
             if subclass.rules:
-                found.append(restrict(subclass.rules, all_of(each.test or ALWAYS, selected)))
-    return found
+                rule_lists.append(restrict(subclass.rules, all_of(class_scope.test or ALWAYS, selected)))
+    return rule_lists
 
 
 def fill(subnet: Subnet, scope: Scope, pools: list[PoolScope], classes: dict[ClassScope, Condition]) -> None:
@@ -145,7 +154,8 @@ def fill(subnet: Subnet, scope: Scope, pools: list[PoolScope], classes: dict[Cla
     subnet.interface, subnet.shared_network = link_of(scope)
     subnet.switches = {key: value for each in chain for key, value in each.switches.items()}
     if subnet.shared_network:
-        # Pools belong to the shared network, so dhcpd does not see that it has applied the subnet's scope already.
+        # Here dhcpd attaches pools to the shared network, and so does not see that it has applied the subnet's scope.
+        # For a client with an address from a pool, a host or class inside the subnet then applies that scope again.
         scope.repeated += restrict(scope.rules, any_of(Atom(Test.POOL, at) for at in range(len(pools))))
     for pool in pools:
         subnet.scopes.append(restrict(pool.rules_outside(chain), Atom(Test.POOL, len(subnet.pools))))
@@ -171,6 +181,7 @@ def derive(parameters: Parameters) -> None:
 def _times(
     lease_s: int | None, min_s: int | None, max_s: int | None, renew_s: int | None, rebind_s: int | None
 ) -> LeaseTimes:
+    """Fill in dhcpd's defaults, and keep the lease time between its minimum and maximum."""
     max_s = max_s or _DEFAULT_MAX_S
     min_s = max(1, min(_DEFAULT_MIN_S if min_s is None else min_s, max_s))
     lease_s = max(min_s, min(_DEFAULT_LEASE_S if lease_s is None else lease_s, max_s))

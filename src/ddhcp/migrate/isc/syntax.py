@@ -1,4 +1,8 @@
-"""Parse ISC dhcpd's files (dhcpd.conf(5)) into statements and blocks."""
+"""Parse ISC dhcpd's files (dhcpd.conf(5)) into statements and blocks.
+
+A statement is a list of words that ends with a semicolon or with a block in braces. ``subnet 10.0.0.0 netmask 255.0.0.0
+{ range 10.0.0.5 10.0.0.9; }`` is a statement of four words, whose block has one statement.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +13,9 @@ from ..model import ImportFailed
 
 MAX_DEPTH = 100  # nested blocks
 IA_KEYWORDS = ("ia-na", "ia-ta", "ia-pd")  # the records of a DHCPv6 lease file
+# White space, a comment, a quoted string (group 1 is its content), punctuation, a word, or any other character.
 _TOKEN = re.compile(r'\s+|\#[^\n]*|"((?:\\.|[^"\\])*)"|([{};,=()])|[^\s{};,=()"#]+|(.)', re.DOTALL)
+# A backslash with octal digits (group 1), with x and hexadecimal digits (group 2), or with another character (group 3).
 _ESCAPE = re.compile(r"\\(?:([0-7]{1,3})|x([0-9a-fA-F]{1,2})|(.))", re.DOTALL)
 _LETTERS = {"t": "\t", "r": "\r", "n": "\n", "b": "\b"}
 
@@ -75,8 +81,8 @@ def unescaped(text: str) -> str:
 
 def parse(text: str, name: str) -> list[Statement]:
     """Parse a dhcpd file, ignoring a truncated last lease. Raises :class:`ImportFailed` if braces do not match."""
-    found: list[Statement] = []
-    around: list[list[Statement]] = []
+    statements: list[Statement] = []  # of the innermost open block
+    outer_blocks: list[list[Statement]] = []
     current = Statement(0)
     line = 1
     for token in _TOKEN.finditer(text):
@@ -90,32 +96,32 @@ def parse(text: str, name: str) -> list[Statement]:
             current.words.append(Quoted(unescaped(token[1].encode().decode("latin-1"))))
             line += word.count("\n")
         elif word in "{}" and current.words[2:3] == ["code"] and (word == "{" or "{" in current.words):
-            current.words.append(word)  # the record type of an option definition
+            current.words.append(word)  # not a block, but a record type: option NAME code N = { ... }
         elif word == "{":
-            if len(around) >= MAX_DEPTH:
+            if len(outer_blocks) >= MAX_DEPTH:
                 raise ImportFailed(f"{name}:{line}: braces are nested too deeply")
             current.block = []
-            found.append(current)
-            around.append(found)
-            found = current.block
+            statements.append(current)
+            outer_blocks.append(statements)
+            statements = current.block
             current = Statement(line)
         elif word == "}":
-            if not around:
+            if not outer_blocks:
                 raise ImportFailed(f"{name}:{line}: unmatched }}; remove it or add its {{")
-            found += [current] if current.words else []
-            found = around.pop()
+            statements += [current] if current.words else []
+            statements = outer_blocks.pop()
             current = Statement(line)
         elif word == ";":
             if current.words:
-                found.append(current)
+                statements.append(current)
             current = Statement(line)
         else:
             current.words.append(word)
-    if around:
-        found = around[0]
-        if found[-1].keyword not in ("lease", *IA_KEYWORDS):
-            raise ImportFailed(f"{name}:{found[-1].line}: the {{ of {found[-1].text(0)[:40]} is never closed")
-        found.pop()
+    if outer_blocks:  # the file ends inside a block, which is normal only while dhcpd is appending a lease
+        statements = outer_blocks[0]
+        if statements[-1].keyword not in ("lease", *IA_KEYWORDS):
+            raise ImportFailed(f"{name}:{statements[-1].line}: the {{ of {statements[-1].text(0)[:40]} is never closed")
+        statements.pop()
     elif current.words:
-        found.append(current)
-    return found
+        statements.append(current)
+    return statements

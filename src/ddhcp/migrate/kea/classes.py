@@ -1,4 +1,9 @@
-"""Kea's client classes: who is a member, and in which order classes are assigned."""
+"""Kea's client classes: who is a member, and in which order classes are assigned.
+
+A client joins a class by the class's ``test``, by a reservation that lists the class, or by sending the vendor class
+that a name VENDOR_CLASS_* spells. The order matters, since the first class that sets an option wins. Membership is
+expressed as a ``Condition``, a test of the client; the classes that a reservation lists are its *tags*.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +18,7 @@ from ..report import Severity
 from ..rules import Rule
 from .syntax import Node
 
-# Prefixes the tags of a reservation in a shared network. Kea assigns its classes only after choosing the lease.
+# The prefix for the tags of a reservation in a shared network, whose classes Kea assigns only after choosing the lease.
 LATE = "late "
 _VENDOR_PREFIX = "VENDOR_CLASS_"
 _HA_PREFIX = "HA_"
@@ -68,7 +73,8 @@ class ClientClasses:
         names = reservation.items("client-classes", str)
         listed = [name for name in names if name in self._classes]
         keys = [rule.key for name in listed for rule in self._classes[name].rules]
-        if len(set(keys)) < len(keys) and listed != [name for name in self._classes if name in listed]:
+        set_same_option = len(set(keys)) < len(keys)
+        if set_same_option and listed != [name for name in self._classes if name in listed]:
             cause = "where these classes disagree, the one defined first now wins, not the one listed first"
             self._model.note(reservation.locations["client-classes"], ", ".join(listed), cause)
         return set(names)
@@ -83,6 +89,7 @@ class ClientClasses:
         return any_of((found.test if found and not found.is_additional else NEVER, _implicit_member(name)))
 
     def _defined_member(self, name: str) -> Condition:
+        """Look up ``member('NAME')`` in a test. Raises ValueError unless the class is built in or defined earlier."""
         condition = self.member(name)
         if name not in self._classes and condition == Atom(Test.TAG, name):
             raise ValueError("no class of this name is defined before")
@@ -100,17 +107,18 @@ class ClientClasses:
         pools, which may name additional classes, each with the condition under which it applies.
         """
         classes = list(self._classes.values())
-        found = [(each, _implicit_member(each.name)) for each in classes if each.name.startswith(_VENDOR_PREFIX)]
-        found += ((each, Atom(Test.TAG, each.name)) for each in classes)
+        assigned = [(each, _implicit_member(each.name)) for each in classes if each.name.startswith(_VENDOR_PREFIX)]
+        assigned += ((each, Atom(Test.TAG, each.name)) for each in classes)
         regular = [(each, self.member(each.name)) for each in classes]
-        found += sorted(regular, key=lambda pair: KNOWN in atoms(pair[1]))
-        found += ((each, Atom(Test.TAG, LATE + each.name)) for each in classes if listings)
+        # Kea evaluates the tests that depend on KNOWN after the others, once it has looked for a reservation.
+        assigned += sorted(regular, key=lambda pair: KNOWN in atoms(pair[1]))
+        assigned += ((each, Atom(Test.TAG, LATE + each.name)) for each in classes if listings)
         for node, condition in listings:
             names = node.items("require-client-classes", str) + node.items("evaluate-additional-classes", str)
             for each in filter(None, map(self._classes.get, names)):
                 is_unconditional = each.test == NEVER and "evaluate-additional-classes" in node.values
-                found.append((each, all_of(condition, ALWAYS if is_unconditional else each.test)))
-        return found
+                assigned.append((each, all_of(condition, ALWAYS if is_unconditional else each.test)))
+        return assigned
 
 
 def _implicit_member(name: str) -> Condition:

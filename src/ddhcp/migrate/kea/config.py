@@ -2,6 +2,10 @@
 
 Options take precedence in the order host, pool, subnet, shared network, class, global (Dhcpv4Srv::buildCfgOptionList).
 For lease times and boot parameters, classes come before the subnet (setFixedFields). Of two classes, the first wins.
+
+A ``Node`` is a JSON object. A *chain* is the objects that a subnet inherits from, outermost first: "Dhcp4", perhaps a
+shared network, and the subnet itself. Each setting becomes a ``Rule``, which sets one value for the clients that meet a
+condition. A subnet's ``scopes`` are lists of rules, in which the last match wins. A *host* is a reservation.
 """
 
 from __future__ import annotations
@@ -49,8 +53,8 @@ class Kea4(KeaServer):
         self._options = Options()
         self._identifiers = list(_IDENTIFIERS)
         self._with_global_hosts: list[Subnet] = []
-        self._suffixes: dict[Subnet, str] = {}
-        self._reserved: set[tuple[Condition, Subnet]] = set()
+        self._suffixes: dict[Subnet, str] = {}  # ddns-qualifying-suffix
+        self._reserved: set[tuple[Condition, Subnet]] = set()  # the clients that have a reservation in a subnet itself
 
     def read(self, root: Node) -> None:
         """Read the section "Dhcp4"."""
@@ -80,6 +84,7 @@ class Kea4(KeaServer):
                 definitions.define(each)
 
     def _option_data(self, node: Node, definitions: Options | None = None) -> list[Rule]:
+        """Return the rules for an object's option-data. Options that are limited to a class come last, and win."""
         rules: list[Rule] = []
         for each in node.children("option-data"):
             with self._reporting(each, f"option {each.text('name') or each.get('code', int)}"):
@@ -90,6 +95,7 @@ class Kea4(KeaServer):
         return options.encapsulate_suboptions(sorted(rules, key=lambda rule: rule.condition != ALWAYS))
 
     def _parameters(self, node: Node) -> list[Rule]:
+        """Return the rules for an object's T1, T2 and boot fields."""
         rules = timer_rules(node)
         with self._reporting(node, "next-server"):
             if node.text("next-server") not in ("", "0.0.0.0"):
@@ -98,6 +104,7 @@ class Kea4(KeaServer):
         return rules + [Rule(key, text.encode()) for key, text in texts.items() if text]
 
     def _class(self, node: Node) -> None:
+        """Read an element of client-classes, which may have option definitions of its own."""
         definitions = Options(dict(self._options.definitions))
         self._define(node, definitions)
         rules = self._option_data(node, definitions), self._parameters(node), _lifetimes([node])
@@ -106,6 +113,7 @@ class Kea4(KeaServer):
     # --- subnets and hosts ---
 
     def _subnet(self, chain: list[Node]) -> None:
+        """Read the subnet at the end of ``chain``, with its pools and reservations."""
         root, *networks = chain
         node = networks[-1]
         subnet = Subnet(node.location, IPv4Network(node.text("subnet").replace(" ", ""), strict=False))
@@ -134,8 +142,12 @@ class Kea4(KeaServer):
         self._hosts(chain, [subnet] if uses_own else [])
 
     def _scopes(self, chain: list[Node], levels: list[tuple[Node, Condition]]) -> list[list[Rule]]:
+        """Return all rules that apply in a subnet, lowest precedence first.
+
+        ``levels`` has the shared network, the subnet and its pools, each with the condition under which it applies.
+        """
         classes = self._classes.memberships(levels)[::-1]
-        # Late and additional classes are assigned after the lease has been allocated.
+        # Some classes are assigned only after the lease has been allocated, and so cannot change its lifetime.
         lifetimes = self._classes.memberships([])[::-1]
         suffix = self._suffix(chain)
         sends_updates = inherited(chain, "ddns-send-updates", bool) is not False
@@ -154,13 +166,17 @@ class Kea4(KeaServer):
         ]
 
     def _hosts(self, chain: list[Node], subnets: list[Subnet]) -> None:
+        """Read the reservations of the last object in ``chain``.
+
+        They apply in ``subnets``; without any, Kea ignores them.
+        """
         for node in chain[-1].children("reservations"):
             what = f"reservation {node.text('hostname') or node.text('ip-address') or node.text('hw-address')}"
             with self._reporting(node, what, Severity.SERVICE if subnets else Severity.OPERATION):
                 if not subnets:
                     raise ValueError("not imported, as Kea ignores it; see reservations-global, reservations-in-subnet")
                 host = self._host(node)
-                if len(chain) > 2:
+                if len(chain) > 2:  # in a shared network
                     host.tags = {LATE + tag for tag in host.tags}
                 self._add_host(host, subnets, is_global=len(chain) == 1)
 
@@ -186,6 +202,7 @@ class Kea4(KeaServer):
         )
 
     def _host(self, node: Node) -> Host:
+        """Convert a reservation. Only the identifiers that host-reservation-identifiers lists are imported."""
         host = Host(node.location, hostname=node.text("hostname").strip().lower(), tags=self._classes.tags_of(node))
         for key, values in zip(_IDENTIFIERS, (host.macs, host.duids, host.circuit_ids, host.client_ids), strict=True):
             if (text := node.text(key)) and key in self._identifiers:
@@ -203,6 +220,7 @@ def _lifetimes(chain: list[Node], default_s: int = 0) -> list[Rule]:
 
 
 def _range(text: str) -> Range:
+    """Parse a pool, written as "FIRST - LAST" or as a prefix."""
     if "/" in text:
         network = IPv4Network(text.replace(" ", ""), strict=False)
         return network[0], network[-1]
@@ -211,11 +229,13 @@ def _range(text: str) -> Range:
 
 
 def _pools_of_reserved(subnet: Subnet, address: IPv4Address) -> list[tuple[int, Condition]]:
+    """Return the pool around a reserved address, since Kea gives such a host that pool's options."""
     at = subnet.pool_at(address)
     return [] if at is None else [(at, ALWAYS)]
 
 
 def _derive(parameters: Parameters) -> None:
+    """Complete a client's parameters as Kea does: vendor options, never-send, T1 and T2."""
     options.derive(parameters)
     parameters.pop(LEASE_TIME, None)
     keys = (TIMES, *TIMERS, RENEWAL_TIME, REBINDING_TIME)

@@ -2,6 +2,10 @@
 
 Options take precedence in the order host, pool, subnet, shared network, class, global (Dhcpv6Srv::buildCfgOptionList).
 For lifetimes, classes come before the subnet (AllocEngine::getLifetimes6).
+
+A ``Node`` is a JSON object. A *chain* is the objects that a subnet inherits from, outermost first: "Dhcp6", perhaps a
+shared network, and the subnet itself. Each setting becomes a ``Rule``, which sets one value for the clients that meet a
+condition. A subnet's ``scopes`` are lists of rules, in which the last match wins. A *host* is a reservation.
 """
 
 from __future__ import annotations
@@ -41,7 +45,7 @@ class Kea6(KeaServer):
         self._options = Options6()
         self._identifiers = list(_IDENTIFIERS)
         self._with_global_hosts: list[Subnet6] = []
-        self._suffixes: dict[Subnet6, str] = {}
+        self._suffixes: dict[Subnet6, str] = {}  # ddns-qualifying-suffix
         self._has_ddns = False
 
     def read(self, root: Node) -> None:
@@ -75,6 +79,7 @@ class Kea6(KeaServer):
         self._hosts([root], self._with_global_hosts)
 
     def _relay_options(self, root: Node) -> None:
+        """Report mac-sources and relay-supplied-options where ddhcp behaves differently."""
         if (sources := root.items("mac-sources", str)) and not _MAC_FROM_RELAY.intersection(sources):
             cause = "ddhcp takes a client's MAC address from the frame, the relay's option 79 or the DUID"
             self._model.note(root.locations["mac-sources"], "mac-sources", cause, Severity.SERVICE)
@@ -83,6 +88,7 @@ class Kea6(KeaServer):
             self._model.note(root.locations["relay-supplied-options"], "relay-supplied-options", cause)
 
     def _option_data(self, node: Node) -> list[Rule]:
+        """Return the rules for an object's option-data. Options that are limited to a class come last, and win."""
         rules: list[Rule] = []
         for each in node.children("option-data"):
             with self._reporting(each, f"option {each.text('name') or each.get('code', int)}"):
@@ -90,6 +96,7 @@ class Kea6(KeaServer):
         return sorted(rules, key=lambda rule: rule.condition != ALWAYS)
 
     def _lifetimes(self, node: Node) -> list[Rule]:
+        """Return the rules for an object's valid and preferred lifetime. Report a minimum or maximum that differs."""
         rules = []
         for key in (_VALID, PREFERRED):
             given, *bounds = (node.get(prefix + key, int) for prefix in ("", "min-", "max-"))
@@ -102,6 +109,7 @@ class Kea6(KeaServer):
         return rules
 
     def _derive(self, parameters: Parameters) -> None:
+        """Complete a client's parameters as Kea does: packed sub-options, never-send, lifetimes, T1 and T2."""
         pack_spaces(parameters, self._options.containers)
         withhold(parameters)
         parameters[TIMES] = combine(_times, *(parameters.pop(key, UNSET) for key in (_VALID, PREFERRED, *TIMERS)))
@@ -109,6 +117,7 @@ class Kea6(KeaServer):
     # --- subnets and hosts ---
 
     def _subnet(self, chain: list[Node]) -> None:
+        """Read the subnet at the end of ``chain``, with its pools and reservations."""
         networks = chain[1:]
         node = chain[-1]
         subnet = Subnet6(node.location, _network(node.text("subnet")))
@@ -117,7 +126,8 @@ class Kea6(KeaServer):
         for relay in (relay for each in networks for relay in each.children("relay")):
             given = map(IPv6Address, relay.items("ip-addresses", str) + relay.items("ip-address", str))
             subnet.relays = [each for each in given if not each.is_unspecified] or subnet.relays
-        subnet.interface_ids = [each.encode() for each in filter(None, [inherited(networks, "interface-id", str)])]
+        interface_id = inherited(networks, "interface-id", str)
+        subnet.interface_ids = [interface_id.encode()] if interface_id else []
         subnet.rapid_commit = bool(inherited(chain, "rapid-commit", bool))
         subnet.guard = all_of(*map(self._classes.guard, networks))
         levels = [(each, ALWAYS) for each in networks]
@@ -136,6 +146,10 @@ class Kea6(KeaServer):
         self._hosts(chain, [subnet] if uses_own else [])
 
     def _scopes(self, chain: list[Node], levels: list[tuple[Node, Condition]]) -> list[list[Rule]]:
+        """Return all rules that apply in a subnet, lowest precedence first.
+
+        ``levels`` has the shared network, the subnet and its pools, each with the condition under which it applies.
+        """
         sends_updates = inherited(chain, "ddns-send-updates", bool) is not False and self._has_ddns
         domain = self._suffix(chain).encode() if sends_updates else None
         return [
@@ -148,17 +162,22 @@ class Kea6(KeaServer):
         ]
 
     def _hosts(self, chain: list[Node], subnets: list[Subnet6]) -> None:
+        """Read the reservations of the last object in ``chain``.
+
+        They apply in ``subnets``; without any, Kea ignores them.
+        """
         for node in chain[-1].children("reservations"):
             what = f"reservation {node.text('hostname') or node.text('duid') or node.text('hw-address')}"
             with self._reporting(node, what, Severity.SERVICE if subnets else Severity.OPERATION):
                 if not subnets:
                     raise ValueError("not imported, as Kea ignores it; see reservations-global, reservations-in-subnet")
                 host = self._host(node, subnets)
-                if len(chain) > 2:
+                if len(chain) > 2:  # in a shared network, Kea assigns a reservation's classes after choosing the lease
                     host.tags = {LATE + tag for tag in host.tags}
                 self._model.dhcp6.hosts += (host, *_elsewhere(host, subnets))
 
     def _host(self, node: Node, subnets: list[Subnet6]) -> Host6:
+        """Convert a reservation. Only the identifiers that host-reservation-identifiers lists are imported."""
         host = Host6(node.location, tags=self._classes.tags_of(node), subnets6=subnets)
         for key, values in zip(_IDENTIFIERS, (host.macs, host.duids), strict=True):
             if (text := node.text(key)) and key in self._identifiers:
@@ -213,7 +232,7 @@ def _prefix_pool(node: Node, condition: Condition) -> Pool6:
     if length is None:
         raise ValueError("the pool has no delegated-len")
     if not node.get("excluded-prefix-len", int):
-        node.text("excluded-prefix")  # config-get shows "::" for none
+        node.text("excluded-prefix")  # marks the key as read: config-get shows "::" for none, which needs no report
     return Pool6(node.location, network[0], network[-1], length, condition)
 
 

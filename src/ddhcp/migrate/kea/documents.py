@@ -1,4 +1,8 @@
-"""Pass the sections of Kea's files to the readers for kea-dhcp4, kea-dhcp6 and kea-dhcp-ddns."""
+"""Pass the sections of Kea's files to the readers for kea-dhcp4, kea-dhcp6 and kea-dhcp-ddns.
+
+The sections are "Dhcp4", "Dhcp6" and "DhcpDdns". If dynamic DNS is on, kea-dhcp-ddns.conf is read from the same
+directory, since only that file has the DNS servers and keys.
+"""
 
 from __future__ import annotations
 
@@ -26,8 +30,9 @@ class Kea:
     def read(self, text: str, name: str) -> None:
         """Read a Kea configuration file, or the reply to config-get. Raises :class:`ImportFailed`."""
         parsed = parse(text, name, self._files)
+        # The reply to config-get has the configuration under "arguments", and may be wrapped in a list.
         top = parsed[0] if isinstance(parsed, list) and len(parsed) == 1 else parsed
-        document = top.get("arguments", Node) or top if isinstance(top, Node) else Node(Location(name))
+        document = (top.get("arguments", Node) or top) if isinstance(top, Node) else Node(Location(name))
         roots = _roots(document)
         ddns = document.get("DhcpDdns", Node)
         if not roots and ddns is None:
@@ -46,6 +51,7 @@ class Kea:
                 self._model.note(document.location, DDNS_FILE, error, Severity.OPERATION)
 
     def _ddns_server(self, root: Node) -> None:
+        """Read the TSIG keys and the zones of the section "DhcpDdns"."""
         ddns = self._model.ddns
         ddns.keys |= {
             key.text("name"): (key.text("algorithm"), key.text("secret")) for key in root.children("tsig-keys")

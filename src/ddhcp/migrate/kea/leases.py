@@ -1,4 +1,11 @@
-"""Read Kea's memfile leases: an append-only CSV log, and the files left by lease file cleanup."""
+"""Read Kea's memfile leases: an append-only CSV log, and the files left by lease file cleanup.
+
+The same reader takes the output of ``kea-admin lease-dump``, and a file that has been saved by a spreadsheet. A file
+starts like this:
+
+    address,hwaddr,client_id,valid_lifetime,expire,subnet_id,fqdn_fwd,fqdn_rev,hostname,state
+    10.0.0.100,02:00:00:00:00:01,,3600,1700000000,1,0,0,laptop,0
+"""
 
 from __future__ import annotations
 
@@ -19,20 +26,22 @@ _HEADER = re.compile(
     r'^(?=.*\baddress\b)(?=.*\b(?:hwaddr|duid)\b)[\w" ]*([,;\t])[\w",;\t ]*$', re.MULTILINE | re.IGNORECASE
 )
 _HEADER_WITHIN = 2000  # characters from the start of the file
+# What a spreadsheet makes of a large number: 1.7E+09, which has lost digits, or 1,700,000,000, which has not.
 _ROUNDED = re.compile(r"[0-9][.,]?[0-9]*E\+[0-9]+", re.IGNORECASE)
 _GROUPED = re.compile(r"[0-9]{1,3}(?:[., ][0-9]{3})+")
 _NEEDED = ("address", "hwaddr", "client_id", "valid_lifetime", "expire")
 _NEEDED6 = ("address", "duid", "valid_lifetime", "expire", "lease_type", "iaid", "prefix_len")
-# as a number, or by name in older dumps
+_ETHERNET = 1
+# The column lease_type: a number, or a name in older dumps.
 _IA_NA = ("0", "IA_NA")
 _IA_TA = ("1", "IA_TA")
 _IA_PD = ("2", "IA_PD")
-# expired-reclaimed, released
+# The column state.
 _DECLINED = "1"
-_ENDED = ("2", "3")
+_ENDED = ("2", "3")  # expired-reclaimed and released
 _REGISTERED = "4"  # an address that the client has chosen itself (RFC 9686)
 _STATES = {"default": "0", "declined": "1", "expired-reclaimed": "2", "released": "3"}  # in dumps before Kea 2.1
-_ESCAPED = re.compile(r"&#x([0-9a-f]{2})", re.IGNORECASE)
+_ESCAPED = re.compile(r"&#x([0-9a-f]{2})", re.IGNORECASE)  # Kea writes a comma in a value as &#x2c
 
 
 def is_lease_file(text: str) -> bool:
@@ -52,7 +61,8 @@ def read(text: str, name: str, model: ImportModel, now: float) -> None:
     header = _HEADER.search(text[:_HEADER_WITHIN])
     if header is None:
         raise ImportFailed(f"{name} has no header row; is it Kea's kea-leases4.csv?")
-    columns = [column.strip('" ').lower() for column in header[0].split(header[1])]
+    delimiter = header[1]
+    columns = [column.strip('" ').lower() for column in header[0].split(delimiter)]
     version, needed, add = (6, _NEEDED6, _add6) if "duid" in columns else (4, _NEEDED, _add)
     if missing := set(needed) - set(columns):
         raise ImportFailed(f"{name} has no column {', '.join(sorted(missing))}; is it Kea's kea-leases{version}.csv?")
@@ -62,7 +72,8 @@ def read(text: str, name: str, model: ImportModel, now: float) -> None:
         if not line.strip(',;\t" '):
             continue
         try:
-            row = dict(zip(columns, map(str.strip, next(csv.reader([line], delimiter=header[1]))), strict=False))
+            cells = next(csv.reader([line], delimiter=delimiter))
+            row = dict(zip(columns, map(str.strip, cells), strict=False))
             if damaged := [key for key in needed if _ROUNDED.fullmatch(row[key])]:
                 cause = f"a spreadsheet has rounded {damaged[0]} to {row[damaged[0]]}"
                 raise ImportFailed(f"{name}:{number}: {cause}; use the file that Kea wrote")
@@ -73,20 +84,22 @@ def read(text: str, name: str, model: ImportModel, now: float) -> None:
 
 
 def _add(row: dict[str, str], location: Location, model: ImportModel, now: float) -> None:
+    """Apply one row of a DHCPv4 lease file to the model. Raises ValueError or KeyError."""
     hardware = _octets(row["hwaddr"])
     client_id = _octets(row["client_id"])
     if len(hardware) > 16:
         raise ValueError
     address = IPv4Address(row["address"])
     is_declined = _state(row) == _DECLINED
-    lease = Lease(address, 1, hardware, client_id, _end(row, now), _hostname(row), is_declined)
+    lease = Lease(address, _ETHERNET, hardware, client_id, _end(row, now), _hostname(row), is_declined)
     if row["valid_lifetime"] == "0":
-        model.leases.pop(address, None)  # it was deleted
+        model.leases.pop(address, None)  # this is how Kea logs the deletion of a lease
     else:
         model.leases[address] = lease
 
 
 def _add6(row: dict[str, str], location: Location, model: ImportModel, now: float) -> None:
+    """Apply one row of a DHCPv6 lease file to the model. Raises ValueError or KeyError."""
     kind = row["lease_type"].upper()
     state = _state(row)
     ends_at = _end(row, now)
@@ -123,6 +136,7 @@ def _state(row: dict[str, str]) -> str:
 
 
 def _end(row: dict[str, str], now: float) -> float | None:
+    """Return a lease's expiry as Unix time, or None for an infinite lease."""
     expire = row["expire"]
     # Until Kea 2.1, kea-admin lease-dump wrote a timestamp, in local time unless it has an offset.
     is_number = expire.isdecimal() or _GROUPED.fullmatch(expire)

@@ -1,4 +1,10 @@
-"""Kea's option definitions, option data and option spaces."""
+"""Kea's option definitions, option data and option spaces.
+
+An element of option-data, such as ``{"name": "routers", "data": "10.0.0.1"}``, becomes a ``Rule``, which sets one
+option. A *space* is a named set of sub-options, and the standard options are in "dhcp4". Another space is sent only
+inside an option that *encapsulates* it, or, if it is named "vendor-NUMBER", inside option 125. ``Parameters`` has the
+resulting values of all options, which may vary by client.
+"""
 
 from __future__ import annotations
 
@@ -31,6 +37,8 @@ _COMMA = re.compile(r"(?<!\\),")
 
 @dataclass(frozen=True)
 class _Definition:
+    """An element of option-def. ``types`` has the type of each field; in an array, the last one repeats."""
+
     code: int
     types: tuple[str, ...]
     is_array: bool = False
@@ -45,7 +53,8 @@ class _Container:
     space: str
 
 
-# Built into Kea, and opaque bytes to ddhcp (std_option_defs.h, docsis3_option_defs.h).
+# The definitions that Kea has built in, for options that ddhcp treats as opaque bytes.
+# They are from std_option_defs.h and docsis3_option_defs.h.
 _CABLE_TFTP = _Definition(2, ("ipv4-address",), is_array=True)
 _BUILT_IN: dict[tuple[str, str | int], _Definition] = {
     (_TOP, VENDOR_SPECIFIC): _Definition(VENDOR_SPECIFIC, ("binary",), encapsulates=_VENDOR_SPACE),
@@ -136,11 +145,13 @@ def encapsulate_suboptions(rules: list[Rule]) -> list[Rule]:
     values = {rule.key: rule.value for rule in rules if isinstance(rule.key, Suboption)}
 
     def filled(value: object, around: tuple[str, ...] = ()) -> object:
+        """Append a container's sub-options to its data. ``around`` has the enclosing spaces, to stop a loop."""
         if not isinstance(value, _Container):
             return value
         inside = {key: each for key, each in values.items() if key.space == value.space and key.space not in around}
-        parameters: Parameters = {key: ((ALWAYS, filled(x, (*around, key.space))),) for key, x in inside.items()}
-        return value.data + (encapsulate(parameters, value.space)[0][1] or b"") or None
+        parameters: Parameters = {key: ((ALWAYS, filled(inner, (*around, key.space))),) for key, inner in inside.items()}
+        _, packed = encapsulate(parameters, value.space)[0]
+        return (value.data + (packed or b"")) or None
 
     return [replace(rule, value=filled(rule.value)) for rule in rules]
 
@@ -172,6 +183,7 @@ def _standard(code: int, values: list[str]) -> bytes:
 
 
 def _record(definition: _Definition, values: list[str]) -> bytes:
+    """Encode comma-separated values by the field types of a definition. Raises ValueError."""
     types = definition.types
     if definition.is_array:
         types += types[-1:] * (len(values) - len(types))

@@ -1,4 +1,9 @@
-"""Kea's DHCPv6 option definitions, option data and option spaces."""
+"""Kea's DHCPv6 option definitions, option data and option spaces.
+
+An element of option-data, such as ``{"name": "dns-servers", "data": "2001:db8::53"}``, becomes a ``Rule``, which sets
+one option. A *space* is a named set of sub-options, and the standard options are in "dhcp6". Another space is sent only
+inside its *container*: the option that encapsulates it, or option 17 for a space named "vendor-NUMBER".
+"""
 
 from __future__ import annotations
 
@@ -13,7 +18,7 @@ from .syntax import Node
 _TOP = "dhcp6"
 _NTP = "v6-ntp-server-suboptions"
 _CABLE = "vendor-4491"
-# From std_option_defs.h and docsis3_option_defs.h.
+# The sub-options that Kea has built in, with space, name, code and format (std_option_defs.h, docsis3_option_defs.h).
 _SUBOPTIONS = (
     (_NTP, "ntp-server-address", options.NTP_ADDRESS, ADDRESS),
     (_NTP, "ntp-server-multicast", options.NTP_MULTICAST, ADDRESS),
@@ -59,26 +64,29 @@ class Options6:
         text = node.text("data")
         code, form = self._definition(space, node.text("name"), node.get("code", int))
         is_csv = node.get("csv-format", bool) is not False
-        inner = "" if space == _TOP else space
-        outer = self.containers.get(inner, options.VENDOR_OPTIONS) if inner else code
-        forced = [Rule(AlwaysSend(outer), True)] if node.get("always-send", bool) else []
+        sub_space = "" if space == _TOP else space
+        top_level_code = self.containers.get(sub_space, options.VENDOR_OPTIONS) if sub_space else code
+        forced = [Rule(AlwaysSend(top_level_code), True)] if node.get("always-send", bool) else []
         if node.get("never-send", bool):
-            return [options.option_rule(code, None, inner) if inner else Rule(Suboption(SUPPRESSED, code), True)]
+            if sub_space:
+                return [options.option_rule(code, None, sub_space)]
+            return [Rule(Suboption(SUPPRESSED, code), True)]
         is_container = (code == options.VENDOR_OPTIONS and is_csv) or (code in self.containers.values() and not text)
-        if is_container and not inner:
-            return forced
+        if is_container and not sub_space:
+            return forced  # the container's bytes are built later, from its sub-options
         if not text:
             data = b""
         elif is_csv:
             data = _record(form, text)
         else:
             data = octets(text)
-        rule = options.option_rule(code, data, inner)
-        if not data and not inner:
+        rule = options.option_rule(code, data, sub_space)
+        if not data and not sub_space:
             raise ValueError("ddhcp does not send empty options")
         return [*forced, rule]
 
     def _definition(self, space: str, name: str, code: int | None) -> tuple[int, Format]:
+        """Return the code and format of an option that is given by code or else by name. Raises ValueError."""
         if space != _TOP and space not in self.containers and options.enterprise_of(space) is None:
             raise ValueError("this option space is not imported; set its option in options6, in hexadecimal")
         if known := self.definitions.get((space, name if code is None else code)):

@@ -1,4 +1,8 @@
-"""Read what the configurations of kea-dhcp4 and kea-dhcp6 have in common."""
+"""Read what the configurations of kea-dhcp4 and kea-dhcp6 have in common.
+
+A ``Node`` is a JSON object. A *chain* is the objects that a subnet inherits from, outermost first: the server's
+section, perhaps a shared network, and the subnet itself. A ``Rule`` sets one parameter.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +30,7 @@ class KeaServer:
     def __init__(self, model: ImportModel, class_names: dict[Condition, str]) -> None:
         self._model = model
         self._classes = ClientClasses(model, class_names)
-        self._legacy_suffix = ""
+        self._legacy_suffix = ""  # qualifying-suffix in "dhcp-ddns", where older versions of Kea have it
 
     @contextlib.contextmanager
     def _reporting(self, node: Node, what: object, severity: Severity = Severity.OPTIONS) -> Iterator[None]:
@@ -36,9 +40,13 @@ class KeaServer:
         except (ValueError, ImportFailed) as error:
             self._model.note(node.locations.get(str(what), node.location), what, error, severity)
             if str(what) not in node.locations:
-                node.skip()
+                node.skip()  # the whole object is dropped, so its unread keys need no report of their own
 
     def _lease_file(self, root: Node, version: int) -> str:
+        """Return the path of the lease file.
+
+        If the leases are in a database, explain how to dump them, and return "".
+        """
         node = root.get("lease-database", Node) or Node(root.location)
         kind = node.text("type") or "memfile"
         if kind == "memfile":
@@ -48,6 +56,7 @@ class KeaServer:
         return ""
 
     def _hooks(self, root: Node) -> None:
+        """Report each hook library, since none is imported."""
         for hook in root.items("hooks-libraries", Node):
             name = hook.text("library").rpartition("/")[2]
             if name.startswith("libdhcp_ha"):
@@ -71,6 +80,7 @@ class KeaServer:
         return is_on
 
     def _suffix(self, chain: list[Node]) -> str:
+        """Return the domain that Kea appends to the host names in a subnet."""
         return (inherited(chain, "ddns-qualifying-suffix", str) or self._legacy_suffix).rstrip(".")
 
 

@@ -14,6 +14,7 @@ from ..report import Location
 
 MAX_INCLUDE_DEPTH = 10  # as in Kea
 MAX_NESTING = 50
+# White space or a comment, <?include "FILE"?>, a string, a number or word, or any other character.
 _TOKEN = re.compile(
     r"""(?P<blank> \s+ | //[^\n]* | \#[^\n]* | /\*.*?\*/ ) | <\?\s*include\s*"(?P<file>[^"]+)"\s*\?>
         | "(?:\\.|[^"\\])*" | [\w.+-]+ | .""",
@@ -89,6 +90,7 @@ def parse(text: str, name: str, files: Files) -> object:
 
 
 def _tokens(text: str, name: str, files: Files, depth: int) -> Iterator[_Token]:
+    """Yield the tokens of a file and of its includes. All commas are dropped, so extra commas do no harm."""
     location = Location(name, 1)
     for found in _TOKEN.finditer(text):
         if found["file"]:
@@ -103,6 +105,7 @@ def _tokens(text: str, name: str, files: Files, depth: int) -> Iterator[_Token]:
 
 
 def _value(token: _Token, tokens: Iterator[_Token], depth: int) -> object:
+    """Parse the value that begins with ``token``."""
     text, location = token
     if depth > MAX_NESTING:
         raise ImportFailed(f"{location}: brackets are nested too deeply")
@@ -114,12 +117,14 @@ def _value(token: _Token, tokens: Iterator[_Token], depth: int) -> object:
             items.append(_value(token, tokens, depth + 1))
         return items
     try:
+        # Kea also accepts a number such as .5, which JSON does not.
         return json.loads(f"0{text}" if text[0] == "." else text, strict=False)
     except ValueError:
         raise _unexpected(token) from None
 
 
 def _object(node: Node, tokens: Iterator[_Token], depth: int) -> Node:
+    """Parse the keys and values after an opening brace into ``node``."""
     while (token := next(tokens))[0] != "}":
         key = _value(token, tokens, depth)
         if not isinstance(key, str) or next(tokens)[0] != ":":
