@@ -1,4 +1,8 @@
-"""The command lines of ``ddhcp init`` and ``ddhcp join``."""
+"""The command lines of ``ddhcp init`` and ``ddhcp join``.
+
+``init`` sets up the first server, and ``join`` each further one. The other set-up commands are defined in
+``chore_arguments``.
+"""
 
 from __future__ import annotations
 
@@ -135,6 +139,7 @@ def add_commands(parser: argparse.ArgumentParser) -> None:
 
 
 def _add_change_over(init: argparse.ArgumentParser) -> None:
+    """Add the flags with which ``init`` replaces another DHCP server, or restores a backup."""
     init.add_argument(
         "--from",
         dest="old_files",
@@ -167,6 +172,7 @@ def addresses(text: str) -> list[object]:
 
 
 def _lease_time(text: str) -> str:
+    """Check a lease time, and return it as written, which is how it goes into the configuration."""
     argument_type(dhcp.GLOBAL_LEASE_TIME.kind)(text)
     return text
 

@@ -1,4 +1,8 @@
-"""``ddhcp backup``: writes all that a server has into one file, while the server runs."""
+"""``ddhcp backup``: writes all that a server has into one file, while the server runs.
+
+The file has the server's local settings, its keys and tokens, and its lease store with the configuration that all
+servers share. ``backup_file`` defines the format, and ``ddhcp init --from FILE`` restores it.
+"""
 
 from __future__ import annotations
 
@@ -35,6 +39,7 @@ def back_up(options: argparse.Namespace) -> int:
     """Run the command. Raises :class:`StartError` or OSError."""
     instance = Instance(options.instance)
     settings = instance.settings()
+    # `init` and `join` always write these two settings.
     if not settings[schema.WAIT_FOR_POLICY] or settings[schema.KEY_FILE] is None:
         raise StartError("this server was set up by hand; convert it with `ddhcp init`, or stop it and copy its files")
     path = _destination(options.file)
@@ -45,9 +50,9 @@ def back_up(options: argparse.Namespace) -> int:
     manifest = Manifest(node_name(settings), int(time.time()), addresses)
     secrets = _read_secrets(instance, settings, dialogue)
     store = instance.current_store()
-    named = settings[schema.STORE_PATH]
-    if named and Path(named).resolve() != store.resolve():
-        dialogue.warn(f"store.path names {named}, but the service uses {store}, which is backed up.")
+    configured_store = settings[schema.STORE_PATH]
+    if configured_store and Path(configured_store).resolve() != store.resolve():
+        dialogue.warn(f"store.path names {configured_store}, but the service uses {store}, which is backed up.")
     with tempfile.TemporaryDirectory() as name:
         _copy_store(store, Path(name, backup_file.STORE), dialogue)
         with _writing(path) as file:
@@ -88,6 +93,7 @@ def _is_standard_output(path: Path) -> bool:
 
 
 def _writing(path: Path | None) -> contextlib.AbstractContextManager[IO[bytes]]:
+    """Open the destination. A regular file is replaced atomically, and only once the backup is complete."""
     if path is None:
         return contextlib.nullcontext(sys.stdout.buffer)
     if path.is_fifo():
@@ -100,7 +106,7 @@ def _read_secrets(instance: Instance, settings: Settings, dialogue: Dialogue) ->
 
     They are kept in memory, so that no temporary file ever has a copy.
     """
-    paths = {suffix: Path(path) for suffix, each in backup_file.SECRETS.items() if (path := settings[each])}
+    paths = {suffix: Path(path) for suffix, setting in backup_file.SECRETS.items() if (path := settings[setting])}
     paths |= {suffix: instance.file(suffix) for suffix in backup_file.RECORDS if instance.file(suffix).exists()}
     keys = paths.pop("key")
     if len(key_files(keys)) > 1:
@@ -113,28 +119,30 @@ def _read_secrets(instance: Instance, settings: Settings, dialogue: Dialogue) ->
             members[f"secret.{suffix}"] = read_bounded(each, backup_file.MAX_SMALL_BYTES)
         except ValueError as error:
             raise StartError(f"{error}. No backup was written; correct the path in {instance.config}") from None
-    # A restore requires the key, so as the last member it reveals any truncation.
+    # The key comes last. A restore refuses an archive without the key, and so notices if the end is missing.
     return members | {"secret.key": signing_secret(keys) + b"\n"}
 
 
 def _copy_store(store: Path, copy: Path, dialogue: Dialogue) -> None:
+    """Copy the lease store, and the files beside it that belong in a backup. Raises :class:`StartError`."""
     if not store.is_file():
         raise StartError(f"there is no lease store {store}, so nothing was written; check store.path and its disk")
-    present = [each for each in stored_files.ALL if each.backup and each.beside(store).is_file()]
-    backup_file.require_within_limit(each.beside(store) for each in present)
-    for each in present:
-        source = each.beside(store)
-        if each is stored_files.LEASES:
+    present = [kind for kind in stored_files.ALL if kind.backup and kind.beside(store).is_file()]
+    backup_file.require_within_limit(kind.beside(store) for kind in present)
+    for kind in present:
+        source = kind.beside(store)
+        if kind is stored_files.LEASES:
             copy_database(store, copy)
         elif source.is_symlink():  # the service's user could make root read any file
             dialogue.warn(f"{source} is a link, and is not in the backup.")
-        elif each.backup == "bytes":
-            shutil.copyfile(source, each.beside(copy))
+        elif kind.backup == "bytes":
+            shutil.copyfile(source, kind.beside(copy))
         else:
             try:
-                copy_database(source, each.beside(copy))
+                copy_database(source, kind.beside(copy))
             except StartError as error:  # the leases are worth saving without this file
-                each.beside(copy).unlink(missing_ok=True)
+                kind.beside(copy).unlink(missing_ok=True)
                 dialogue.warn(f"{error}. That file is not in the backup.")
-    if not ConfigFile(copy).load().values:  # or a nightly run would replace a good backup with a useless one
+    # Without this check, a nightly run could replace a good backup with a useless one.
+    if not ConfigFile(copy).load().values:
         raise StartError("this server has no shared configuration, so nothing was written; back up another server")

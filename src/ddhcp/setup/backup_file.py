@@ -2,12 +2,13 @@
 
 | member | content |
 | manifest.json | :class:`Manifest` |
-| settings.toml | the server's own file |
+| settings.toml | the server's local settings, /etc/ddhcp/NAME.toml |
 | secret.SUFFIX | the file that a setting of ``SECRETS`` names, or one of ``RECORDS`` |
 | leases.sqlite, leases.sqlite.SUFFIX | the lease store, and the files beside it |
 
-A backup names no path to write to. It is recognised by the file name in its gzip header (RFC 1952 2.3), or by its
-manifest if somebody has unpacked the archive or compressed it again.
+``ddhcp backup`` calls :func:`pack`, and ``ddhcp init --from`` calls :func:`unpack`. Only these member names are
+accepted, so a forged backup cannot choose where files are written. A backup is recognised by the file name in its gzip
+header (RFC 1952 2.3), or by its manifest if somebody has unpacked the archive or compressed it again.
 """
 
 from __future__ import annotations
@@ -46,18 +47,18 @@ _SHORT_SUFFIXES = {
     schema.ALERT_URL_FILE: "notify",
     names.DDNS_KEY_FILE: "tsig",
 }
-# By the suffix that a restored file gets in /etc/ddhcp.
+# The settings that name a file to back up, by the suffix that the restored file gets: /etc/ddhcp/NAME.SUFFIX.
 SECRETS = {
     _SHORT_SUFFIXES.get(each, f"{each.table}-{each.name.removesuffix('-file')}"): each for each in schema.INPUT_FILES
 }
 REPLACED_KEYS = "replaced-keys"  # the IDs of the keys that rotations have replaced, one on each line
-VARIABLES = "variables"  # what a container has applied
-RECORDS = (REPLACED_KEYS, VARIABLES)
+VARIABLES = "variables"  # which values of its environment variables a container has applied
+RECORDS = (REPLACED_KEYS, VARIABLES)  # the suffixes of files that the set-up commands keep for themselves
 FILES = (*SECRETS, *RECORDS)
 _MANIFEST = "manifest.json"
 _MEMBER = r"manifest\.json|settings\.toml|secret\.[a-z-]+|leases\.sqlite(\.[a-z]+)?"
 _FIRST_NAME = rf"({_MEMBER}|\./\./@PaxHeader)\0"  # version 0.7 began with an extended header
-_MAGIC = "ddhcp-backup.tar"
+_MAGIC = "ddhcp-backup.tar"  # the file name in the gzip header
 _MAGIC_AT = 10
 _GZIP = b"\x1f\x8b"
 _MAX_PADDING_BYTES = 1 << 17  # more than tar and tapes add
@@ -78,7 +79,7 @@ def is_backup(path: Path) -> bool:
         head = file.read(_HEAD_BYTES)
     if head.startswith(_MAGIC.encode(), _MAGIC_AT):
         return True
-    with contextlib.suppress(zlib.error):
+    with contextlib.suppress(zlib.error):  # the archive may be uncompressed
         head = zlib.decompressobj(16 + zlib.MAX_WBITS).decompress(head, _HEAD_BYTES)
     is_own_tar = head.startswith(b"ustar", 257) and re.match(_FIRST_NAME.encode(), head) is not None
     return is_own_tar and re.search(rb'\0\{"format": \d+, "version": "[^"]*", "server": ', head) is not None
@@ -140,7 +141,8 @@ def unpack(path: Path, directory: Path) -> Manifest:
                     shutil.copyfileobj(content, file)
                 if member.name == _MANIFEST:
                     manifest = _read_manifest(directory / _MANIFEST)
-            if len(stream.read(MAX_SMALL_BYTES)) == MAX_SMALL_BYTES:  # the checksum is at the end
+            # gzip verifies its checksum only when it is read to the end.
+            if len(stream.read(MAX_SMALL_BYTES)) == MAX_SMALL_BYTES:
                 raise ValueError("data after the archive")
         if manifest is None or not all((directory / x).exists() for x in (SETTINGS, STORE, "secret.key")):
             raise ValueError("missing member")

@@ -1,7 +1,11 @@
-"""The steps that ``--from`` adds to ``ddhcp init``.
+"""The steps that ``--from`` adds to ``ddhcp init``, which replace another DHCP server with ddhcp.
 
-Everything that can be tried beside the old server is tried before that server stops. Its leases are read once more
-afterwards. Until ddhcp serves, any failure undoes the set-up.
+The network should be without DHCP as briefly as possible. So :meth:`ChangeOver.convert` imports and checks everything
+while the old server still runs. :meth:`ChangeOver.switch` then has the old server stop, and reads its leases once more.
+``init`` starts ddhcp afterwards. Until ddhcp serves, any failure undoes the set-up.
+
+An ``Instance`` is the files and the systemd unit of the new server. A *sign* is evidence that another DHCP server still
+runs: a taken port on this machine, or an answer on the network.
 """
 
 from __future__ import annotations
@@ -11,7 +15,7 @@ import contextlib
 import signal
 import sys
 from collections.abc import Callable, Iterator, Sequence
-from ipaddress import IPv4Address, IPv4Network
+from ipaddress import IPv4Network
 from itertools import count
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -28,7 +32,7 @@ from ..settings.listen_address import parse_listen
 from ..store.location import is_only_imported, other_stores
 from . import interruptions
 from .dialogue import Dialogue
-from .host import Link, candidate_interfaces, read_link
+from .host import Link, candidate_interfaces, own_addresses, read_link
 from .instance import Instance, provide_unit, run, write_file
 from .old_files import OldFiles
 from .old_server import Unit, signs_here, units_reading
@@ -38,6 +42,7 @@ from .server_search import answering_servers
 if TYPE_CHECKING:
     from ..control_protocol import replies
 
+# The flags for settings that the imported configuration has already.
 _POLICY_FLAGS = ("range", "router", "dns", "lease_time")
 
 
@@ -58,6 +63,7 @@ class ChangeOver:
         self._require_fresh_start()
 
     def _require_fresh_start(self) -> None:
+        """Refuse flags that conflict with the import, and a server that has been set up before."""
         config = self._instance.config
         directory = self._instance.store.parent
         for name in _POLICY_FLAGS:
@@ -76,25 +82,27 @@ class ChangeOver:
     @contextlib.contextmanager
     def undone_on_failure(self) -> Iterator[None]:
         """Restore the instance's files and the old server if the body raises, or a signal ends the command."""
-        before = {path: path.read_bytes() for path in self._own_files()}
+        before = {path: path.read_bytes() for path in self._instance_files()}
         if is_only_imported(self._instance.store):
             self._put_aside(self._instance.store.parent)
         try:
             yield
         except BaseException:
-            for number in interruptions.SIGNALS:
+            for number in interruptions.SIGNALS:  # a second Ctrl-C must not interrupt the undoing
                 signal.signal(number, signal.SIG_IGN)
             self._undo(before)
             raise
 
     def _put_aside(self, path: Path) -> None:
+        """Rename a file or directory to the first free name of PATH.old, PATH.old1 and so on."""
         names = (Path(f"{path}.old{number or ''}") for number in count())
         self._set_aside[path] = path.rename(next(each for each in names if not each.exists()))
 
-    def _own_files(self) -> list[Path]:
+    def _instance_files(self) -> list[Path]:
         return [each for each in self._instance.config.parent.glob(self._instance.file("*").name) if each.is_file()]
 
     def _undo(self, before: dict[Path, bytes]) -> None:
+        """Stop ddhcp, start the old server again, and restore the files to their contents ``before``."""
         instance = self._instance
         with contextlib.ExitStack() as steps:  # in reverse order, each even if an earlier one fails
             steps.callback(self._restore_files, before)
@@ -113,10 +121,11 @@ class ChangeOver:
             self._dialogue.say("The set-up is undone. If you have switched the old server off, switch it on again.")
 
     def _restore_files(self, before: dict[Path, bytes]) -> None:
+        """Remove the imported leases, bring back the stores that were put aside, and reset the instance's files."""
         self._files.discard_leases()
         for path, aside in self._set_aside.items():
             aside.rename(path)
-        for path in self._own_files():
+        for path in self._instance_files():
             if path not in before:
                 path.unlink()
             elif path.read_bytes() != before[path]:
@@ -138,7 +147,7 @@ class ChangeOver:
             raise StartError("the capture shows differences, so nothing was changed; to accept them, leave it out")
         links = self._client_links()
         self._interfaces = [link.interface for link in links]
-        self._name_remote_subnets()
+        self._warn_of_remote_subnets()
         self._import_leases(instance.config)
         self._supersede_earlier_import()
         earlier = find_predecessor(instance, links)
@@ -146,10 +155,11 @@ class ChangeOver:
             raise StartError(f"an earlier ddhcp has leases in {earlier.store or 'memory'}; stop it, and remove them")
         provide_unit(_refuse_without_unit)
         for path in filter(Path.exists, (instance.config, instance.file("tsig"))):
-            write_file(path, path.read_bytes())  # for the service's group, which may be new
+            write_file(path, path.read_bytes())  # gives the file to the service's group, which may only now exist
         instance.check()
 
     def _supersede_earlier_import(self) -> None:
+        """Move away the lease stores that an earlier ``ddhcp-import`` wrote, and that no daemon has used."""
         interface = load(self._instance.config)[schema.SERVER_INTERFACE]
         for store in filter(is_only_imported, other_stores(self._instance.store, interface)):
             self._put_aside(store)
@@ -180,15 +190,15 @@ class ChangeOver:
             )
         return links
 
-    def _name_remote_subnets(self) -> None:
+    def _warn_of_remote_subnets(self) -> None:
         """Warn of imported subnets in which this machine has no address.
 
         The old server may have had an interface there. Neither its files nor a capture show that one is missing now.
         """
-        own = [IPv4Address(x[0]) for each in candidate_interfaces() for x in (each.ipv4, *each.more_ipv4) if x]
+        addresses = own_addresses()
         reported = {line for step in self.result["next_steps"] for line in step["lines"]}
         subnets = [IPv4Network(each) for each in self.result["subnets"] if each not in reported]
-        if remote := [str(each) for each in subnets if not any(address in each for address in own)]:
+        if remote := [str(subnet) for subnet in subnets if not any(address in subnet for address in addresses)]:
             self._dialogue.warn(
                 f"this machine has no address in {listed(remote)}. Clients there need a relay agent, or a shared "
                 "network, that leads to this machine."
@@ -204,36 +214,40 @@ class ChangeOver:
         expected = self.result["active_leases"]
         instance.check()
         if (listen := load(instance.config)[schema.HTTP_LISTEN]) is not None:
-            Acceptor(parse_listen(listen)).close()
+            Acceptor(parse_listen(listen)).close()  # fails now if the dashboard's port is taken
         if not expected:
             dialogue.warn("found no active leases, so devices may change their addresses. Name the lease file too.")
         if skipped := self.result["skipped_leases"]:
             dialogue.warn(f"leaving out {counted(skipped, 'lease')} outside the configured subnets.")
         dialogue.say(f"Ready to take over {counted(expected, 'active lease')}.")
+        # The operator must act if the old server is on another machine, or also provides a service such as DNS.
         may_stop = not self._files.is_elsewhere and not self.result["other_services"]
-        if units := units_reading(self._files.paths) if may_stop else []:
+        units = units_reading(self._files.paths) if may_stop else []
+        if units:
             self._stop(units)
         else:
             self._await_stop()
         self._is_old_server_off = True
-        self._import_leases(instance.file("toml.old"))
+        self._import_leases(instance.file("toml.old"))  # ``init`` has saved the converted configuration there
         if expected and not self.result["active_leases"]:
             raise StartError("the old server's leases vanished when it stopped; name a copy of its lease file")
         dialogue.say(f"Imported {counted(self.result['active_leases'], 'active lease')}.")
 
     def _stop(self, units: Sequence[Unit]) -> None:
+        """Stop and disable the old server's systemd units, once the operator agrees."""
         names = " and ".join(each.name for each in units)
         if not self._dialogue.is_interactive and not self._options.yes:
             raise StartError(f"nothing was changed; add --yes to stop and disable {names}")
-        self._await_none(self._signs_elsewhere)
+        self._wait_until_no_signs(self._signs_elsewhere)
         self._dialogue.confirm(f"Stop and disable {names}, and start ddhcp?")
         for unit in units:
             self._stopped.append(unit)
             unit.stop()
         self._dialogue.say(f"Stopped and disabled {names}.")
-        self._await_none(lambda: signs_here(self._interfaces))
+        self._wait_until_no_signs(lambda: signs_here(self._interfaces))
 
     def _await_stop(self) -> None:
+        """Ask the operator to switch the old server off, and check that it is off."""
         dialogue = self._dialogue
         if dialogue.is_interactive:
             self._has_asked_to_stop = True
@@ -244,12 +258,12 @@ class ChangeOver:
             if services := self.result["other_services"]:
                 dialogue.say(f"Follow the steps above, so that the old server keeps {', '.join(services)}.")
             dialogue.confirm("Is the old server's DHCP off?")
-        self._await_none(lambda: signs_here(self._interfaces) or self._signs_elsewhere())
+        self._wait_until_no_signs(lambda: signs_here(self._interfaces) or self._signs_elsewhere())
 
     def _signs_elsewhere(self) -> list[str]:
         return [f"{server} answers on {name}" for name, server in answering_servers(self._interfaces, self._dialogue)]
 
-    def _await_none(self, find_signs: Callable[[], list[str]]) -> None:
+    def _wait_until_no_signs(self, find_signs: Callable[[], list[str]]) -> None:
         """Return when there is no sign of another DHCP server, or the operator accepts the signs."""
         while signs := "; ".join(find_signs()):
             if not self._dialogue.is_interactive:
@@ -266,8 +280,8 @@ class ChangeOver:
     def require_serving(self, status: replies.Status) -> None:
         """Fail unless the new daemon's ``status`` says that it serves clients."""
         if status["health"] == FAILING:
-            problems = [each["text"] for each in status["problems"] if each["level"] == FAILING]
-            raise StartError("\n".join(["ddhcp started, but could not serve", *problems]))
+            findings = [each["text"] for each in status["problems"] if each["level"] == FAILING]
+            raise StartError("\n".join(["ddhcp started, but could not serve", *findings]))
 
 
 def _refuse_without_unit(problem: str) -> None:

@@ -36,7 +36,7 @@ environment:
 
 
 def add_chores(add_parser: Callable[..., argparse.ArgumentParser]) -> list[argparse.ArgumentParser]:
-    """Add the three commands, and return their parsers."""
+    """Add the three upkeep commands with argparse's ``add_parser``, and return their parsers."""
 
     def add(name: str, summary: str, description: str) -> argparse.ArgumentParser:
         formatter = argparse.RawDescriptionHelpFormatter

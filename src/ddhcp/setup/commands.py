@@ -1,7 +1,13 @@
-"""The steps of ``ddhcp init`` and ``ddhcp join``.
+"""The steps of ``ddhcp init`` and ``ddhcp join``, and the entry point of all set-up commands.
+
+A server has two kinds of settings. Its *local* settings, such as interfaces and key, are in /etc/ddhcp/NAME.toml. The
+*policy* is the configuration that all servers share, such as ranges and options. ``init`` writes the local settings,
+starts the daemon, and gives it a first policy. ``join`` starts a daemon that receives the policy from the other
+servers.
 
 Both check everything before they write or stop anything. The file ``Instance.unfinished`` is written first and removed
-last, so a run that was interrupted or failed can be repeated, also with other arguments.
+last, so a run that was interrupted or failed can be repeated, also with other arguments. That file holds the policy
+that remains to be applied; after ``join`` it is empty.
 """
 
 from __future__ import annotations
@@ -11,7 +17,7 @@ import json
 import os
 import sys
 from collections.abc import Callable, Mapping, Sequence
-from ipaddress import IPv4Address, IPv4Network
+from ipaddress import IPv4Network
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -36,11 +42,12 @@ from .change_over import ChangeOver
 from .container import run_container
 from .dialogue import Dialogue
 from .host import (
-    IPV6_ONLY_ADVICE,
+    IPV6_ONLY_REMEDY,
     Link,
     candidate_interfaces,
     has_dynamic_address,
     interface_towards,
+    own_addresses,
     read_link,
 )
 from .instance import READY_TIMEOUT_S, Instance, provide_unit, write_file
@@ -63,6 +70,7 @@ _HEADER = """\
 # The settings of this server alone. To list all: ddhcp -F FILE --print-config
 # Ranges, options and reservations are shared: ddhcpctl config show
 """
+# The local setting that each of these flags sets.
 _LOCAL_KEYS = {
     "client_interface": schema.CLIENT_INTERFACES.key,
     "server_interface": schema.SERVER_INTERFACE.key,
@@ -108,6 +116,7 @@ def _init_or_join(options: argparse.Namespace) -> int:
 
 
 def _is_ready(status: replies.Status) -> bool:
+    """Return whether the daemon has finished listening for other servers after its start, and can serve."""
     return not status["learning"] and status["health"] != FAILING
 
 
@@ -116,6 +125,13 @@ def _as_file(values: Mapping[str, object]) -> bytes:
 
 
 class _Setup:
+    """One run of ``init`` or ``join``.
+
+    A ``Link`` is a client interface with this machine's address there. With ``--from``, one of three things is set:
+    ``_backup`` is a backup to restore, ``_export`` an exported policy, and ``_change_over`` replaces another DHCP
+    server.
+    """
+
     def __init__(self, options: argparse.Namespace, dialogue: Dialogue) -> None:
         self._options = options
         self._is_join = options.command == "join"
@@ -135,7 +151,7 @@ class _Setup:
         instance = self._instance
         change_over = self._change_over
         has_unit, status = self._start() if change_over is None else self._replace_old_server(change_over)
-        if self._is_join and not instance.unfinished.exists():
+        if self._is_join and not instance.unfinished.exists():  # the policy has arrived
             self._partners.follow(self._options.server, has_unit=has_unit)
             status = self._instance.wait(_is_ready, READY_TIMEOUT_S) if _is_ready(status) else status
         settings = load(instance.config)
@@ -186,21 +202,24 @@ class _Setup:
         self._dialogue.say("Checking the servers and what clients are told ...")
         try:
             for _ in range(CHECKS):
-                found = self._instance.daemon.ask(commands.CHECK)
-                if not any(x["state"] == UNREADY for each in found["subnets"] for x in each["redundancy"]["servers"]):
+                check = self._instance.daemon.ask(commands.CHECK)
+                servers = (server for subnet in check["subnets"] for server in subnet["redundancy"]["servers"])
+                if not any(server["state"] == UNREADY for server in servers):
                     break
         except CtlError as error:
             self._dialogue.warn(f"the check did not run: {error}")
             return None
-        return found
+        return check
 
     # --- a second run -----------------------------------------------------------------------------
 
     def _is_set_up(self) -> bool:
+        """Return whether an earlier run has completed the set-up, so that this run only adds to it."""
         instance = self._instance
         if instance.unfinished.exists():  # a join that timed out may have succeeded since
             status = instance.status()
             return status is not None and not summary.lacks_policy(status) and not instance.unfinished.read_bytes()
+        # The set-up always switches this setting on. A file without it has another origin, and gets converted.
         return instance.config.exists() and load(instance.config)[schema.WAIT_FOR_POLICY]
 
     def _run_again(self, secret: bytes | None) -> bool:
@@ -247,12 +266,14 @@ class _Setup:
         return has_unit
 
     def _has_lost_policy(self) -> bool:
+        """Return whether the daemon has no policy, even after the other servers had time to send theirs."""
         def has_any(status: replies.Status) -> bool:
             return bool(status["config"]["entries"]) or not summary.lacks_policy(status)
 
         return not has_any(self._instance.wait(has_any, PEERS_TIMEOUT_S))
 
     def _confirm_key(self, secret: bytes | None) -> None:
+        """Raise :class:`StartError` unless the server has a key, and any ``secret`` from a join token is that key."""
         instance = self._instance
         key_file = load(self._instance.config)[schema.KEY_FILE]
         if key_file is None:
@@ -264,6 +285,7 @@ class _Setup:
             )
 
     def _report_unapplied(self) -> None:
+        """Name the flags that only a first run applies, and say where to change those settings now."""
         given = dict(vars(self._options))
         if switches.dashboard_address(self._options) in (None, load(self._instance.config)[schema.HTTP_LISTEN]):
             del given["http"]
@@ -280,6 +302,7 @@ class _Setup:
         """Write the files, and take over from an earlier daemon. Returns whether systemd runs the server."""
         instance = self._instance
         dialogue = self._dialogue
+        # The interface on which the server to join is a direct neighbour, if there is one.
         nearby = interface_towards(self._options.server) if self._is_join else None
         link, *_ = self._links = self._choose_links(nearby)
         earlier = find_predecessor(instance, self._links)
@@ -289,7 +312,8 @@ class _Setup:
                 "them, run this again, and then `ddhcp join` on each"
             )
         options = self._options
-        questions = dialogue if self._change_over is None else Dialogue(is_interactive=False)  # the import is complete
+        # An imported configuration is complete, so a change-over asks no questions.
+        questions = dialogue if self._change_over is None else Dialogue(is_interactive=False)
         policy = "" if self._export is None else self._export.policy_for(self._links, dialogue)
         has_domain = False
         if not self._is_join and self._export is None:
@@ -307,7 +331,8 @@ class _Setup:
             dialogue.warn(text)
         self._look_for_other_servers(settings, policy)
 
-        has_unit = provide_unit(dialogue.warn)  # first, because the files belong to the unit's group
+        # All checks have passed. The unit comes first, because the files belong to its group.
+        has_unit = provide_unit(dialogue.warn)
         switches.provide_certificate(instance, link, local)
         if instance.config.exists() and not instance.unfinished.exists():
             write_file(instance.file("toml.old"), instance.config.read_bytes())
@@ -324,15 +349,17 @@ class _Setup:
         return has_unit
 
     def _choose_links(self, nearby: str | None) -> list[Link]:
+        """Return the client interfaces, and check that ``--range`` and ``--router`` are in their networks."""
         options = self._options
-        links = [read_link(name) for name in dict.fromkeys(options.client_interface or ())] or [
-            self._usual_link(nearby)
-        ]
+        links = [read_link(name) for name in dict.fromkeys(options.client_interface or ())]
+        if not links:
+            links = [self._default_link(nearby)]
         networks = [link.network for link in links]
         first_policy.require_within(networks, options.range or (), getattr(options, "router", None) or ())
         return links
 
-    def _usual_link(self, nearby: str | None) -> Link:
+    def _default_link(self, nearby: str | None) -> Link:
+        """Choose the interface without ``-c``: that of an existing file, ``nearby``, the only one, or else ask."""
         config = self._instance.config
         configured = load(config) if config.exists() else Settings()
         listed = configured[schema.CLIENT_INTERFACES] if configured.is_given(schema.CLIENT_INTERFACES) else ()
@@ -341,7 +368,7 @@ class _Setup:
         links = [read_link(each.name) for each in candidate_interfaces()]
         if not links:
             raise StartError(
-                f"no interface has carrier and an IPv4 network; give one a static address first. {IPV6_ONLY_ADVICE}"
+                f"no interface has carrier and an IPv4 network; give one a static address first. {IPV6_ONLY_REMEDY}"
             )
         if len(links) == 1:
             return links[0]
@@ -370,9 +397,10 @@ class _Setup:
         if self._is_join and instance.unfinished.exists() and not instance.file("toml.old").exists():
             values.pop(schema.PEERS.key, None)  # the failed run may have had a wrong SERVER
         values.pop(schema.DAEMONIZE.key, None)  # the unit runs it in the foreground
-        cable = get_interface(options.server_interface or nearby or "")
-        is_multicast_enough = cable is not None and cable.link_local is not None
-        chosen = {
+        # Servers on one link find each other by IPv6 multicast. Otherwise the joined server must be listed as a peer.
+        server_interface = get_interface(options.server_interface or nearby or "")
+        is_multicast_enough = server_interface is not None and server_interface.link_local is not None
+        chosen = {  # a false value leaves the setting as it is
             schema.CLIENT_INTERFACES.key: options.client_interface and [x.interface.name for x in self._links],
             schema.SERVER_INTERFACE.key: options.server_interface,
             schema.HTTP_LISTEN.key: switches.dashboard_address(options),
@@ -392,6 +420,7 @@ class _Setup:
                 self._dialogue.warn(f"{where} seems to come from DHCP. A server needs a static address.")
 
     def _look_for_other_servers(self, local: Settings, policy: str) -> None:
+        """Before a first server starts, warn or fail if another DHCP server answers on its interfaces."""
         if self._is_join:  # the other servers of the swarm would answer
             return
         if self._change_over is not None:  # the change-over looks later, when the old server should have stopped
@@ -404,6 +433,7 @@ class _Setup:
             confirm_other_servers(served_interfaces(local, shared), dialogue)
 
     def _write_secrets(self, local: Mapping[str, object], secret: bytes | None) -> None:
+        """Write the key: the ``secret`` of a join token, or a new key if there is none yet. Then write the token."""
         key_file = Path(str(local[schema.KEY_FILE.key]))
         is_new = secret is not None or not key_file.exists()
         if is_new:
@@ -411,6 +441,7 @@ class _Setup:
         self._write_token(local, key_file, is_new=is_new)
 
     def _write_token(self, local: Mapping[str, object], key_file: Path, *, is_new: bool) -> None:
+        """Derive the dashboard's token from the key, unless the operator has configured another token file."""
         token_file = self._instance.file("token")
         if local.get(schema.HTTP_TOKEN_FILE.key) == str(token_file) and (is_new or not token_file.exists()):
             write_file(token_file, f"{join_token.dashboard_token(signing_secret(key_file))}\n".encode())
@@ -426,7 +457,8 @@ class _Setup:
             else:
                 self._dialogue.say("Waiting for the shared configuration ...")
                 timeout_s = getattr(self._options, "timeout", READY_TIMEOUT_S)
-                if not self._has_policy(status := self._instance.wait(self._has_policy, timeout_s)):
+                status = self._instance.wait(self._has_policy, timeout_s)
+                if not self._has_policy(status):
                     self._dialogue.warn(
                         "no server has answered. Check that the first one runs, that the token is its own, and that "
                         "both firewalls let UDP ports 1234 to 1236 pass. This server keeps trying."
@@ -461,7 +493,8 @@ class _Setup:
 
     def _has_found_interfaces(self, status: replies.Status) -> bool:
         """Return whether the daemon serves each subnet in which this machine has an address, or says why not."""
-        own = [IPv4Address(x[0]) for each in candidate_interfaces() for x in (each.ipv4, *each.more_ipv4) if x]
+        addresses = own_addresses()
         subnets = self._instance.daemon.ask(commands.SUBNETS)["subnets"]
         unserved = [IPv4Network(subnet["network"]) for subnet in subnets if not subnet["interfaces"]]
-        return bool(summary.held_back(status)) or not any(address in each for each in unserved for address in own)
+        serves_all = not any(address in network for network in unserved for address in addresses)
+        return serves_all or bool(summary.held_back(status))

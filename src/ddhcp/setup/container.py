@@ -1,10 +1,14 @@
 """``ddhcp container``: runs ``init`` or ``join`` as the environment says, and then becomes the daemon.
 
-At a later start, a variable that has changed is applied, or the log says what to do. An unchanged one is never applied
-again, so it undoes no edit.
+Each variable, such as DDHCP_RANGE, stands for a flag of those commands. The sets of names in this module are argparse's
+attribute names of the flags, such as "lease_time". The container's volume keeps the configuration, and a digest of each
+flag as it was last applied.
 
-The set-up starts a daemon in the background, as on any machine without systemd. That one is stopped afterwards: only
-the container's main process is supervised, logged and stopped cleanly by the engine.
+At a later start, a variable that has changed is applied, or the log says what to do. An unchanged variable is never
+applied again, so it does not undo what the operator has edited since.
+
+The set-up starts a daemon in the background, as on any machine without systemd. That daemon is stopped afterwards,
+since the container engine supervises, logs and cleanly stops only the main process.
 """
 
 from __future__ import annotations
@@ -36,7 +40,9 @@ _JOINING = {"server", "token"}
 _FIRST_SERVER_ONLY = {"router", "dns", "lease_time", "history", "ipv6", "domain", "old_files", "address"}
 _EMPTY_VOLUME_ONLY = {"old_files", "address"}
 _CERTIFICATE = {"tls_cert", "tls_key"}
-_CORRECTIONS = (  # first those without which the daemon may not start
+# The flags that a repeated ``init`` would ignore, each with the method that applies a change. Those without which the
+# daemon may not start come first.
+_CORRECTIONS = (
     ({"server_interface"}, Corrections.set_server_interface),
     (_JOINING, Corrections.set_joined_server),
     ({"client_interface"}, Corrections.set_client_interfaces),
@@ -97,10 +103,11 @@ class ContainerStart:
         print(summary.for_log(self._set_up(options, self._dialogue)), file=sys.stderr)
 
     def _set_up_first(self) -> None:
+        """Run ``init`` or ``join`` for the first time, and record all flags as applied."""
         options = self._options
         if self._variables.errors:
             raise StartError("\n".join(self._variables.errors))
-        if not options.client_interface:  # or a forgotten .env would start a DHCP server
+        if not options.client_interface:  # without this check, a forgotten .env would start a DHCP server
             raise StartError("set DDHCP_INTERFACE to the host's interface to serve, such as eth0")
         if self._instance.config.exists():  # from a start that failed
             self._corrections.rename_interfaces()
@@ -125,6 +132,7 @@ class ContainerStart:
         vars(options).update(dict.fromkeys(_FIRST_SERVER_ONLY))
 
     def _apply_changes(self) -> None:
+        """Apply each flag whose value differs from the recorded one."""
         for error in self._variables.errors:
             self._dialogue.warn(f"ignored {error}")
         if not self._applied.is_known:
@@ -140,7 +148,7 @@ class ContainerStart:
             with self._applying(later):
                 self._init_again(later)
         elif self._instance.status() is not None:
-            self._init_again(set())  # for its check of the corrections
+            self._init_again(set())  # a correction has started the daemon; ``init`` checks and prints the result
         if not self._variables.errors:  # the flags of an invalid variable only seem to be removed
             self._report_removed()
         for name in self._missing_interfaces():
@@ -154,17 +162,17 @@ class ContainerStart:
 
         The present values count as applied, so that they undo no edit. The exception is an interface that is gone.
         """
-        unknown = self._given.keys() & _NOT_FOR_LATER_INIT
+        assumed = self._given.keys() & _NOT_FOR_LATER_INIT
         if self._missing_interfaces():
-            unknown -= {"client_interface", "server_interface"}
-        if unknown:
+            assumed -= {"client_interface", "server_interface"}
+        if assumed:
             self._dialogue.say(
-                f"This volume has no record of {spelled(unknown)}, so only later changes of them are applied. If you "
+                f"This volume has no record of {spelled(assumed)}, so only later changes of them are applied. If you "
                 f"have just changed one, make that change in the dashboard or in {self._instance.config}."
             )
         if self._variables.were_applied_by_0_7(self._instance):
-            unknown |= self._given.keys() - _NOT_FOR_LATER_INIT
-        self._applied.note(unknown, self._given)
+            assumed |= self._given.keys() - _NOT_FOR_LATER_INIT
+        self._applied.note(assumed, self._given)
 
     def _init_again(self, names: set[str]) -> None:
         """Run ``init`` with only these flags; also on a further server, whose join token may have been rotated."""
@@ -177,6 +185,7 @@ class ContainerStart:
         self._run_command(options)
 
     def _report_removed(self) -> None:
+        """Warn that removing a variable does not undo its setting, and forget the variable's digest."""
         removed = self._applied.digests.keys() - self._given.keys()
         if settings := removed - _JOINING - _EMPTY_VOLUME_ONLY:
             self._dialogue.warn(

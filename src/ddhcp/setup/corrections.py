@@ -2,6 +2,9 @@
 
 ``ddhcp init`` cannot tell a corrected flag from a repeated one, and applying a repeated flag would undo later edits. A
 container records what it has applied (``variables.py``), and so knows which flags have changed.
+
+Some flags change the server's local settings in /etc/ddhcp/NAME.toml. The others change the configuration that all
+servers share, for which the daemon must run. A ``Link`` is a client interface with this machine's address there.
 """
 
 from __future__ import annotations
@@ -50,7 +53,7 @@ class Corrections:
         local_file.set_values(self._instance, {schema.SERVER_INTERFACE.key: name})
 
     def set_joined_server(self) -> None:
-        """Apply the arguments of ``join``. Only a partner in another location is found by its address."""
+        """Apply the arguments of ``join``: check the token, and list the server as a peer if it is behind a router."""
         server = self._options.server
         settings = self._instance.settings()
         if join_token.decode(self._options.token) != signing_secret(Path(str(settings[schema.KEY_FILE]))):
@@ -65,20 +68,28 @@ class Corrections:
             self._dialogue.say(f"swarm.peers in {settings.file} is now {', '.join(peers)}. Remove any outdated one.")
 
     def rename_interfaces(self) -> None:
-        """In the server's own file, replace the former client interfaces by those of ``-c``."""
+        """In the server's own file, replace the former client interfaces by those of ``-c``.
+
+        The interface between the servers is renamed too, unless ``-i`` names it, or it still works and a partner may
+        depend on it.
+        """
         instance = self._instance
         settings = instance.settings()
         old = settings[schema.CLIENT_INTERFACES]
         new = [read_link(name).interface.name for name in dict.fromkeys(self._options.client_interface)]
         added = (name for name in new if name not in old)
+        # Each dropped interface is replaced by the next added one, or else by the first of the new list.
         successors = {name: next(added, new[0]) for name in old if name not in new}
         values: dict[str, object] = {schema.CLIENT_INTERFACES.key: new}
-        cable = settings[schema.SERVER_INTERFACE]
-        still_works = cable in [each.name for each in candidate_interfaces()]
+        server_interface = settings[schema.SERVER_INTERFACE]
+        still_works = server_interface in [each.name for each in candidate_interfaces()]
         has_partner = stored_files.PARTNER.beside(instance.current_store()).exists()
-        if cable in successors and (cable == self._options.server_interface or (still_works and has_partner)):
-            values[schema.SERVER_INTERFACE.key] = cable
-            self._dialogue.say(f"The servers still reach each other on {cable}. To change that, put -i in DDHCP_FLAGS.")
+        must_stay = server_interface == self._options.server_interface or (still_works and has_partner)
+        if server_interface in successors and must_stay:
+            values[schema.SERVER_INTERFACE.key] = server_interface
+            self._dialogue.say(
+                f"The servers still reach each other on {server_interface}. To change that, put -i in DDHCP_FLAGS."
+            )
         text = local_file.with_interfaces_renamed(decode(instance.config.read_bytes()), successors)
         rewrite_file(instance.config, local_file.with_values(text, values, settings.file).encode())
 
@@ -146,6 +157,7 @@ class Corrections:
                 self._set_subnet(link, ranges=served.ranges, routers=served.routers)
 
     def _set_subnet(self, link: Link, **fields: Sequence[object]) -> None:
+        """Set the non-empty ``fields`` in the subnet of a link's network."""
         if given := {name: [str(each) for each in values] for name, values in fields.items() if values}:
             self._report(self._instance.daemon.ask(commands.SET_SUBNET, network=str(link.network), **given))
 

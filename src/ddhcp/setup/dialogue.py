@@ -15,9 +15,10 @@ _COLUMNS = 79
 
 
 class Dialogue:
-    """Talks to the operator. Unless ``is_interactive``, every question gets its default.
+    """Talks to the operator. Unless ``is_interactive``, every question gets its default, and :meth:`confirm` passes.
 
-    ``refusal``: the error with which each confirmation fails, where nobody would read a warning in time.
+    If ``refusal`` is set, :meth:`confirm` fails with that message instead. A container sets it, since nobody would read
+    a warning there in time.
     """
 
     def __init__(self, *, is_interactive: bool, refusal: str = "") -> None:

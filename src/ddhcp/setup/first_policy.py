@@ -1,4 +1,9 @@
-"""The shared configuration that ``ddhcp init`` begins with."""
+"""The shared configuration that ``ddhcp init`` begins with.
+
+The *policy* is the configuration that all servers share. Here it is a mapping of *entries*, whose keys read like
+``dhcp.lease-time``, ``subnet 10.0.0.0/24`` or ``reservation MAC``, and whose values are JSON. :func:`compose` builds
+the policy from the operator's choices, on top of the entries of an earlier ddhcp.
+"""
 
 from __future__ import annotations
 
@@ -41,7 +46,10 @@ def ipv4_subnets(policy: Mapping[str, str]) -> list[IPv4Network]:
 def default_range(network: IPv4Network, leased: Sequence[int] = ()) -> AddressRange:
     """Leave room for static addresses at both ends of the network, but include the ``leased`` ones."""
     size = network.num_addresses
-    first, last = (_FIRST_HOST, size - 1 - _SPARED_AT_END) if size >= 256 else (size // 2, size - 2)
+    if size >= 256:
+        first, last = _FIRST_HOST, size - 1 - _SPARED_AT_END
+    else:  # the upper half, without the broadcast address
+        first, last = size // 2, size - 2
     ends = [network[first], network[last], *(each for each in map(IPv4Address, leased) if each in network)]
     return AddressRange(min(ends), max(ends))
 
@@ -76,17 +84,17 @@ def compose(earlier: Mapping[str, str], served: Sequence[Served], values: Mappin
     DNS servers, lease time and the first network's router are global, where ``ddhcpctl config set`` changes them. The
     range belongs to the subnet, where the dashboard changes it. Raises :class:`StartError`.
     """
-    values = {ROUTERS: [str(each) for each in served[0].routers], **values}
+    values = {ROUTERS: [str(choice) for choice in served[0].routers], **values}
     policy = {**earlier, **{key: json.dumps(value) for key, value in values.items() if value}}
-    if any(each.ranges for each in served):
+    if any(choice.ranges for choice in served):
         policy.pop(dhcp.RANGES.key, None)
     needs_subnets = not names_addresses(policy)
-    for each in served:
-        given = {"ranges": each.ranges, "routers": () if each is served[0] else each.routers}
-        fields = {name: [str(x) for x in items] for name, items in given.items() if items}
+    for choice in served:
+        given = {"ranges": choice.ranges, "routers": () if choice is served[0] else choice.routers}
+        fields = {name: [str(item) for item in items] for name, items in given.items() if items}
         if fields or needs_subnets:
-            subnet = edits.set_subnet(policy, each.network, fields)
+            subnet = edits.set_subnet(policy, choice.network, fields)
             policy |= {key: value for key, value in subnet.items() if value is not None}
     text = document.write(policy)
-    document.read(text, "the shared configuration")
+    document.read(text, "the shared configuration")  # raises if the result is invalid
     return text

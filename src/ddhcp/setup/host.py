@@ -1,4 +1,8 @@
-"""Chooses the interface to serve, and reads its network's defaults from this machine."""
+"""Chooses the interface to serve, and reads its network's defaults from this machine.
+
+``ddhcp init`` should work without flags, so it proposes an interface, a router and DNS servers from what this machine
+uses itself.
+"""
 
 from __future__ import annotations
 
@@ -22,8 +26,8 @@ from ..daemon.links.interfaces import (
 from ..daemon.links.resolvers import offers_recursion
 from ..daemon.links.routes import route_to
 
-IPV6_ONLY_ADVICE = "For DHCPv6 alone, set the server up by hand, as in the manual's how-to/shared-configuration.md"
-ANSWER_S = 1.0  # for a resolver
+IPV6_ONLY_REMEDY = "For DHCPv6 alone, set the server up by hand, as in the manual's how-to/shared-configuration.md"
+ANSWER_S = 1.0  # how long to wait for a resolver's answer
 
 _RTM_NEWADDR = 20
 _RTM_GETADDR = 22
@@ -53,15 +57,19 @@ def read_link(name: str) -> Link:
     if interface is None:
         names = ", ".join(sorted(name for _, name in socket.if_nameindex()))
         raise StartError(f"there is no interface {name!r}; this machine has: {names}")
-    if interface.ipv4 is None or interface.ipv4[1] >= UNNUMBERED:
-        advice = f". {IPV6_ONLY_ADVICE}" if interface.ipv6 else ""
-        raise StartError(f"{name} has no IPv4 network; give it a static address, such as 192.168.1.2/24{advice}")
+    if interface.ipv4 is None or interface.ipv4[1] >= UNNUMBERED:  # a /31 or /32 has no room for clients
+        remedy = f". {IPV6_ONLY_REMEDY}" if interface.ipv6 else ""
+        raise StartError(f"{name} has no IPv4 network; give it a static address, such as 192.168.1.2/24{remedy}")
     if not interface.is_up:
         raise StartError(f"{name} is down or has no carrier; connect it, and run: ip link set {name} up")
     address = IPv4Interface(interface.ipv4)
-    around = detect_network_defaults(interface)
-    router = around.gateway if IPv4Address(around.gateway) in address.network else around.forwards and int(address)
-    servers = [int(address)] if int(address) in around.answers_at else around.name_servers
+    defaults = detect_network_defaults(interface)
+    if IPv4Address(defaults.gateway) in address.network:
+        router = defaults.gateway
+    else:  # this machine is the router if it forwards packets; 0 stands for no router
+        router = int(address) if defaults.forwards else 0
+    # If a DNS server answers at this machine's address, clients get that. Otherwise they get this machine's resolvers.
+    servers = [int(address)] if int(address) in defaults.answers_at else defaults.name_servers
     reachable = [each for each in map(IPv4Address, servers) if router or each in address.network]
     return Link(interface, address, (IPv4Address(router),) if router else (), tuple(reachable))
 
@@ -82,6 +90,12 @@ def candidate_interfaces() -> list[Interface]:
     return sorted(found, key=lambda each: (not default_gateway(each.index), each.name))
 
 
+def own_addresses() -> list[IPv4Address]:
+    """Return all IPv4 addresses on the interfaces that could be served."""
+    assigned = (each for interface in candidate_interfaces() for each in (interface.ipv4, *interface.more_ipv4))
+    return [IPv4Address(address) for address, _ in filter(None, assigned)]
+
+
 def interface_towards(server: str) -> str | None:
     """Return the interface that shares a link with the server to join, if any. Raises :class:`StartError`."""
     try:
@@ -96,10 +110,9 @@ def interface_towards(server: str) -> str | None:
 def interface_on_link_with(address: IPv4Address) -> str | None:
     """Return the interface that reaches ``address`` without a router, if there is one."""
     route = route_to(int(address))
-    is_direct = route is not None and not route.gateway and route.prefix_len > 0
-    return next(
-        (each.name for each in candidate_interfaces() if route and is_direct and each.index == route.index), None
-    )
+    if route is None or route.gateway or route.prefix_len == 0:
+        return None
+    return next((interface.name for interface in candidate_interfaces() if interface.index == route.index), None)
 
 
 def has_dynamic_address(interface: Interface) -> bool:

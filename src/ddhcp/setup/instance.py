@@ -1,4 +1,9 @@
-"""The files and the service of one server, in the places that the unit ``ddhcp@NAME`` uses."""
+"""The files and the service of one server, in the places that the unit ``ddhcp@NAME`` uses.
+
+All set-up commands work through an :class:`Instance`: it has the paths, and starts, stops and queries the daemon.
+``has_unit`` says whether systemd runs the daemon. Without systemd, the daemon is started in the background. To *drain*
+a daemon is to ask it through its control socket to stop in an orderly way.
+"""
 
 from __future__ import annotations
 
@@ -32,11 +37,12 @@ from ..system.durable_files import make_directory, replacing
 if TYPE_CHECKING:
     from ..control_protocol import replies
 
-READY_TIMEOUT_S = 30.0  # a new node learns and claims for about five seconds
+READY_TIMEOUT_S = 30.0  # a new server takes about five seconds to listen for others and claim addresses
 STOP_TIMEOUT_S = 30.0  # twice what the unit allows
 _POLL_S = 0.2
+# The suffixes of the files in /etc/ddhcp that the daemon must be able to read.
 _READ_BY_SERVICE = ("toml", "key", "token", "crt", "crt-key", "notify")
-_PACKAGES = str(Path(__file__).resolve().parents[2])
+_PACKAGES = str(Path(__file__).resolve().parents[2])  # the directory that contains the package ddhcp
 _CREDENTIALS = struct.Struct("3i")  # struct ucred: process, user and group
 _DAEMON = "ddhcp.daemon.main"
 
@@ -58,7 +64,7 @@ class Instance:
 
     @property
     def unfinished(self) -> Path:
-        """A file that exists until the set-up is complete, with the policy that remains to be applied."""
+        """A file that exists until the set-up is complete, with any shared configuration that remains to be applied."""
         return self.file("unfinished")
 
     @property
@@ -134,7 +140,7 @@ class Instance:
             if result.returncode:
                 log = run("journalctl", "--unit", self.unit, "--lines=20", "--output=cat").stdout.splitlines()
                 why = next((line for line in reversed(log) if line.startswith("ddhcp: ")), result.stderr.strip())
-                run("systemctl", "disable", "--now", self.unit)  # or it would retry for ever
+                run("systemctl", "disable", "--now", self.unit)  # otherwise systemd would retry for ever
                 raise StartError(f"{self.unit} did not start: {why.removeprefix('ddhcp: ')}")
         elif not is_running:
             if self.container_mark.exists():
@@ -168,7 +174,8 @@ def store_of(pid: int) -> Path | None:
         with contextlib.suppress(FileNotFoundError):
             target = os.readlink(descriptor)
             store = Path(target.removesuffix(stored_files.LOCK.suffix))
-            if target.endswith(stored_files.LOCK.suffix) and store.is_file():  # others are inherited, as from flock(1)
+            # A lock file without a store beside it was inherited from the parent process, such as flock(1).
+            if target.endswith(stored_files.LOCK.suffix) and store.is_file():
                 return store
     return None
 
@@ -245,6 +252,7 @@ def run_program(module: str, *arguments: str) -> subprocess.CompletedProcess[str
 
 
 def _command_line(module: str, *arguments: str) -> list[str]:
+    """Return the command that runs a module's ``main()`` with this interpreter and this copy of ddhcp."""
     script = f"import sys; sys.path.insert(0, {_PACKAGES!r}); from {module} import main; sys.exit(main())"
     return [sys.executable, "-P", "-c", script, *arguments]
 

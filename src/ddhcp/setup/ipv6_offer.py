@@ -1,4 +1,8 @@
-"""The offer of ``ddhcp init`` to serve DHCPv6 too."""
+"""The offer of ``ddhcp init`` to serve DHCPv6 too.
+
+If the operator accepts, the shared configuration (the *policy*) gets the subnet ``::/64``. That subnet serves whichever
+prefixes the interface has, so it survives a change of prefix.
+"""
 
 from __future__ import annotations
 
@@ -7,7 +11,8 @@ from ..daemon.links.interfaces import Interface
 from ..settings.addresses6 import FOLLOWED
 from .dialogue import Dialogue
 
-_SUBNET = f'\n[[subnet]]\nnetwork = "{FOLLOWED}"\n'  # without an interface, which a further server may name otherwise
+# The subnet names no interface, since the interface may have another name on a further server.
+_SUBNET = f'\n[[subnet]]\nnetwork = "{FOLLOWED}"\n'
 _ROUTER = (
     "For DHCPv6, the router must advertise the prefix as on-link and set the M flag (managed; radvd: AdvManagedFlag "
     "on), and its own DHCPv6 server must lease no addresses. Leave autonomous addresses (SLAAC) on: Android takes no "

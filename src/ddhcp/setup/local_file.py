@@ -1,4 +1,8 @@
-"""Changes single values in a server's own file, and keeps the operator's layout and comments."""
+"""Change single values in a server's local settings, /etc/ddhcp/NAME.toml.
+
+The set-up commands use this when they run again, and after a restore. The file is edited as text, since parsing and
+writing it anew would lose the operator's layout and comments.
+"""
 
 from __future__ import annotations
 
@@ -36,24 +40,26 @@ def with_values(text: str, values: Mapping[str, object], source: str) -> str:
 
 
 def with_interfaces_renamed(text: str, successors: Mapping[str, str]) -> str:
-    """Replace the names of interfaces, each of which is a whole string or the zone of an address."""
+    """Replace the names of interfaces, each a whole string ("eth0") or an address's zone ("0.0.0.0%eth0:53")."""
     return re.sub(r"""(?<=["'%])[^"'%:\s\]]+(?=["':\]])""", lambda found: successors.get(found[0], found[0]), text)
 
 
 def _with_value(text: str, key: str, value: str) -> str:
-    place = tuple(key.split("."))
-    table = place[0]
-    name = place[-1]
+    """Set one key: replace its value, add it under its [table], or else add it as a dotted key."""
+    path = tuple(key.split("."))
+    table = path[0]
+    name = path[-1]
     lines = text.split("\n")
-    numbers = lines_of_keys(text)
-    first_line = lines[numbers[table,] - 1] if (table,) in numbers else ""
-    is_inline = re.match(rf"\s*{table}\s*=\s*{{", first_line) is not None
-    if place in numbers or (is_inline and name in tomllib.loads(text)[table]):
-        at = numbers.get(place, numbers[table,]) - 1
+    line_numbers = lines_of_keys(text)
+    table_line = lines[line_numbers[table,] - 1] if (table,) in line_numbers else ""
+    is_inline = re.match(rf"\s*{table}\s*=\s*{{", table_line) is not None  # as in: http = { listen = "..." }
+    if path in line_numbers or (is_inline and name in tomllib.loads(text)[table]):
+        at = line_numbers.get(path, line_numbers[table,]) - 1
         assignment = rf"""((?<![\w-]){name}["']?\s*=\s*)(?:{_VALUE})"""
+        # An array may span several lines, so the search covers the rest of the file.
         lines[at:] = [re.sub(assignment, lambda found: found[1] + value, "\n".join(lines[at:]), count=1)]
-    elif first_line.lstrip().startswith("["):
-        lines.insert(numbers[table,], f"{name} = {value}")
+    elif table_line.lstrip().startswith("["):
+        lines.insert(line_numbers[table,], f"{name} = {value}")
     else:  # before the first table, which would otherwise own the key
-        lines.insert(numbers.get((table,), min(numbers.values(), default=1)) - 1, f"{key} = {value}")
+        lines.insert(line_numbers.get((table,), min(line_numbers.values(), default=1)) - 1, f"{key} = {value}")
     return "\n".join(lines)

@@ -1,4 +1,7 @@
-"""``--notify``: where a server sends its alerts. It applies in the first run, and later without a restart."""
+"""``--notify``: where a server sends its alerts. It applies in the first run, and later without a restart.
+
+The alert URLs may contain passwords, so they are kept in a file of their own, which the settings name.
+"""
 
 from __future__ import annotations
 
@@ -19,18 +22,23 @@ _HEADER = "# Where this server sends alerts, one URL per line. After an edit: dd
 
 
 def wanted_destinations(given: Sequence[str] | None) -> list[Destination] | None:
-    """Validate the flags' URLs without sending anything. Returns None without a flag. Raises :class:`StartError`."""
+    """Validate the flags' URLs without sending anything. Returns None without a flag. Raises :class:`StartError`.
+
+    "none" switches alerts off, and "-" reads URLs from standard input.
+    """
     if given is None:
         return None
     if [each.lower() for each in given] == ["none"]:
         return []
-    found = parse_destinations(line for each in given for line in (_read_input() if each == "-" else each).splitlines())
-    if not found:
+    texts = (_read_input() if value == "-" else value for value in given)
+    destinations = parse_destinations(line for text in texts for line in text.splitlines())
+    if not destinations:
         raise StartError(f"--notify got no URL; write {EXAMPLES}")
-    for each, error in zip(found, deliver([(each.url, None) for each in found]), strict=True):
+    # Without a message, ``deliver`` only checks the URL.
+    for each, error in zip(destinations, deliver([(each.url, None) for each in destinations]), strict=True):
         if error:
             raise StartError(f"alert {each.label}: {error}; write {EXAMPLES}")
-    return found
+    return destinations
 
 
 def _read_input() -> str:
@@ -39,10 +47,10 @@ def _read_input() -> str:
 
 def set_destinations(instance: Instance, destinations: Sequence[Destination]) -> None:
     """Replace the server's URLs, and have a running daemon read them."""
-    named = load(instance.config)[schema.ALERT_URL_FILE]
-    path = Path(named) if named else instance.file("notify")
+    configured_file = load(instance.config)[schema.ALERT_URL_FILE]
+    path = Path(configured_file) if configured_file else instance.file("notify")
     rewrite_file(path, (_HEADER + "".join(f"{each.url}\n" for each in destinations)).encode())
-    if not named:
+    if not configured_file:
         local_file.set_values(instance, {schema.ALERT_URL_FILE.key: str(path)})
     if instance.status() is not None:
         instance.daemon.ask(commands.RELOAD)

@@ -1,6 +1,7 @@
-"""Import the files that ``ddhcp init --from`` names.
+"""Import the configuration and leases of another DHCP server, which ``ddhcp init --from`` names.
 
-The importer is a higher layer, and is missing on routers. So it runs as a process, and its JSON is the interface.
+This package must not import ``ddhcp.migrate``, which is a higher layer, and is left out of the package for routers. So
+``ddhcp-import`` runs as a process, and its JSON output is the interface.
 """
 
 from __future__ import annotations
@@ -19,6 +20,7 @@ from ..settings import load, schema
 from ..settings.loader import MAX_FILE_BYTES
 from .instance import Instance, run_program, write_file
 
+# The keys of the importer's result that describe the configuration in use.
 _OF_CONFIGURATION = ("capture", "subnets", "subnets6", "reservations", "classes", "interfaces", "further_interfaces")
 
 
@@ -31,7 +33,11 @@ def is_own_configuration(path: Path) -> bool:
 
 
 class OldFiles:
-    """The old server's files. Among them may be a ``converted`` configuration, which takes the place of theirs."""
+    """The old server's files, in ``paths``.
+
+    The operator may also name a file that ``ddhcp-import`` has ``converted`` before, perhaps with edits. That file is
+    then used in place of a new conversion. ``is_elsewhere``: the old server is another machine.
+    """
 
     def __init__(self, options: argparse.Namespace, instance: Instance) -> None:
         if not options.old_files:
@@ -48,7 +54,7 @@ class OldFiles:
         self.paths = [each for each in paths if each != self.converted]
         self.is_elsewhere = bool(options.address)
         if self.converted is not None:
-            load(self.converted)  # explains a file that is no configuration at all
+            load(self.converted)  # fails early, with a clear message, if the file is no valid configuration
         if not self.paths:
             raise StartError("name the old server's configuration or its leases too, so that clients keep addresses")
 
@@ -61,15 +67,17 @@ class OldFiles:
                 raise StartError(
                     f"{self.converted} is of a server that was set up; name a file that ddhcp-import wrote"
                 )
-            write_file(config, text := self.converted.read_bytes())
+            text = self.converted.read_bytes()
+            write_file(config, text)
         result = self._import("--force")
-        if not self.is_elsewhere:
+        if not self.is_elsewhere:  # add the lease files that the old configuration names
             self.paths += [Path(each) for each in result["unread_lease_files"] if os.path.isfile(each)]
         if text is not None and result["configuration"]:
+            # The importer has overwritten the operator's file with a new conversion. Put it back, and describe that.
             write_file(config, text)
-            kept = self._import("--keep-config", "--dry-run")
-            result |= {key: kept[key] for key in _OF_CONFIGURATION}
-        if result["capture"]:
+            of_converted = self._import("--keep-config", "--dry-run")
+            result |= {key: of_converted[key] for key in _OF_CONFIGURATION}
+        if result["capture"]:  # with a capture among its files, the importer would import no leases
             self.paths = [each for each in self.paths if str(each) not in result["capture"]["files"]]
         return result
 
@@ -88,6 +96,7 @@ class OldFiles:
             shutil.rmtree(self._instance.store.parent)
 
     def _import(self, *arguments: str) -> Object:
+        """Run ``ddhcp-import`` on the files, and return its JSON result. Raises :class:`StartError`."""
         options = self._options
         instance = self._instance
         flags = ["--json", f"--output={instance.config}", f"--store={instance.store}"]

@@ -1,4 +1,7 @@
-"""Find out whether the DHCP server that ddhcp replaces still runs, and stop it where systemd knows how."""
+"""Find out whether the DHCP server that ddhcp replaces still runs, and stop it where systemd knows how.
+
+``ddhcp init --from`` calls this just before it starts ddhcp.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +17,8 @@ from ..daemon.links.interfaces import Interface
 from ..daemon.process.service_user import SYSTEMD
 from .instance import run
 
-# The names that distributions give a unit, by the file that it reads. A copy of such a file stops nothing.
+# The names that distributions give a unit, by the file that the unit reads. If the operator imports a copy from another
+# path, no unit is stopped.
 _UNITS = {
     "/etc/dnsmasq.conf": ("dnsmasq",),
     "/etc/kea/kea-dhcp4.conf": ("kea-dhcp4-server", "isc-kea-dhcp4-server", "kea-dhcp4"),
@@ -55,7 +59,8 @@ def units_reading(paths: Sequence[Path]) -> list[Unit]:
     if not SYSTEMD.is_dir():
         return []
     names = dict.fromkeys(name for path in paths for name in _UNITS.get(str(path), ()))
-    if _DHCPD6_PID_FILE.exists() and "dhcpd6" not in names:  # Debian's unit runs both families
+    # Debian's unit runs both families. Leave it alone if it serves DHCPv6, and only DHCPv4 is being replaced.
+    if _DHCPD6_PID_FILE.exists() and "dhcpd6" not in names:
         names.pop("isc-dhcp-server", None)
     units = [Unit(name, _is("active", name), _is("enabled", name)) for name in names]
     return [each for each in units if each.is_active or each.is_enabled]
@@ -66,7 +71,7 @@ def _is(state: str, unit: str) -> bool:
 
 
 def signs_here(interfaces: Sequence[Interface]) -> list[str]:
-    """Name the interfaces on which a program of this machine listens for DHCP."""
+    """Return a sentence that names the interfaces on which a local program has the DHCP port; nothing if none."""
     taken = [each.name for each in interfaces if _is_port_taken(each)]
     return [f"a program on this machine has port 67 on {', '.join(taken)}"] if taken else []
 

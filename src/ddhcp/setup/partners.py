@@ -1,5 +1,9 @@
 """Make a server like its partners: failover settings, DNS answers and alerts. Name the servers that are missing.
 
+*Partners* are the servers that stand in for each other. Some of their settings are in each server's local file, and not
+in the configuration that all share. ``ddhcp join`` therefore copies those settings from the running servers, and a
+repeated ``ddhcp init`` moves the failover settings into the shared configuration.
+
 A failure here is only a warning, since the server runs, and its status reports each difference that remains.
 """
 
@@ -29,6 +33,7 @@ from .instance import Instance
 if TYPE_CHECKING:
     from ..control_protocol.replies import ServerSetup
 
+# An alert URL with a loopback host, which means another machine once the URL is copied.
 _LOOPBACK = re.compile(r"[/@=](localhost|127\.[0-9.]+|\[::1\])(?![\w.-])", re.IGNORECASE)
 
 
@@ -41,6 +46,7 @@ class Partners:
 
     @contextlib.contextmanager
     def _warning(self, consequence: str) -> Iterator[None]:
+        """Turn an error in the block into a warning that begins with ``consequence``."""
         try:
             yield
         except (StartError, CtlError) as error:
@@ -49,7 +55,8 @@ class Partners:
     def share_failover(self) -> None:
         """Put the failover settings of this server's file into the shared configuration, unless that has its own."""
         local = load(self._instance.config)
-        given = [x for x in failover.SETTINGS if local.is_given(x) and x.key not in local[schema.MAY_DIFFER]]
+        may_differ = local[schema.MAY_DIFFER]
+        given = [setting for setting in failover.SETTINGS if local.is_given(setting) and setting.key not in may_differ]
         if not given:
             return
         daemon = self._instance.daemon
@@ -63,28 +70,32 @@ class Partners:
         """Adopt what the other servers have and this server's file leaves open. The ``joined`` server comes first."""
         needs_urls = not schema.wants_alerts(load(self._instance.config))
         with self._warning("this server is not set up like the others"):
-            found = self._instance.daemon.ask(commands.PARTNER_SETUP, alert_urls=needs_urls)
-            servers = sorted(found["servers"], key=lambda x: (joined not in (x["name"], *x["addresses"]), x["name"]))
+            setup = self._instance.daemon.ask(commands.PARTNER_SETUP, alert_urls=needs_urls)
+            servers = sorted(setup["servers"], key=lambda server: server["name"])
+            servers.sort(key=lambda server: joined not in (server["name"], *server["addresses"]))
             if not servers:
                 return
-            self._follow_failover(found["own"], servers[0])
+            self._follow_failover(setup["own"], servers[0])
             senders = [each for each in servers if each["settings"].get(schema.ALERT_URL_FILE.key) == ON]
             if needs_urls and senders:
                 with self._warning("this server sends no alerts"):
                     self._follow_alerts(senders)
-            if found["own"].get(names.LISTEN.key, ON) != ON and servers[0]["settings"].get(names.LISTEN.key) == ON:
+            lacks_dns = setup["own"].get(names.LISTEN.key, ON) != ON
+            if lacks_dns and servers[0]["settings"].get(names.LISTEN.key) == ON:
                 self._answer_dns(servers[0], has_unit=has_unit)
 
     def _follow_failover(self, own: dict[str, str], server: ServerSetup) -> None:
-        """Copy the values that the other server has only in its file."""
+        """Copy the other server's failover settings where they differ from ``own``, unless the local file sets them."""
         local = load(self._instance.config)
         keys = [each.key for each in failover.SETTINGS if not local.is_given(each) and each.key in own]
-        if values := {key: value for key in keys if (value := server["settings"].get(key, own[key])) != own[key]}:
+        theirs = {key: server["settings"].get(key, own[key]) for key in keys}
+        if values := {key: value for key, value in theirs.items() if value != own[key]}:
             local_file.set_values(self._instance, values)
             self._instance.daemon.ask(commands.RELOAD)
             self._dialogue.say(f"Copied {', '.join(values)} from {safe(server['name'])} to {self._instance.config}.")
 
     def _follow_alerts(self, senders: list[ServerSetup]) -> None:
+        """Copy the alert URLs of a server that sends alerts. If none can be fetched, ask the operator for a URL."""
         key = Key.derive(signing_secret(Path(str(load(self._instance.config)[schema.KEY_FILE]))))
         urls = next(filter(None, (decrypt(each["alert_urls"], key) for each in senders)), [])
         if not urls:
@@ -105,7 +116,7 @@ class Partners:
         switches.restart_with(self._instance, switches.dns_settings(link), has_unit=has_unit)
 
     def missing(self) -> list[str]:
-        """Return the missing servers. A daemon that has not restarted since its upgrade cannot tell."""
+        """Return the partners that are neither running nor retired; nothing if the daemon is too old to tell."""
         try:
             return self._instance.daemon.ask(commands.PARTNER_SETUP)["missing"]
         except CtlError:

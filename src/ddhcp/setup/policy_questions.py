@@ -1,4 +1,9 @@
-"""Completes the flags of ``ddhcp init`` to a first policy, by asking or from this machine's own settings."""
+"""Completes the flags of ``ddhcp init`` to a first policy, by asking or from this machine's own settings.
+
+The *policy* is the configuration that all servers share: ranges, routers, DNS servers and so on. Without a terminal,
+each question gets its default. Values that an earlier ddhcp has left (``earlier``) are not asked for again. A ``Link``
+is a client interface with this machine's address there.
+"""
 
 from __future__ import annotations
 
@@ -29,16 +34,16 @@ def choose_policy(
     for link in links:
         by_network.setdefault(link.network, link)
     served = [given_for(options, link) for link in by_network.values()]
-    servers = options.dns
+    dns_servers = options.dns
     lease_time = options.lease_time
     domain = options.domain
     if is_new:
         leased = leased_span(earlier.store) if earlier.store else ()
         served = [completed(each, by_network[each.network], leased, dialogue) for each in served]
-        if not servers:
+        if not dns_servers:
             usual = choose_resolvers(links[0], served[0].routers)
-            servers = dialogue.ask("DNS servers", ", ".join(map(str, usual)), addresses)
-        if not servers:
+            dns_servers = dialogue.ask("DNS servers", ", ".join(map(str, usual)), addresses)
+        if not dns_servers:
             dialogue.warn("found no resolver for clients. To name one: ddhcpctl config set dns-servers=ADDRESS")
         lease_time = lease_time or first_policy.DEFAULT_LEASE_TIME
     if not domain and names.DOMAIN.key not in earlier.policy:
@@ -51,16 +56,18 @@ def choose_policy(
     values = {
         schema.HISTORY.key: history,
         names.DOMAIN.key: domain,
-        first_policy.DNS_SERVERS: [str(each) for each in servers or ()],
+        first_policy.DNS_SERVERS: [str(each) for each in dns_servers or ()],
         first_policy.LEASE_TIME: lease_time,
     }
     policy = first_policy.compose(earlier.policy, served, values)
-    if not any(key.startswith("subnet ") and ":" in key for key in earlier.policy):
+    has_ipv6_subnet = any(key.startswith("subnet ") and ":" in key for key in earlier.policy)
+    if not has_ipv6_subnet:
         policy = with_ipv6(policy, links[0].interface, dialogue, is_wanted=options.ipv6)
     return policy, bool(domain)
 
 
 def _read_history(answer: str) -> str:
+    """Parse the answer to how long the lease history is kept. "" switches the history off."""
     if answer.lower() in ("", "n", "no", "off"):
         return ""
     if answer.isdigit() and answer != "0":  # the setting would read seconds
@@ -75,11 +82,15 @@ def given_for(options: argparse.Namespace, link: Link) -> Served:
 
 
 def completed(given: Served, link: Link, leased: Sequence[int], dialogue: Dialogue) -> Served:
-    """Ask for the range and the router that the flags leave open."""
+    """Ask for the range and the router that the flags leave open.
+
+    The default range includes the ``leased`` addresses.
+    """
 
     def read_range(text: str) -> list[AddressRange]:
-        first_policy.require_within([link.network], found := [RANGE.parse(text)], ())
-        return found
+        ranges = [RANGE.parse(text)]
+        first_policy.require_within([link.network], ranges, ())
+        return ranges
 
     def read_routers(text: str) -> list[Any]:
         found: list[Any] = addresses(text)

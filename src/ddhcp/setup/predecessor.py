@@ -1,4 +1,9 @@
-"""Finds what an earlier ddhcp on the same interface leaves behind: its process, lease store, policy and settings."""
+"""Finds what an earlier ddhcp on the same interface leaves behind: its process, lease store, policy and settings.
+
+``ddhcp init`` and ``join`` may run on a machine where ddhcp was started by hand, or where a set-up was interrupted.
+They take that state over, so that no lease or reservation is lost. The *policy* is the configuration that all servers
+share, such as ranges and options.
+"""
 
 from __future__ import annotations
 
@@ -57,11 +62,12 @@ def find_predecessor(instance: Instance, links: Sequence[Link]) -> Predecessor:
             raise StartError(
                 f"{Instance(others[0]).config} serves {name} already; to convert it, add --instance {others[0]}"
             )
-    found = Predecessor()
+    earlier = Predecessor()
     if instance.config.exists():
-        _read_file(instance.config, found)
+        _read_file(instance.config, earlier)
     if instance.unfinished.exists():
-        found.policy |= document.read(instance.unfinished.read_text(), str(instance.unfinished)).values
+        earlier.policy |= document.read(instance.unfinished.read_text(), str(instance.unfinished)).values
+    # Look for a running daemon at this instance's socket, and at the default socket of a daemon started by hand.
     for daemon in (instance.daemon, Daemon(SYSTEM_DIRECTORY / SOCKET_NAME)):
         status = _status(daemon)
         if status is None:
@@ -72,23 +78,25 @@ def find_predecessor(instance: Instance, links: Sequence[Link]) -> Predecessor:
             would_drop_interfaces = not is_own and served.difference(names) and not instance.config.exists()
             if would_drop_interfaces:
                 raise StartError("the running ddhcp serves several interfaces; name each with -c")
-            _read_daemon(daemon, found)
+            _read_daemon(daemon, earlier)
             break
-    found.store = found.store or _stopped_store(instance, links[0], found.settings.get(schema.STORE_PATH.key))
-    if found.store not in (None, instance.store) and instance.store.exists():
-        raise StartError(f"there are two lease stores, {found.store} and {instance.store}; remove the outdated one")
-    found.policy = {**ConfigFile(found.store).load().values, **found.policy}
-    return found
+    earlier.store = earlier.store or _stopped_store(instance, links[0], earlier.settings.get(schema.STORE_PATH.key))
+    if earlier.store not in (None, instance.store) and instance.store.exists():
+        raise StartError(f"there are two lease stores, {earlier.store} and {instance.store}; remove the outdated one")
+    earlier.policy = {**ConfigFile(earlier.store).load().values, **earlier.policy}
+    return earlier
 
 
-def _read_file(path: Path, found: Predecessor) -> None:
+def _read_file(path: Path, earlier: Predecessor) -> None:
+    """Split an existing configuration file into its policy and its local settings. Raises :class:`StartError`."""
     settings: Settings = load(path)
     parsed = document.read(decode(path.read_bytes()), str(path))
+    # ``ignored`` lists what is not policy. A local value inside a table, such as a subnet, cannot be split off.
     if settings[schema.REGISTRY_ENDPOINTS] or not settings.given.keys() >= set(parsed.ignored):
-        tied = next((key for key in parsed.ignored if key not in settings.given), schema.REGISTRY_ENDPOINTS.key)
-        raise StartError(f"{path} cannot be converted, because it sets {tied}; start it as it is, or move it away")
-    found.policy = dict(parsed.values)
-    found.settings = {key: to_toml_value(settings.given[key]) for key in parsed.ignored}
+        obstacle = next((key for key in parsed.ignored if key not in settings.given), schema.REGISTRY_ENDPOINTS.key)
+        raise StartError(f"{path} cannot be converted, because it sets {obstacle}; start it as it is, or move it away")
+    earlier.policy = dict(parsed.values)
+    earlier.settings = {key: to_toml_value(settings.given[key]) for key in parsed.ignored}
 
 
 def _status(daemon: Daemon) -> replies.Status | None:
@@ -102,19 +110,21 @@ def _interfaces(status: replies.Status) -> set[str]:
     return {*status["client_interfaces"], *status["clients_missing"]}
 
 
-def _read_daemon(daemon: Daemon, found: Predecessor) -> None:
-    found.daemon = daemon
-    found.pid = process_of(daemon)
-    found.store = store_of(found.pid)
+def _read_daemon(daemon: Daemon, earlier: Predecessor) -> None:
+    """Record a running daemon's process, lease store, peers and policy."""
+    earlier.daemon = daemon
+    earlier.pid = process_of(daemon)
+    earlier.store = store_of(earlier.pid)
     peers = daemon.ask(commands.PEERS)["peers"]
-    found.peers = [peer.get("name") or str(peer["address"]) for peer in peers if peer.get("state", "up") == "up"]
+    earlier.peers = [peer.get("name") or str(peer["address"]) for peer in peers if peer.get("state", "up") == "up"]
     with contextlib.suppress(CtlError):  # releases before 0.3 cannot show their policy
-        found.policy |= document.read(
+        earlier.policy |= document.read(
             daemon.ask(commands.CONFIG_SHOW, effective=True)["toml"], "the running ddhcp"
         ).values
 
 
 def _stopped_store(instance: Instance, link: Link, configured: object) -> Path | None:
+    """Find a stopped daemon's lease store: the instance's own, or another whose addresses fit the link."""
     named = [Path(str(configured))] if configured else []
     for path in [instance.store, *named, *default_stores()]:
         pool = stored_pool(path)

@@ -1,7 +1,11 @@
 """``ddhcp init --from`` with a backup, or with an exported shared configuration.
 
-A backup is verified and adapted in a temporary directory. The server's own file appears last, so no daemon can start
-with a part of the backup. Both kinds of restore tell the store that leases may run which it lacks.
+A *backup* has a server's local settings, secrets, leases and *policy*, which is the configuration that all servers
+share. An *export* has only the policy. A backup is verified and adapted in a temporary directory. The file with the
+local settings is installed last, so no daemon can start with only a part of the backup.
+
+After either kind of restore, clients may have leases that the store lacks. The store is marked accordingly, so that the
+daemon does not give their addresses to others.
 """
 
 from __future__ import annotations
@@ -71,11 +75,12 @@ def _require_no_policy_flags(options: argparse.Namespace) -> None:
 
 
 def _contents(policy: Mapping[str, str]) -> str:
+    """Summarise a policy, as in "1 subnet, 2 reservations, 0 denied devices"."""
     kinds = {"subnet": _SUBNET, "reservation": RESERVATION, "denied device": DENY}
     return ", ".join(counted(sum(key.startswith(prefix) for key in policy), noun) for noun, prefix in kinds.items())
 
 
-def _keeping_to(
+def _interface_restriction(
     named: Sequence[str] | None, local: Settings, policy: Mapping[str, str], dialogue: Dialogue
 ) -> dict[str, object]:
     """Return the values with which a restored server serves only the interfaces of ``-c``."""
@@ -98,8 +103,9 @@ class Export:
     def __init__(self, path: Path, options: argparse.Namespace) -> None:
         self._path = path
         self._options = options
-        parse(path.read_bytes(), str(path))  # explains a wrong encoding
+        parse(path.read_bytes(), str(path))  # fails with a clear message if the file has the wrong encoding
         self._text = decode(path.read_bytes())
+        # An export may mark some entries as not in force. It is accepted if the other entries are valid on their own.
         found = document.read(self._text, str(path), lambda active: bool(document.read(document.write(active), "")))
         if found.ignored:
             raise StartError(
@@ -124,7 +130,7 @@ class Export:
 
     def own_settings(self, local: Settings, dialogue: Dialogue) -> dict[str, object]:
         """Return the values that restrict a new server to the interfaces of ``-c``. An export names no interfaces."""
-        return _keeping_to(self._options.client_interface, local, self._values, dialogue)
+        return _interface_restriction(self._options.client_interface, local, self._values, dialogue)
 
     def add_to(self, instance: Instance, links: Sequence[Link], dialogue: Dialogue) -> None:
         """Have a server that has its own file, but no shared configuration, apply this export.
@@ -142,7 +148,11 @@ class Export:
 
 
 def mark_leases_lost(instance: Instance) -> None:
-    """Make a missing store count as lost rather than new, by creating the configuration file beside it."""
+    """Make a missing lease store count as lost rather than new.
+
+    The daemon concludes that if it finds the file of the shared configuration without a store, so an empty one is
+    created.
+    """
     if not instance.store.parent.exists():
         make_directory(instance.store.parent, 0o700)
         ConfigFile(instance.store).save(EMPTY)
@@ -150,7 +160,9 @@ def mark_leases_lost(instance: Instance) -> None:
 
 def restore_backup(path: Path, options: argparse.Namespace, instance: Instance, dialogue: Dialogue) -> None:
     """Install a backup and start the server, or change nothing. Raises :class:`StartError` or OSError."""
-    pending = instance.file("restoring")  # the server's own file; if it exists, the store is of an interrupted run
+    # The local settings wait under this name until all else is in place. If the file exists now, any store is left
+    # over from an interrupted restore, and may be replaced.
+    pending = instance.file("restoring")
     if instance.config.exists() or (any(instance.store.parent.glob("*")) and not pending.exists()):
         raise StartError(
             "this server has been set up before; to go on with its data, leave out --from. To discard its data, stop "
@@ -168,7 +180,7 @@ def restore_backup(path: Path, options: argparse.Namespace, instance: Instance, 
         leases = counted(sum(lease.state == LEASED.value for lease in stored.leases), "lease")
         policy = ConfigFile(store).load().values
         dialogue.say(f"Restoring {safe(manifest.server)} as it was {age} ago: {_contents(policy)}, {leases}.")
-        values = _keeping_to(options.client_interface, parse(text, str(instance.config)), policy, dialogue)
+        values = _interface_restriction(options.client_interface, parse(text, str(instance.config)), policy, dialogue)
         text = local_file.with_values(text.decode(), values, str(path)).encode()
         require_no_other_server(parse(text, str(path)), policy, dialogue, is_accepted=options.yes)
         has_unit = provide_unit(dialogue.warn)  # first, because the files belong to the unit's group
@@ -185,7 +197,7 @@ def restore_backup(path: Path, options: argparse.Namespace, instance: Instance, 
         "the backup lacks later leases, so new devices must wait. Run `ddhcpctl end-wait` only if "
         "`ddhcpctl leases` lists every device that has a lease."
     )
-    if partners := [safe(x.name) for x in stored.peers if x.partner_address and x.retired_at is None]:
+    if partners := [safe(peer.name) for peer in stored.peers if peer.partner_address and peer.retired_at is None]:
         dialogue.warn(
             f"this server expects {listed(partners)}. For each that is lost too, run `ddhcpctl retire NAME` here, and "
             "then join a new server."
@@ -195,7 +207,10 @@ def restore_backup(path: Path, options: argparse.Namespace, instance: Instance, 
 def require_no_other_server(
     local: Settings, policy: Mapping[str, str], dialogue: Dialogue, *, is_accepted: bool
 ) -> None:
-    """Raise :class:`StartError` if a server answers: the original, a stand-in, or a partner with a newer key."""
+    """If another DHCP server answers, go on only with the operator's consent. Raises :class:`StartError`.
+
+    That server may be the original, a temporary replacement, or a partner that has a newer key than the backup.
+    """
     if not (problem := other_server_problem(served_interfaces(local, policy), dialogue)):
         return
     problem += ". If it is ddhcp, it has newer data, so use `ddhcp join`. Otherwise switch it off"
@@ -207,6 +222,7 @@ def require_no_other_server(
 
 @contextlib.contextmanager
 def _undone_on_failure(instance: Instance, *, has_unit: bool) -> Iterator[None]:
+    """If the block fails, stop the daemon, remove the store, and put the instance's files back."""
     files = [instance.file(suffix) for suffix in ("toml", "restoring", *backup_file.FILES)]
     before = {path: path.read_bytes() for path in files if path.exists()}
     try:

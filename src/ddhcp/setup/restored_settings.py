@@ -1,4 +1,8 @@
-"""Adapt a backup's settings to the machine that restores them, whose interfaces and addresses may differ."""
+"""Adapt a backup's settings to the machine that restores them, whose interfaces and addresses may differ.
+
+Example: the backup is of a server with 10.0.0.2/24 on eth0, and this machine has 10.0.0.3/24 on ens18. Then ens18 is
+the *successor* of eth0. It replaces eth0 throughout the file, and a dashboard on 10.0.0.2 moves to 10.0.0.3.
+"""
 
 from __future__ import annotations
 
@@ -49,14 +53,18 @@ def adapted(
 
 
 def _successors(manifest: Manifest, preferred: Sequence[str]) -> dict[str, Link]:
-    """Find for each former interface the one that is now in its network."""
+    """Find for each former interface the one that is now in its network.
+
+    Of several, choose one that is ``preferred`` (named with ``-c``), or else the one with the former name.
+    """
     links = [read_link(each.name) for each in candidate_interfaces()]
-    found = {}
+    successors = {}
     for name, address in manifest.addresses.items():
-        alike = {link.interface.name: link for link in links if link.network == address.network}
-        if alike:
-            found[name] = next(alike[each] for each in (*preferred, name, *alike) if each in alike)
-    return found
+        same_network = {link.interface.name: link for link in links if link.network == address.network}
+        if same_network:
+            chosen = next(candidate for candidate in (*preferred, name, *same_network) if candidate in same_network)
+            successors[name] = same_network[chosen]
+    return successors
 
 
 def _without_missing_files(text: str, settings: Settings, dialogue: Dialogue) -> str:
@@ -78,6 +86,7 @@ def _without_missing_files(text: str, settings: Settings, dialogue: Dialogue) ->
 
 
 def _paths(settings: Settings, unpacked: Path, instance: Instance, dialogue: Dialogue) -> dict[str, object]:
+    """Return the settings that must change to name the restored files, the store and the control socket."""
     paths = {schema.STORE_PATH: instance.store, schema.CONTROL_SOCKET: instance.daemon.path}
     for suffix, setting in SECRETS.items():
         if (unpacked / f"secret.{suffix}").exists():  # version 0.7 left out the registry's files
@@ -89,6 +98,7 @@ def _paths(settings: Settings, unpacked: Path, instance: Instance, dialogue: Dia
 
 
 def _listen_addresses(settings: Settings, moves: Mapping[str, str]) -> dict[str, object]:
+    """Return the changed listen addresses of dashboard and DNS. ``moves`` maps old addresses to new ones."""
     def moved(listen: str) -> str:
         host, colon, port = listen.partition(":")
         return moves.get(host, host) + colon + port

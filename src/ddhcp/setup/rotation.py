@@ -1,4 +1,12 @@
-"""``ddhcp rotate-key``: replaces the key file and the derived token. ``cluster/key_rotation.py`` has the protocol."""
+"""``ddhcp rotate-key``: replaces the key with which the servers sign their messages, while all keep serving.
+
+The operator runs the command on one server, which creates a key, and then with the printed join token on each other
+server. Each server then accepts both keys, but still signs with the former one. ``--finish`` has all servers take three
+steps: "check" that they have the new key, "sign" with it, and "revoke" the former key.
+
+This module replaces the key file, and the dashboard's token, which is derived from the key. The daemon's side is in
+``daemon/cluster/key_rotation.py``.
+"""
 
 from __future__ import annotations
 
@@ -26,6 +34,7 @@ from .dialogue import Dialogue
 from .instance import Instance, write_file, write_like
 
 IN_FLIGHT_S = 1.0  # for messages that were signed with the former key to arrive
+# The message for each state of another server that keeps a step from completing.
 _OBSTACLES = {
     "other-key": "this server and {} have different keys; give all the token that the first `rotate-key` printed",
     "silent": "{} did not answer; start, upgrade or retire each, or cut them off with --force",
@@ -47,7 +56,7 @@ class Rotation:
         if others:
             raise StartError(f"{key_path} holds several keys; on every server, remove all but the last, and reload")
         self._key_file = key_file.resolve()
-        self._staged = self._key_file.with_name(f".{self._key_file.name}.next")
+        self._staged = self._key_file.with_name(f".{self._key_file.name}.next")  # the new key, until it is installed
         self._replaced = instance.file(REPLACED_KEYS)
         named = (settings[schema.HTTP_TOKEN_FILE], settings[schema.HTTP_READ_TOKEN_FILE])
         self._token_files = [Path(each).resolve() for each in named if each]
@@ -91,10 +100,12 @@ class Rotation:
             )
 
     def _note_replaced(self) -> None:
+        """Record the ID of the key that is being replaced, so that it is refused from now on."""
         ids = dict.fromkeys((*self._replaced_ids(), self._established_key().key_id.hex()))
         write_file(self._replaced, "".join(f"{each}\n" for each in ids).encode())
 
     def _ask(self, step: str) -> KeyRotated:
+        """Have the daemon take a step, and check that it uses the key in the key file."""
         answer = self._instance.daemon.ask(commands.ROTATE_KEY, step=step)
         if answer["id"] != Key.derive(signing_secret(self._key_file)).key_id.hex():
             raise StartError(
@@ -107,16 +118,21 @@ class Rotation:
         self._instance.daemon.ask(commands.RELOAD)
 
     def _begin(self, given: bytes | None) -> None:
+        """Install the ``given`` key, or a new one.
+
+        Without a given key, a repeated command keeps the key it made before.
+        """
         self._reload()  # an interrupted run may have replaced the key file
         if given == signing_secret(self._key_file):
             return
-        is_repeated = self._ask("begin")["unfinished"]
+        is_repeated = self._ask("begin")["unfinished"]  # the daemon now keeps its present key as the former key
         if given is not None or not is_repeated:
             self._install(given or new_secret())
             self._reload()
             self._ask("begin")  # changes nothing now, and shows whether the daemon could read the key
 
     def _catch_up(self, given: bytes | None) -> None:
+        """Switch straight to the ``given`` key, on a server that has missed the end of a rotation."""
         if given is None:
             raise StartError("--force needs --finish, or the join token that `ddhcp init` prints on another server")
         self._install(given)
@@ -136,6 +152,7 @@ class Rotation:
         rename(self._staged, self._key_file)
 
     def _replace_token(self, old_secret: bytes, secret: bytes) -> None:
+        """In the token files, replace the token that is derived from the old key. Other tokens stay."""
         old = join_token.dashboard_token(old_secret)
         for path in self._token_files:
             if old in read_tokens(str(path)):  # raises if the daemon would ignore the file, and keep the old token
@@ -143,6 +160,7 @@ class Rotation:
                 write_like(path, path, text.encode())
 
     def _finish(self) -> None:
+        """Have all servers sign with the new key, and then refuse the former key."""
         self._reload()
         self._take("check")
         if not self._replaced_ids() and self._established_key() == Key.derive(signing_secret(self._key_file)):
@@ -158,13 +176,17 @@ class Rotation:
     def _take(self, step: str) -> list[str]:
         """Have all servers take a step. Returns those that ``--force`` has left out."""
         peers = self._ask(step)["peers"]
-        for state, advice in _OBSTACLES.items():
+        for state, message in _OBSTACLES.items():
             names = [peer["name"] for peer in peers if peer["state"] == state]
             if names and not self._options.force:
-                raise StartError(f"the rotation is not finished: {advice.format(safe(listed(names)))}")
+                raise StartError(f"the rotation is not finished: {message.format(safe(listed(names)))}")
         return [peer["name"] for peer in peers if peer["state"] != "done"]
 
     def _report(self, established: Key, *, is_finished: bool, is_first: bool) -> None:
+        """Print the result and the next command. ``established``: the key before this rotation.
+
+        ``is_first``: no token was given, so the other servers still need this server's token.
+        """
         secret = signing_secret(self._key_file)
         is_changed = Key.derive(secret) != established
         key_id = Key.derive(secret).key_id.hex()

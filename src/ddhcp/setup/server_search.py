@@ -1,4 +1,8 @@
-"""Look for other DHCP servers before a first start. Every kind of ``ddhcp init`` asks in the same way."""
+"""Look for other DHCP servers before a first start. Every kind of ``ddhcp init`` asks in the same way.
+
+Two independent servers on one network could lease the same address twice. ``local`` is the new server's own settings,
+and ``policy`` the configuration that it will share with further servers.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +30,8 @@ def served_interfaces(local: Settings, policy: Mapping[str, str]) -> list[Interf
 def answering_servers(interfaces: Sequence[Interface], dialogue: Dialogue) -> list[tuple[str, str]]:
     """Return the interface and address of each DHCP server of another machine. Takes some seconds.
 
-    A server that waits after a restore, or has no free address, makes no offer. It still answers a DHCPINFORM.
+    The search also sends a DHCPINFORM. A server without free addresses makes no offer, and nor does a ddhcp that
+    withholds addresses after a restore, but both still answer that message.
     """
     dialogue.say(f"Looking for other DHCP servers on {', '.join(each.name for each in interfaces)} ...")
     return [

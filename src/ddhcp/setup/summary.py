@@ -1,4 +1,9 @@
-"""The result of a set-up command: what is served, where the dashboard is, and how to add a server."""
+"""The result of a set-up command: what is served, where the dashboard is, and how to add a server.
+
+At the end of ``ddhcp init`` and ``join``, :func:`collect` gathers the result from the daemon, and :func:`text` formats
+it. The first functions look for particular findings in the daemon's status, which lists them under "problems". The
+*policy* is the configuration that all servers share.
+"""
 
 from __future__ import annotations
 
@@ -33,7 +38,7 @@ _IN_CONTAINER = "DDHCP_CONTAINER"  # a variable that the image sets
 
 def lacks_policy(status: replies.Status) -> bool:
     """Return whether a daemon's status says that it waits for its policy."""
-    return any(problem["name"] == "policy-missing" for problem in status["problems"])
+    return any(finding["name"] == "policy-missing" for finding in status["problems"])
 
 
 def lacks_subnet(status: replies.Status, link: Link) -> bool:
@@ -43,12 +48,12 @@ def lacks_subnet(status: replies.Status, link: Link) -> bool:
 
 def is_rotating(status: replies.Status) -> bool:
     """Return whether a daemon's status says that it has a new key, and may still sign with the former one."""
-    return any(problem["name"] == "rotation-unfinished" for problem in status["problems"])
+    return any(finding["name"] == "rotation-unfinished" for finding in status["problems"])
 
 
 def held_back(status: replies.Status) -> list[str]:
     """Return what a daemon's status says about the interfaces on which a foreign DHCP server answers."""
-    return [problem["text"] for problem in status["problems"] if problem["name"] == "interface-held-back"]
+    return [finding["text"] for finding in status["problems"] if finding["name"] == "interface-held-back"]
 
 
 def collect(instance: Instance, settings: Settings, link: Link, status: replies.Status, *, has_unit: bool) -> Object:
@@ -56,19 +61,19 @@ def collect(instance: Instance, settings: Settings, link: Link, status: replies.
     token = join_token.encode(signing_secret(Path(str(settings[schema.KEY_FILE]))))
     subnets = instance.daemon.ask(commands.SUBNETS)["subnets"] if status["health"] != FAILING else []
     peers = instance.daemon.ask(commands.PEERS)["peers"]
-    own = next((subnet for subnet in subnets if subnet["network"] == str(link.network)), None)
+    own_subnet = next((subnet for subnet in subnets if subnet["network"] == str(link.network)), None)
     return {
         "serving": status["health"] != FAILING,
-        "problems": [problem["text"] for problem in status["problems"] if problem["level"] == FAILING],
+        "problems": [finding["text"] for finding in status["problems"] if finding["level"] == FAILING],
         "interface": link.interface.name,
         "network": str(link.network),
-        "ranges": own["ranges"] if own else [],
-        "routers": own["routers"] if own else [],
-        "dns_servers": own["dns_servers"] if own else [],
+        "ranges": own_subnet["ranges"] if own_subnet else [],
+        "routers": own_subnet["routers"] if own_subnet else [],
+        "dns_servers": own_subnet["dns_servers"] if own_subnet else [],
         "further_subnets": [
             {name: subnet[name] for name in ("network", "ranges", "interfaces")}
             for subnet in subnets
-            if subnet["interfaces"] and subnet is not own
+            if subnet["interfaces"] and subnet is not own_subnet
         ],
         "peers": [peer["name"] or peer["address"] for peer in peers if peer["state"] == "up"],
         "config": str(instance.config),
@@ -93,6 +98,7 @@ def _join_command(settings: Settings, link: Link, token: str) -> str:
 
 
 def _dashboard(instance: Instance, settings: Settings, link: Link) -> str | None:
+    """Return the dashboard's URL, with the token if the set-up manages that; None if it has no TCP address."""
     listen = settings[schema.HTTP_LISTEN]
     address = parse_listen(listen) if listen is not None else None
     if address is None or address.host is None:
@@ -101,11 +107,13 @@ def _dashboard(instance: Instance, settings: Settings, link: Link) -> str | None
         address = ListenAddress(str(link.address.ip), address.port, None)
     is_ours = settings[schema.HTTP_TOKEN_FILE] == str(instance.file("token"))
     lines = instance.file("token").read_text().splitlines() if is_ours else []
-    unnamed = [line.strip() for line in lines if len(line.split()) == 1 and "#" not in line]  # others are personal
+    # A token with a name beside it belongs to one person, and is not shown.
+    unnamed = [line.strip() for line in lines if len(line.split()) == 1 and "#" not in line]
     return dashboard_url(settings, address) + (f"#token={unnamed[0]}" if unnamed else "")
 
 
 def _check_lines(check: replies.Check) -> list[str]:
+    """Format the result of ``ddhcpctl check``: the subnets with working failover, and the findings."""
     proven = [each["network"] for each in check["subnets"] if each["redundancy"]["state"] == REDUNDANT]
     verdict = counted(len(check["findings"]), "finding") if check["findings"] else "no findings"
     lines = [f"Redundant  {listed(proven)}"] if proven else []
@@ -117,6 +125,7 @@ def _check_lines(check: replies.Check) -> list[str]:
 
 
 def _missing_lines(servers: list[str]) -> list[str]:
+    """Explain what to do about partners that are neither running nor retired."""
     if not servers:
         return []
     paragraph = (

@@ -1,4 +1,9 @@
-"""The dashboard, DNS answers and TLS, which the set-up commands switch on in their first run or in any later one."""
+"""The dashboard, DNS answers and TLS, which the set-up commands switch on in their first run or in any later one.
+
+These are local settings, in /etc/ddhcp/NAME.toml. The functions here turn flags such as ``--http`` and ``--tls`` into
+values by key. In a later run, :func:`restart_with` writes the values and restarts the server. A ``Link`` is a client
+interface with this machine's address there.
+"""
 
 from __future__ import annotations
 
@@ -65,7 +70,7 @@ def _certificate_settings(options: argparse.Namespace, instance: Instance, curre
         raise StartError("--tls-key needs --tls-cert")
     if options.tls_cert:  # not resolved, since a renewal may replace a symbolic link
         files = [str(Path(each).absolute()) for each in (options.tls_cert, options.tls_key or options.tls_cert)]
-        server_context(*files)
+        server_context(*files)  # raises if the certificate or key is unusable
     elif options.tls and current[schema.HTTP_CERT_FILE] is None:
         files = [str(instance.file(each)) for each in (_CERTIFICATE, _PRIVATE_KEY)]
     else:
@@ -76,10 +81,8 @@ def _certificate_settings(options: argparse.Namespace, instance: Instance, curre
 
 def provide_certificate(instance: Instance, link: Link, values: dict[str, object]) -> None:
     """Create the self-signed certificate, if ``values`` name it and it is missing. Raises :class:`StartError`."""
-    if (
-        values.get(schema.HTTP_CERT_FILE.key) != str(instance.file(_CERTIFICATE))
-        or instance.file(_CERTIFICATE).exists()
-    ):
+    certificate = instance.file(_CERTIFICATE)
+    if values.get(schema.HTTP_CERT_FILE.key) != str(certificate) or certificate.exists():
         return
     host = re.sub("[^A-Za-z0-9.-]", "-", socket.gethostname()) or "ddhcp"
     with tempfile.TemporaryDirectory() as directory:

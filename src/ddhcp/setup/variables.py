@@ -1,4 +1,9 @@
-"""Read a container's variables as the flags of ``init`` or ``join``, and remember which flags have been applied."""
+"""Read a container's variables as the flags of ``init`` or ``join``, and remember which flags have been applied.
+
+For example, ``DDHCP_RANGE=10.0.0.100-10.0.0.199`` is read as ``--range``. ``ddhcp container`` applies a flag at a later
+start only if its value has changed. Values may be secret, so only their digests are recorded. Flags are identified by
+argparse's attribute names, such as "lease_time".
+"""
 
 from __future__ import annotations
 
@@ -18,13 +23,14 @@ from .instance import Instance, write_file
 JOIN = "DDHCP_JOIN"
 NOTIFY = "DDHCP_NOTIFY"
 FLAGS = "DDHCP_FLAGS"
-_LISTS = {  # by the name of the flag's attribute
+_LISTS = {  # the variables that hold the values of one repeatable flag
     "client_interface": "DDHCP_INTERFACE",
     "range": "DDHCP_RANGE",
     "router": "DDHCP_ROUTER",
     "dns": "DDHCP_DNS",
     "notify": NOTIFY,
 }
+# The flags that only control the command, and so need no record.
 _SETTING_NOTHING = ("command", "instance", "yes", "json", "timeout", "token_file")
 _MALFORMED_JOIN = "write an address and the whole join token; `ddhcp init` on a running server prints both"
 
@@ -39,6 +45,7 @@ class Variables:
         self.errors: list[str] = []
         self._words: dict[str, list[str]] = {}
         self.options = _parse({})
+        # Add one variable at a time, so that an error names its variable, and the other variables still count.
         for variable in (*_LISTS.values(), FLAGS, JOIN):
             text = environment.get(variable, "")
             try:
@@ -92,6 +99,7 @@ def _flag(name: str) -> str:
 
 
 def _split(variable: str, text: str) -> list[str]:
+    """Turn a variable's value into command-line words. DDHCP_JOIN may hold the whole printed ``ddhcp join`` command."""
     if variable == FLAGS:
         return shlex.split(text)
     if variable == JOIN:
@@ -111,11 +119,11 @@ def _parse(words: Mapping[str, list[str]]) -> argparse.Namespace:
     parser = build_parser()
     options, rest = parser.parse_known_args(["init", *joined, *flags])
     if not joined:
-        parser.parse_args(["join", "SERVER", "TOKEN", *rest])
+        parser.parse_args(["join", "SERVER", "TOKEN", *rest])  # raises for a flag that ``join`` does not know either
         return options
     join = parser.parse_args(["join", *rest])
     reads_input = (join.token or join.token_file) in (None, "-")
-    if reads_input or join_token.is_in(join.server.encode()):
+    if reads_input or join_token.is_in(join.server.encode()):  # the token is missing, or in the server's place
         raise StartError(_MALFORMED_JOIN)
     token = join_token.encode(join_token.read(join.token, join.token_file))
     vars(options).update(command="join", server=join.server, token=token, token_file=None, timeout=join.timeout)
