@@ -434,8 +434,10 @@ def _matches(field: Value, pattern: bytes) -> Condition:
             raise ValueError(_UNSUPPORTED)
         at_start = parts["start"] and not parts["any_before"]
         at_end = parts["end"] and not parts["any_after"]
-        if at_start:
-            test = Test.EQUALS if at_end else Test.STARTS
+        if at_start and at_end:
+            test = Test.EQUALS
+        elif at_start:
+            test = Test.STARTS
         else:
             test = Test.ENDS if at_end else Test.CONTAINS
         tests.append(Atom(test, field.name, parts["text"]))

@@ -119,7 +119,11 @@ def _policy(
     reservations = [*tables4.reservations.values(), *tables6.reservations.values()]
     if is_dual_stack:
         reservations = join_reservations(model, tables4, tables6)
-    entries = {"subnet": tables4.subnets + tables6.subnets, "class": tables4.classes + tables6.classes, "reservation": reservations}
+    entries = {
+        "subnet": tables4.subnets + tables6.subnets,
+        "class": tables4.classes + tables6.classes,
+        "reservation": reservations,
+    }
     limits = {"subnets": MAX_SUBNETS, "classes": MAX_CLASSES, "reservations": MAX_RESERVATIONS}
     for (what, limit), tables in zip(limits.items(), entries.values(), strict=True):
         if len(tables) > limit:

@@ -267,6 +267,7 @@ class _Setup:
 
     def _has_lost_policy(self) -> bool:
         """Return whether the daemon has no policy, even after the other servers had time to send theirs."""
+
         def has_any(status: replies.Status) -> bool:
             return bool(status["config"]["entries"]) or not summary.lacks_policy(status)
 

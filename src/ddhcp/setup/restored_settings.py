@@ -99,6 +99,7 @@ def _paths(settings: Settings, unpacked: Path, instance: Instance, dialogue: Dia
 
 def _listen_addresses(settings: Settings, moves: Mapping[str, str]) -> dict[str, object]:
     """Return the changed listen addresses of dashboard and DNS. ``moves`` maps old addresses to new ones."""
+
     def moved(listen: str) -> str:
         host, colon, port = listen.partition(":")
         return moves.get(host, host) + colon + port

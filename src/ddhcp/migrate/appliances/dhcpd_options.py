@@ -89,7 +89,12 @@ class DhcpdOptions:
 
     def of_interface(self, record: Record) -> list[Rule]:
         """Return the rules of an interface."""
-        rules = [*self._standard_options(record), *self._lease_times(record), *self._boot(record), *self._custom_options(record)]
+        rules = [
+            *self._standard_options(record),
+            *self._lease_times(record),
+            *self._boot(record),
+            *self._custom_options(record),
+        ]
         if self._is_kea:
             given = {rule.key: rule.value for rule in rules}
             lease_s = given.get(DEFAULT_LEASE, _DEFAULT_LEASE_S)

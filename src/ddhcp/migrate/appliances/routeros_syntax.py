@@ -107,6 +107,7 @@ def properties(words: list[str], location: Location, variables: dict[bytes, byte
 
 def _unquoted(word: str, variables: dict[bytes, bytes]) -> bytes:
     """Return a word's bytes, with quotes removed, escapes and known variables replaced, and strings joined."""
+
     def replace(found: re.Match[bytes]) -> bytes:
         if found["hex"]:
             return bytes((int(found["hex"], 16),))

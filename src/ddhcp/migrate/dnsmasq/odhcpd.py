@@ -245,6 +245,7 @@ def _seconds(text: str) -> int:
 
 def _derive(parameters: Parameters) -> None:
     """Compute a client's lifetimes as odhcpd does: the lease time, capped by the two maximum lifetimes."""
+
     def times(lease_s: int, valid_s: int, preferred_s: int) -> Lifetimes:
         return Lifetimes(min(lease_s, valid_s), min(lease_s, valid_s, preferred_s))
 

@@ -230,6 +230,7 @@ class SubnetBuilder6:
 
     def _with_addresses(self, setting: Tagged, network: IPv6Network) -> Tagged:
         """Encode a setting's address lists, with the server's addresses in ``network`` for the placeholders."""
+
         def encode(rule: Rule) -> Rule:
             if not isinstance(rule.value, Addresses):
                 return rule

@@ -161,10 +161,9 @@ class Reader:
         if statement.block is None:
             raise ValueError("the branch has no block")
         is_else = statement.keyword == "else"
-        if is_else and len(statement.words) == 1:
-            test = ALWAYS
-        else:
-            test = self._test(statement, 2 if is_else else 1)  # after "else if", or after "if" or "elsif"
+        is_plain_else = is_else and len(statement.words) == 1
+        test_at = 2 if is_else else 1  # after "else if", or after "if" or "elsif"
+        test = ALWAYS if is_plain_else else self._test(statement, test_at)
         rules = self._scope.rules
         end = len(self._scope.rules)
         self._block(statement.block, self._scope, all_of(remaining, test))

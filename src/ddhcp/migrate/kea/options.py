@@ -149,7 +149,9 @@ def encapsulate_suboptions(rules: list[Rule]) -> list[Rule]:
         if not isinstance(value, _Container):
             return value
         inside = {key: each for key, each in values.items() if key.space == value.space and key.space not in around}
-        parameters: Parameters = {key: ((ALWAYS, filled(inner, (*around, key.space))),) for key, inner in inside.items()}
+        parameters: Parameters = {
+            key: ((ALWAYS, filled(inner, (*around, key.space))),) for key, inner in inside.items()
+        }
         _, packed = encapsulate(parameters, value.space)[0]
         return (value.data + (packed or b"")) or None
 
