@@ -1,7 +1,9 @@
 """Decide which node may grant an address.
 
 The members of a block's replica set all renew its leases, but each free address has one *allocator*. A node *believes*
-a client if it grants the address that the client requests, although it has no lease for that client.
+a client if it grants the address that the client requests, although it has no lease for that client. This node's
+*standing* says whether its partners may have carried on without it (``standing.py``). A node is *muted* while it cannot
+write to its disk. A lease is ``KEPT`` once it has ended here, until the other members have agreed to its end.
 
 A comment that begins with "Prevents" gives an example of what would go wrong without the condition below it.
 Capitalised words such as Rank, Return and Belief name the rules in ``docs/explanation/protocol.md``.
@@ -52,6 +54,7 @@ def _reassigned(before: dict[Address, Reservation], after: dict[Address, Reserva
 
 
 def _current_peer(replicas: ReplicaSet) -> NodeIdentity | None:
+    """Return any reachable member whose records are up to date."""
     return next((peer.address for peer in replicas.current_peers()), None)
 
 
@@ -63,7 +66,8 @@ class Authority(Component):
         self._waits = waits
         self._standing = standing
         self._partners = partners
-        self._alike_at: dict[NodeIdentity, float] = {}  # by peer: its last message before an edit, if it agreed then
+        # For each peer that had this node's configuration until the latest edit here: when it was last heard by then.
+        self._alike_at: dict[NodeIdentity, float] = {}
 
     # --- blocks -----------------------------------------------------------------------------------
 
@@ -88,6 +92,7 @@ class Authority(Component):
         # A member of version 0.4 mistakes the block for one of another pool, and would lease its addresses again.
         if self._narrow.is_left_to_them(index, now):
             return states.RIVAL_CLAIM
+        # More nodes use another block size, and one of them claims addresses of this block.
         if self._other_sizes.is_left_to_them(index):
             return states.RIVAL_CLAIM
         # Nodes outside the set stay out of the block only while a member's claim runs.
@@ -231,13 +236,13 @@ class Authority(Component):
         """
         was_absent = not self._standing.state.is_confirmed
         partners = self._partners
-        if keys.is_former_host(ended.identity):
+        if keys.is_former_host(ended.identity):  # the binding stands for a reservation that was removed
             return partners.believes(None, now)
         if not ended.ending.has_agreed:
             return was_absent
         # Example: this node agrees to the end; the proposer leases the address again beyond a partition, and dies.
-        is_left = ended.expires_at <= now and all(partners.believes(peer.address, now) for peer in replicas.peers)
-        return (was_absent or is_left) and partners.believes(None, now)
+        is_cut_off = ended.expires_at <= now and all(partners.believes(peer.address, now) for peer in replicas.peers)
+        return (was_absent or is_cut_off) and partners.believes(None, now)
 
     def may_believe(self, address: Address) -> bool:
         """Return whether this node and the address meet the preconditions for believing a client.
@@ -270,6 +275,7 @@ class Authority(Component):
         if not state.is_serving:
             return self.owner_address(index)
         lease = self._leases.at(address)
+        # Any member decides about a bound address, until it has promised the others not to renew the binding.
         if lease is not None and is_taken(lease.state) and not lease.ending.has_agreed:
             is_void_offer = self._leases.binding(address) is None and not self._may_bind(address, state, now)
             if not is_void_offer:  # else the address is as free as before, and its allocator decides
@@ -280,7 +286,7 @@ class Authority(Component):
         if self._may_bind(address, state, now):
             return SELF
         if self._leases.plan.reservation(address) is not None and self._waits.unmet_with_leases(index, now):
-            return _current_peer(replicas)  # that member has met the predecessor
+            return _current_peer(replicas)  # that member has met the server that this node replaces
         allocator = self._leases.allocator(address)
         return allocator if allocator and replicas.has_live(allocator) else None
 
@@ -372,10 +378,10 @@ class Authority(Component):
         Unlike :meth:`is_reserved_everywhere`, this ignores lost stores, and servers that this node has never met.
         """
         plan = self._leases.plan
-        if plan.reservation(address) is None or (
-            replicas is not None and replicas.syncing_since is not None and not replicas.has_active(SELF)
-        ):
+        if plan.reservation(address) is None:
             return False
+        if replicas is not None and replicas.syncing_since is not None and not replicas.has_active(SELF):
+            return False  # this node is still fetching the block's leases
         if not plan.is_in_ranges(address):
             return True
         reserved_at = self._ledger.reserved_at.get(address, LONG_AGO)
@@ -385,5 +391,6 @@ class Authority(Component):
         return all(self._was_alike(x) and self._hosts_known_at(x) >= reserved_at for x in peers)
 
     def _hosts_known_at(self, peer: Peer) -> float:
+        """Return the instant up to which a peer has learned this node's reservations."""
         row = self._ledger.present(peer.address)
         return max(peer.heard_at - PROPAGATION_S, LONG_AGO if row is None else row.hosts_known_at)

@@ -1,12 +1,17 @@
 """Record until when each lost server could grant leases (``model/terms.pml``).
 
-The *ledger* has a row for each lease store, and partners exchange their ledgers. These words are used here:
+A server that fails may have granted leases that no other server knows. Its addresses must wait until those leases have
+ended, so the survivors need two facts: until when the server could grant leases, and for how long. The *ledger* keeps
+both facts, in one row for each lease store. Partners exchange their ledgers.
+
+Example: A dies, B declares it down at noon, and C then replaces A. B records the loss with the time 12:00. C has never
+met A, and copies that record from B. If B dies before C has it, C assumes that A has served until now.
 
 * *Terms*: the lease times and the lead time under which a store's server grants leases.
-* *Loss* or *verdict*: the record that a server was declared down, or that its store was replaced.
-* *Witness*: a server that has been in contact with a store, and so has its row at first hand.
+* *Loss*: the record that a server was declared down, or that its store was replaced.
+* *Witness*: a server that has been in contact with a store, and so has its row at first hand. B is a witness of A.
 * *Stand-in*: a row that this node writes for a store whose real row has not arrived.
-* *Hold*: the time after a loss in which unknown leases may run, so that addresses are withheld.
+* *Confirmed*: this node has synchronised with its partners since its own last absence (``standing.py``).
 """
 
 from __future__ import annotations
@@ -24,18 +29,32 @@ from ..state.component import Component, State
 from ..state.lease import SELF
 from ..state.ledger import GUESSED, IN_DOUBT, MAX_ROWS, NOTHING_MISSING, OVERRULED, WITNESSED, Ledger, Loss, Row, row_id
 from ..state.ledger_encoding import read_ledger
-from ..state.terms import LONGEST, with_margin_s
+from ..state.terms import LONGEST, Terms, with_margin_s
 from .standing import Standing
 
 ROUNDING_S: Final = 0.001  # of instants that were stored as wall-clock time
 
 
 def _is_same(one: Loss | None, other: Loss | None) -> bool:
-    """Return whether two verdicts differ by no more than a transmission explains."""
+    """Return whether two records of a loss differ by no more than the delay of a message explains."""
     if one is None or other is None:
         return one is other
     instants = [(one.at, other.at), (one.uncovered_until, other.uncovered_until)]
     return one.certainty == other.certainty and all(a == b or abs(a - b) < TRANSIT_S for a, b in instants)
+
+
+def _adopt_terms(known: Terms, received: Terms, now: float, *, is_rolled_back: bool) -> bool:
+    """Update the ``known`` terms of a server with those that it has sent itself. Returns whether they have changed.
+
+    The server knows best which of its lowered terms still have leases, unless its store ``is_rolled_back``.
+    """
+    lowered_before = set(known.former)
+    has_changed = bool(received.seconds) and known.change(received.seconds, now)
+    has_changed = known.include(received, now) or has_changed
+    if received.seconds and not is_rolled_back:
+        known.former = received.former
+        has_changed = has_changed or lowered_before != set(received.former)
+    return has_changed
 
 
 class Losses(Component):
@@ -60,11 +79,11 @@ class Losses(Component):
         ]
 
     def ends_at(self, node: NodeIdentity) -> float:
-        """Return when the last hold of a server's free addresses ends."""
+        """Return when the last wait for a server's free addresses ends."""
         ends = [self._times.wait_ends_at(row, row.loss, None) for row in self._ledger.of(node) if row.loss is not None]
         return max(ends, default=LONG_AGO)
 
-    # --- verdicts ---------------------------------------------------------------------------------
+    # --- servers that are declared down -----------------------------------------------------------
 
     def on_down(self, peer: Peer, off_since: float, now: float) -> None:
         """Record that a partner was declared down.
@@ -73,7 +92,7 @@ class Losses(Component):
         """
         row = self._partner_row(peer)
         if row.is_partner or row.loss is None:
-            self._judge(row, off_since, now)
+            self._record_loss(row, off_since, now)
 
     def alone_until_timer(self, node: NodeIdentity, lost_at: float) -> float:
         """Return until when a partner may have served alone, if its timer has expired in some subnets only.
@@ -84,27 +103,30 @@ class Losses(Component):
         row = self._ledger.present(node)
         if row is None or row.loss is not None or not row.is_partner:
             return LONG_AGO
-        return self._verdict_on(row, min(lost_at, self._standing.unconfirmed_at), lost_at).alone_until
+        return self._loss_of(row, min(lost_at, self._standing.unconfirmed_at), lost_at).alone_until
 
-    def _judge(self, row: Row, off_since: float, now: float) -> None:
-        if row.is_partner:
+    def _record_loss(self, row: Row, off_since: float, now: float) -> None:
+        if row.is_partner:  # after this node's clean stop, the partner was free to claim this node's blocks
             row.has_our_share = self._standing.is_back_from_stop
-        self._set_loss(row, self._verdict_on(row, off_since, now))
+        self._set_loss(row, self._loss_of(row, off_since, now))
 
-    def _verdict_on(self, row: Row, off_since: float, now: float) -> Loss:
+    def _loss_of(self, row: Row, off_since: float, now: float) -> Loss:
         """Return the loss to record for a store.
 
-        The loss says whether the store may have full-length leases that no running server knows.
+        The loss says whether the store may have full-length leases that no running server knows. If this node is
+        unconfirmed, the lost server may have granted such leases until ``off_since``.
         """
         is_confirmed = self._standing.state.is_confirmed
         if not row.is_partner:
-            return Loss(now, LONG_AGO if row.has_stopped and is_confirmed else now)
+            never_served_alone = row.has_stopped and is_confirmed
+            return Loss(now, alone_until=LONG_AGO if never_served_alone else now)
         alone_until = LONG_AGO if row.loss is None else max(row.loss.alone_until, row.loss.heard_until)
         if not is_confirmed:
             alone_until = max(alone_until, off_since)
-        return self._verdict(now, alone_until, lacks_copy=not self._has_copies(row))
+        return self._witnessed_loss(now, alone_until, lacks_copy=not self._has_copies(row))
 
-    def _verdict(self, at: float, alone_until: float, *, lacks_copy: bool = False) -> Loss:
+    def _witnessed_loss(self, at: float, alone_until: float, *, lacks_copy: bool = False) -> Loss:
+        """Return the loss of a partner. The record is in doubt if this node may have missed some of its leases."""
         is_sure = self._standing.state.is_confirmed and not lacks_copy
         return Loss(at, alone_until, WITNESSED if is_sure else IN_DOUBT, lacks_copy=lacks_copy)
 
@@ -114,21 +136,27 @@ class Losses(Component):
         A partner replicates only to partners, so no other peer is considered.
         """
         peer = self._peers.get(row.node)
-        others = []
-        missing = []
+        replicas = []  # the other partners that may have stored its leases
+        missing = []  # those of them whose copies are unavailable
         for other in self._peers.partners.values():
             # A server that has joined since was no replica, and one with a new store has lost its copy.
             stores = [x for x in self._ledger.of(other.address) if x.identifier in row.witnesses]
-            if other is not peer and (stores or other.is_unreachable or not tells_terms(other)):
-                others.append(other)
-                if other.is_unreachable or (stores and all(x.is_replaced for x in stores)):
-                    missing.append(other)
+            may_have_been_replica = bool(stores) or other.is_unreachable or not tells_terms(other)
+            if other is peer or not may_have_been_replica:
+                continue
+            replicas.append(other)
+            has_lost_copy = bool(stores) and all(x.is_replaced for x in stores)
+            if other.is_unreachable or has_lost_copy:
+                missing.append(other)
         if peer is None or len(missing) >= self._context.config.replicas:
             return False
+        if len(missing) < len(replicas):
+            return True
+        # No other replica is left, so each must have been down before this node last heard the lost partner.
         # Prevents: this node is cut off; two partners claim a block and grant full leases there; both are lost, and
         # this node waits only for the lead time.
         heard_at = max(peer.heard_at, min(self._context.started_at, peer.silent_since))
-        return len(missing) < len(others) or all(x.is_down and self.served_until(x) < heard_at for x in missing)
+        return all(x.is_down and self.served_until(x) < heard_at for x in missing)
 
     def served_until(self, peer: Peer) -> float:
         """Return when a peer can last have granted a lease that is unknown here; infinity unless it is lost."""
@@ -141,7 +169,7 @@ class Losses(Component):
         return row is not None and row.loss is not None and row.loss.heard_until >= until
 
     def allow_for_service(self, peer: Peer, until: float, *, is_alone: bool) -> None:
-        """Prolong the hold for a partner that was declared down, but shows that it runs."""
+        """Prolong the wait for the leases of a partner that was declared down, but shows that it runs."""
         row = self._partner_row(peer)
         alone_until = until if is_alone else (row.loss or NOTHING_MISSING).alone_until
         self._set_loss(row, Loss(until, alone_until, IN_DOUBT, heard_until=until))
@@ -149,7 +177,7 @@ class Losses(Component):
     def on_synchronised(self, peer: Peer, *, is_confirmed: bool) -> None:
         """After a synchronisation with a peer, clear the loss of its store, whose leases are known again.
 
-        The peer may also have had the missing copy of another lost server's leases, so those losses are judged again.
+        The peer may also have had the missing copy of another lost server's leases, so those losses are reviewed too.
         """
         for row in self._ledger.rows.values():
             if (loss := row.loss) is None:
@@ -158,8 +186,9 @@ class Losses(Component):
                 row.has_our_share = False
                 self._set_loss(row, None)
             elif loss.lacks_copy and row.is_partner and self._has_copies(row):
-                self._set_loss(row, self._verdict(loss.at, loss.alone_until))
-            elif row.is_stand_in and loss.certainty == GUESSED and is_confirmed:  # the only verdict of version 0.6
+                self._set_loss(row, self._witnessed_loss(loss.at, loss.alone_until))
+            elif row.is_stand_in and loss.certainty == GUESSED and is_confirmed:
+                # Version 0.6 sends no ledger. That it counts itself as confirmed is its only word on the loss.
                 self._set_loss(row, Loss(loss.at, certainty=WITNESSED))
 
     def end_waits(self) -> None:
@@ -180,15 +209,21 @@ class Losses(Component):
 
         An earlier loss of that row is not cleared, since the new store knows no more than this node.
         """
-        if row.loss is None:  # after its handover, a server could serve alone only by declaring this node down
+        loss = row.loss
+        if loss is None:
+            # After its handover, a server could serve alone only by declaring this node down.
             never_served_alone = row.has_stopped and not self._standing.is_back_from_stop
             off_since = LONG_AGO if never_served_alone else now
-            self._judge(row, off_since, now)
-        elif row.loss.heard_until > LONG_AGO and row.is_partner:  # the beacons may have come from the new store
-            row.loss = Loss(now, row.loss.alone_until)
-            self._judge(row, now if row.loss.alone_until == LONG_AGO else LONG_AGO, now)
-        elif row.loss.certainty == WITNESSED and row.is_partner:  # it may have returned in this node's absence
-            row.loss = self._verdict(row.loss.at, row.loss.alone_until)
+            self._record_loss(row, off_since, now)
+        elif row.is_partner and loss.heard_until > LONG_AGO:
+            # The server sent beacons after it was declared down. They may have come from the new store, so they say
+            # nothing about the old one: record the loss again without them.
+            row.loss = Loss(now, loss.alone_until)
+            knows_service_alone = loss.alone_until > LONG_AGO
+            self._record_loss(row, LONG_AGO if knows_service_alone else now, now)
+        elif row.is_partner and loss.certainty == WITNESSED:
+            # If this node has been absent since the loss, the old store may have served again meanwhile.
+            row.loss = self._witnessed_loss(loss.at, loss.alone_until)
         row.is_replaced = True
         row.has_our_share = row.has_our_share or row.node == SELF
         self._set_loss(row, row.loss)
@@ -208,7 +243,7 @@ class Losses(Component):
         if is_rolled_back:
             row = self._ledger.begin_row(self._context.incarnation, now)
         elif ledger.lost_stores(SELF):
-            return  # that row has arrived first
+            return  # a partner has already sent the row of the lost store
         else:
             row = Row(row_id(ledger.own.identifier), SELF)
             row.is_stand_in = True
@@ -227,77 +262,83 @@ class Losses(Component):
     def merge(self, theirs: Ledger, sender: Peer, now: float, *, is_rolled_back: bool = False) -> None:
         """Store a peer's own row, and what that peer knows of other stores.
 
-        A server knows best which of its lowered terms still count, unless its store ``is_rolled_back``.
+        ``is_rolled_back``: the peer runs on an older copy of its store, such as a backup.
         """
         ledger = self._ledger
         if theirs.own.node != sender.address or theirs.own.identifier == ledger.own.identifier:
-            return  # it has changed its identity since, or is a clone
+            return  # the sender has changed its identity since, or is a clone of this node
         present = self._copy_of(theirs.own)
-        for told in theirs.rows.values():
-            if told.identifier == ledger.own.identifier and told.is_replaced:  # an earlier disk is back
+        for received in theirs.rows.values():
+            # The peer knows this node's store as replaced, so this node runs on an earlier disk again.
+            if received.identifier == ledger.own.identifier and received.is_replaced:
                 self.on_own_store_lost(now, now, is_rolled_back=True)
-            if told.identifier != ledger.own.identifier and ledger.has_room_for(told):
-                self._merge_row(self._copy_of(told), told, now)
+            if received.identifier != ledger.own.identifier and ledger.has_room_for(received):
+                self._merge_row(self._copy_of(received), received, now)
+        # A server has one store at a time, so the sender has lost any other.
         for row in ledger.of(sender.address):
             if row is not present and not row.is_replaced:
                 self._replace(row, now)
-        told_terms = theirs.own.terms
-        before = set(present.terms.former)
-        has_changed = bool(told_terms.seconds) and present.terms.change(told_terms.seconds, now)
-        has_changed = present.terms.include(told_terms, now) or has_changed
-        if told_terms.seconds and not is_rolled_back:
-            present.terms.former = told_terms.former
-            has_changed = has_changed or before != set(told_terms.former)
+        has_changed = _adopt_terms(present.terms, theirs.own.terms, now, is_rolled_back=is_rolled_back)
         if has_changed or present.has_stopped or not ledger.is_witness(present):
             present.has_stopped = False
             present.witnesses.add(ledger.own.identifier)
             ledger.note_changed()
         present.hosts_digest = theirs.own.hosts_digest
 
-    def _copy_of(self, told: Row) -> Row:
+    def _copy_of(self, received: Row) -> Row:
+        """Return this node's row for the store of a received row. A new row takes the place of any stand-in."""
         ledger = self._ledger
-        row = ledger.rows.get(told.identifier)
+        row = ledger.rows.get(received.identifier)
         if row is not None and not row.is_stand_in:
             return row
-        for other in ledger.of(told.node):
+        for other in ledger.of(received.node):
             if other.is_stand_in:
                 del ledger.rows[other.identifier]
-        return ledger.add(Row(told.identifier, told.node))
+        return ledger.add(Row(received.identifier, received.node))
 
-    def _merge_row(self, row: Row, told: Row, now: float) -> None:
+    def _merge_row(self, row: Row, received: Row, now: float) -> None:
+        """Add what a peer knows of a third store to this node's ``row`` of that store."""
         ledger = self._ledger
-        witnesses = {x for x in told.witnesses - row.witnesses if x in ledger.rows}
-        may_learn = told.is_replaced or row.node == SELF or not ledger.is_witness(row)
-        if (may_learn and row.terms.include(told.terms, now)) or witnesses:
-            row.witnesses |= witnesses
+        new_witnesses = {x for x in received.witnesses - row.witnesses if x in ledger.rows}
+        # A witness gets the terms of a running server from that server alone, since a peer's copy may be out of date.
+        takes_terms = received.is_replaced or row.node == SELF or not ledger.is_witness(row)
+        has_new_terms = takes_terms and row.terms.include(received.terms, now)
+        if has_new_terms or new_witnesses:
+            row.witnesses |= new_witnesses
             ledger.note_changed()
-        row.name = row.name or told.name
+        row.name = row.name or received.name
         was_replaced = row.is_replaced
         if not was_replaced and not row.is_partner:
-            self._follow(row, told)
-        if not was_replaced and (told.is_replaced or row.node == SELF):
+            self._follow(row, received)
+        if not was_replaced and (received.is_replaced or row.node == SELF):
             self._replace(row, now)
-        if told.is_replaced and told.loss is not None and row.loss is not None:
-            is_first = not was_replaced and told.loss.certainty == row.loss.certainty
-            if is_first or told.loss.certainty > row.loss.certainty:
-                self._set_loss(row, told.loss)
+        # Of two records of a replaced store, the more certain one wins. At equal certainty, the peer's record wins if
+        # the peer knew of the replacement first.
+        if received.is_replaced and received.loss is not None and row.loss is not None:
+            is_first = not was_replaced and received.loss.certainty == row.loss.certainty
+            if is_first or received.loss.certainty > row.loss.certainty:
+                self._set_loss(row, received.loss)
 
-    def _follow(self, row: Row, told: Row) -> None:
-        """Copy from a peer's row ``told`` whether a server that is not this node's partner has stopped or is lost.
+    def _follow(self, row: Row, received: Row) -> None:
+        """Copy from a peer's row ``received`` whether a server that is not this node's partner has stopped or is lost.
 
         The peer is trusted if it is that server's partner, or knows more than this node.
         """
-        if row.has_stopped != told.has_stopped and (told.is_partner or (told.has_stopped and row.loss is None)):
-            row.has_stopped = told.has_stopped
+        if row.has_stopped != received.has_stopped and (
+            received.is_partner or (received.has_stopped and row.loss is None)
+        ):
+            row.has_stopped = received.has_stopped
             self._ledger.note_changed()
         if row.loss is None:
-            is_news = told.is_partner or not self._ledger.is_witness(row)
-        elif told.loss is None:
-            is_news = told.is_partner and not self._is_declared_down(row.node)
+            is_news = received.is_partner or not self._ledger.is_witness(row)
+        elif received.loss is None:
+            is_news = received.is_partner and not self._is_declared_down(row.node)
         else:
-            is_news = told.loss.certainty > row.loss.certainty or (told.is_partner and row.loss.certainty < OVERRULED)
-        if is_news and not _is_same(row.loss, told.loss):
-            self._set_loss(row, told.loss)
+            is_news = received.loss.certainty > row.loss.certainty or (
+                received.is_partner and row.loss.certainty < OVERRULED
+            )
+        if is_news and not _is_same(row.loss, received.loss):
+            self._set_loss(row, received.loss)
 
     def _is_declared_down(self, node: NodeIdentity) -> bool:
         peer = self._peers.get(node)
@@ -314,7 +355,7 @@ class Losses(Component):
             self._review_stand_ins()
         for row in self.unmet():
             if row.loss is None and not row.is_stand_in and self._is_abandoned(row):
-                self._judge(row, now, now)
+                self._record_loss(row, now, now)
         for row in ledger.rows.values():
             self._assume_terms(row, now)
         for row in self._times.rows_with_leases(None, now):
@@ -337,6 +378,7 @@ class Losses(Component):
             ledger.agreed = terms
 
     def _review_partner(self, peer: Peer) -> None:
+        """Mark a partner's row as a partner's, and copy into it the partner's name and whether it has stopped."""
         row = self._ledger.present(peer.address) if tells_terms(peer) else self._partner_row(peer)
         if row is None or (tells_terms(peer) and not self._ledger.is_witness(row)):
             return
@@ -398,9 +440,10 @@ class Losses(Component):
     def _assume_terms(self, row: Row, now: float) -> None:
         """If a server does not send its terms, assume the highest terms that this node has seen before the loss."""
         peer = self._peers.partners.get(row.node)
-        is_untold = row.is_stand_in or (peer is not None and not tells_terms(peer))
-        is_open = bool(self._context.served) and (row.loss is None or row.is_stand_in or not row.terms.seconds)
-        if is_untold and is_open and row.terms.include(self._times.assumed, now):
+        sends_no_terms = row.is_stand_in or (peer is not None and not tells_terms(peer))
+        # A lost server learns no higher terms. And a node that serves no link yet has only default settings.
+        may_rise = row.loss is None or row.is_stand_in or not row.terms.seconds
+        if sends_no_terms and may_rise and self._context.served and row.terms.include(self._times.assumed, now):
             self._ledger.note_changed()
 
     # --- the store --------------------------------------------------------------------------------
@@ -430,6 +473,6 @@ class Losses(Component):
         row = self._partner_row(peer)
         row.has_our_share = self._standing.is_back_from_stop
         if stored.protected_until is None and stored.known_until <= now:
-            row.loss = Loss(min(at, now - lead_s), certainty=WITNESSED)  # its wait has ended, or was ended
+            row.loss = Loss(min(at, now - lead_s), certainty=WITNESSED)  # the wait is over, by time or by command
         else:
             row.loss = Loss(at, alone_until, IN_DOUBT, lacks_copy=stored.known_until > at + lead_s + ROUNDING_S)

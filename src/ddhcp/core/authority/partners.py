@@ -1,11 +1,15 @@
 """The state of each partner, and what this node may do without that partner.
 
 A partner is normal, interrupted, stopped or down. Partners that cannot reach each other send *beacons* on the client
-link. A beacon shows that its sender runs, and carries the sender's *rank*: how far it has gone in serving alone. The
-node with the lower rank leaves new clients to the other.
+link. A beacon shows that its sender runs, and carries the sender's *takeover rank*: how far it has gone in serving
+alone. The node with the lower takeover rank leaves new clients to the other.
+
+Example: the cable between A and B breaks, and the operator declares B down at A. A's beacons now carry
+``AFTER_DECLARATION``, and B's ``TOGETHER``. B hears them, and gives no address to a new client.
 
 To *believe* a client is to grant the address that it requests, without a lease to prove its right. The *timer* declares
-a silent peer down without the operator.
+a silent peer down without the operator. At a *handover*, a node that stops cleanly leaves its leases and most free
+addresses to its partner. A *term* is a lease time that a server has announced to its partners (``state/terms.py``).
 """
 
 from __future__ import annotations
@@ -33,7 +37,7 @@ LATE_S: Final = 2.5  # the last messages of a stopping peer may arrive this long
 PROPAGATION_S: Final = 5.0  # within which a reachable peer learns of a new reservation
 PROTECTION_STEPS: Final = 8  # writes per lease time while a partner that is down is heard
 
-# How far a node serves without its partner. Beacons carry this rank.
+# The takeover ranks: how far a node serves without its partner.
 TOGETHER: Final = 0
 AFTER_STOP: Final = 1
 AFTER_DECLARATION: Final = 2
@@ -166,13 +170,15 @@ class Partners(Component):
         If this node fails, a partner waits only for the lease times that it knows. A longer lease is safe only if all
         partners can be told before the ACK.
         """
+        # The limit applies while some partner has yet to store this node's terms, or is away.
         is_capped = self._ledger.agreed is not self._ledger.own.terms.seconds
-        renewal_s = NEVER
+        renewal_s = NEVER  # the longest renewal that every partner would allow for unasked
         for peer in self._peers.partners.values():
             state = self.state(peer)
-            if (state is not NORMAL or peer.shorter_lease_s < NEVER) and peer.address not in self._peers.retired:
+            has_shorter_leases = peer.shorter_lease_s < NEVER
+            if (state is not NORMAL or has_shorter_leases) and peer.address not in self._peers.retired:
                 is_capped = is_capped or state is not NORMAL
-                if state is INTERRUPTED or peer.shorter_lease_s < NEVER:
+                if state is INTERRUPTED or has_shorter_leases:
                     renewal_s = min(renewal_s, peer.shorter_lease_s, self._times.agreed_s(DEFAULT, address))
         if not is_capped and renewal_s == NEVER:
             return NEVER
@@ -201,7 +207,7 @@ class Partners(Component):
         if not peer.partner_address:  # a newcomer has sent its predecessor nothing, and the witness must agree too
             return self._is_vouched_for(peer, replicas)
         if allocator == peer.address or not replicas.has_live(allocator):
-            return False  # a client was believed
+            return False  # the address is the member's own, so the client may have got it there
         if reuse is Reuse.WITH_TIMER:  # the partner may have believed the client until it heard this node
             return self.has_timer and lease.since > max(peer.failed_at, peer.beacons_since + TRANSIT_S)
         return reuse is Reuse.YES and lease.since > peer.failed_at
@@ -211,8 +217,8 @@ class Partners(Component):
         row = self._ledger.present(unmet.address)
         if row is None or not self._replica_sets.is_unmet(unmet.address):
             return False
-        voters = [self._ledger.present(x.address) for x in replicas.current_peers() if x.partner_address]
-        return any(x is not None and (row.is_stand_in or x.identifier in row.witnesses) for x in voters)
+        reachable = [self._ledger.present(x.address) for x in replicas.current_peers() if x.partner_address]
+        return any(x is not None and (row.is_stand_in or x.identifier in row.witnesses) for x in reachable)
 
     def counts_as_off_since(self, peer: Peer, at: float) -> bool:
         """Return whether a partner that is down has been silent on all links since before an instant.
@@ -233,7 +239,7 @@ class Partners(Component):
     # --- beacons ----------------------------------------------------------------------------------
 
     def rank(self, peer: Peer) -> int:
-        """Return how far this node serves without a partner. Takes time for each stored block."""
+        """Return this node's takeover rank towards a partner. Takes time for each stored block."""
         rank = self.state(peer).rank
         # A partner that is heard in one direction is no longer down, but has yet to learn what it missed.
         members = (replicas.members.get(peer.address) for replicas in self._replica_sets.all())
@@ -357,17 +363,18 @@ class Partners(Component):
         """
         if not self._note_service(peer, rank or TOGETHER, flags, now):
             return False
-        if not peer.has_beacon(self._context.config.heartbeat_s, now):
+        if not peer.has_beacon(self._context.config.heartbeat_s, now):  # the first beacon after a gap
             peer.beacons_since = now
             peer.deaf_since = math.inf
-        elif flags & HEARS_NO_PARTNER:  # it still believes this node's clients
+        elif flags & HEARS_NO_PARTNER:  # the partner still believes this node's clients
             peer.beacons_since = now
         peer.beacon_at = now
         peer.beacon_rank = rank
         if now >= peer.stopped_at + LATE_S:
             peer.back_at = min(peer.back_at, now)
         peer.deaf_since = min(peer.deaf_since, now) if flags & HEARS_NO_PARTNER else math.inf
-        if now >= peer.deaf_since + self._context.config.heartbeat_s / 2:  # it has missed the answer to its last beacon
+        has_missed_answer = now >= peer.deaf_since + self._context.config.heartbeat_s / 2  # to its previous beacon
+        if has_missed_answer:
             self._note_takeover(peer, rank or TOGETHER, flags, now)
         elif not flags & HEARS_NO_PARTNER:
             peer.takeover_told_at = LONG_AGO
@@ -389,15 +396,16 @@ class Partners(Component):
     def _note_service(self, peer: Peer, rank: int, flags: int, now: float) -> bool:
         """Record what a beacon says of a partner's service. Returns False if it has missed the clients' broadcasts."""
         peer.idle_since = min(peer.idle_since, now) if flags & HEARS_NO_CLIENT else math.inf
-        if rank < AFTER_DECLARATION:  # it was reverted, and knows this node again
+        if rank < AFTER_DECLARATION:  # if the partner had retired this node, its store was rolled back since
             self._set_takeover_rank(peer, min(peer.takeover_rank, WITH_NEW_LEASES))
         elif not flags & HEARS_NO_CLIENT:
             peer.alone_at = now
-        elif rank == peer.takeover_rank == AFTER_DECLARATION:  # it has leased nothing
+        elif rank == peer.takeover_rank == AFTER_DECLARATION:  # the partner hears no client, so it leased nothing
             self._set_takeover_rank(peer, TOGETHER)
         return peer.idle_since >= self._context.absence.broadcast_heard_at
 
     def _note_takeover(self, peer: Peer, rank: int, flags: int, now: float) -> None:
+        """Record the takeover rank of a partner that does not hear this node, if it has declared this node down."""
         if not AFTER_DECLARATION <= rank <= AFTER_RETIREMENT:
             return
         if not self.serves_in_place(peer, now):
@@ -413,7 +421,7 @@ class Partners(Component):
             self._context.internal_events.append(PeerChanged(peer))
 
     def _protect(self, peer: Peer, now: float) -> None:
-        """When a partner that was declared down still runs, prolong the hold for its leases.
+        """When a partner that was declared down still runs, prolong the wait for its leases.
 
         The partner goes on renewing leases, which this node would otherwise end.
         """

@@ -2,6 +2,9 @@
 
 While this node is off, a partner may declare it down and lease its free addresses. So after an absence the node is
 *unconfirmed*, normally until it has synchronised with its partners. The table below says what it may do meanwhile.
+
+Example: after a power cut this node boots first. It is ``WAITING``, and only renews its stored leases. If no partner
+appears within ``GRACE_S``, it is ``ALONE``, and serves new clients too. After a synchronisation it is ``CURRENT``.
 """
 
 from __future__ import annotations
@@ -65,7 +68,8 @@ class Standing(Component):
         self.informed_by: set[NodeIdentity] = set()  # the partners that have synchronised since then
         self._alive_at: float | None = None  # stored: the node ran then, and was confirmed; None if that is unknown
         self._has_handed_over = False  # stored: partners claim this node's share of the blocks; lasts until confirmed
-        self._forgotten_until: float | None = None  # stored: the end of an unknown partner's leases
+        # Stored: this node lost its store, and may have had a partner whose leases run until then.
+        self._forgotten_until: float | None = None
 
     # --- what the standing allows -----------------------------------------------------------------
 
@@ -161,6 +165,7 @@ class Standing(Component):
         self.state = state
 
     def _doubt(self, now: float) -> None:
+        """Let no earlier synchronisation count any more."""
         self.unconfirmed_at = now
         self.informed_by = set()
 

@@ -1,4 +1,8 @@
-"""The states of this node's authority over an address block. ``Authority`` derives them."""
+"""What this node may do in an address block, and why. ``Authority.state`` picks one of these states.
+
+The texts appear in the manual and in explanations. A *member* is a node of the block's replica set. In a *comparison*,
+the members synchronise their lease records. A node is *fenced* until it has learned what happened in its absence.
+"""
 
 from __future__ import annotations
 
@@ -6,7 +10,7 @@ from typing import Final
 
 # What a node does for the clients of a block.
 ALLOCATING: Final = "allocating"  # renews leases, and binds its own free addresses
-# Such a node also binds reserved addresses unless the block is held, and those of clients that it believes (Belief).
+# Such a node also binds reserved addresses unless the block is held, and those that ``Authority.believes`` allows.
 RENEWING_ONLY: Final = "renewing only"
 COMPARING: Final = "waiting for a comparison"
 NOT_SERVING: Final = "not serving"  # requests go to the node that announces the block

@@ -1,11 +1,15 @@
 """How long this node withholds addresses on which leases may run that it does not know, and why.
 
-A *hold* is the time after the loss of a server in which its unknown leases may run (``FailoverTimes.wait_ends_at``).
-``losses.py`` records the losses, and this module says which of them apply to which addresses. The rules that act on a
-wait and the views that show it read one value.
+Example: a partner dies. Just before, it may have leased one of its free addresses without replicating the lease. So
+these addresses *wait* until such a lease has ended: for the lead time, or for a lease time if the partner served alone.
 
-A node's *share* is the unclaimed blocks that it may claim without its partner. A server is *unmet* if it has never been
-in contact with this node; an example is the server that this node replaces.
+``losses.py`` records each *loss*: that a server was declared down, or has lost its store. A *row* there stands for one
+store. ``FailoverTimes.wait_ends_at`` turns one loss into an instant. This module says which losses apply to which
+addresses. The rules that act on a wait and the status that shows it both ask here.
+
+A *member* belongs to a block's replica set. A node's *share* is the unclaimed blocks that it may claim without its
+partner. A server is *unmet* if it has never been in contact with this node; an example is the server that this node
+replaces. Capitalised words such as Return and Rank name the rules in ``docs/explanation/protocol.md``.
 """
 
 from __future__ import annotations
@@ -38,7 +42,10 @@ LISTS_ALL: Final = "this server lists every device that has a lease"
 
 
 class Reason:
-    """One row of the table of waits. ``needless_if``: what an operator must know to end the wait with ``end-wait``."""
+    """Why addresses wait, in the words of the status and the manual.
+
+    ``addresses``: which of them wait. ``needless_if``: what an operator must know to end the wait with ``end-wait``.
+    """
 
     __slots__ = ("addresses", "because", "lasts", "name", "needless_if")
 
@@ -87,18 +94,21 @@ RENEWALS: Final = Reason(
 )
 WAITS: Final = [PARTNER_BOOT, FORGOTTEN, UNREPLICATED, SERVED_ALONE, TAKEN_OVER, RENEWALS]
 
-# The server that has lost its store reports the same two holds under the names that programs know for its addresses.
+# Two of these waits have other names on the server that has itself lost its store. Programs rely on those names.
 ON_LOST_STORE: Final = {
-    hold: Reason(name, OWN_FREE, f"this server's store was lost or rolled back, {detail}", hold.lasts, needless_if)
-    for hold, name, detail, needless_if in [
-        (UNREPLICATED, "lost-store", "with leases that it had not replicated", ""),
-        (
-            SERVED_ALONE,
-            "no-full-copy",
-            "and no running server is sure to have all its leases",
-            LISTS_ALL,
-        ),
-    ]
+    UNREPLICATED: Reason(
+        "lost-store",
+        OWN_FREE,
+        "this server's store was lost or rolled back, with leases that it had not replicated",
+        UNREPLICATED.lasts,
+    ),
+    SERVED_ALONE: Reason(
+        "no-full-copy",
+        OWN_FREE,
+        "this server's store was lost or rolled back, and no running server is sure to have all its leases",
+        SERVED_ALONE.lasts,
+        LISTS_ALL,
+    ),
 }
 REASONS: Final = {each.name: each for each in [*WAITS, *ON_LOST_STORE.values()]}
 
@@ -133,22 +143,27 @@ class Waits(Component):
         self._standing = standing
         self._partners = partners
 
-    def _hold(self, row: Row | None, loss: Loss | None, index: BlockIndex, lease: Lease | None = None) -> Wait:
-        """Return the hold for one store, with its reason; endless while its server may run."""
+    def _for_store(self, row: Row | None, loss: Loss | None, index: BlockIndex, lease: Lease | None = None) -> Wait:
+        """Return the wait for the unknown leases of one store in a block; endless while its server may run.
+
+        With ``lease``, the wait is for an unknown renewal of that binding, and else for the free addresses.
+        """
         if loss is None:
             return Wait(UNREPLICATED, math.inf)
         ends_at = self._times.wait_ends_at(row, loss, index, lease)
         if lease is not None:
             return Wait(RENEWALS, ends_at)
-        is_covered = self._times.leases_end_at(row, index, loss.uncovered_until) < ends_at
-        reason = UNREPLICATED if is_covered else SERVED_ALONE
-        return Wait(ON_LOST_STORE[reason] if row is not None and row.node == SELF else reason, ends_at)
+        # The reason names the leases that end last: the short ones, or those of full length.
+        full_leases_end_at = self._times.leases_end_at(row, index, loss.uncovered_until)
+        reason = UNREPLICATED if full_leases_end_at < ends_at else SERVED_ALONE
+        is_own_store = row is not None and row.node == SELF
+        return Wait(ON_LOST_STORE[reason] if is_own_store else reason, ends_at)
 
     def _for_rows(self, rows: list[Row], index: BlockIndex) -> Wait:
-        return _longest([self._hold(row, row.loss, index) for row in rows])
+        return _longest([self._for_store(row, row.loss, index) for row in rows])
 
     def _for_members(self, replicas: ReplicaSet, *, lacks_copy: bool, lease: Lease | None = None) -> Wait:
-        """Return the longest hold for a set's lost members, and for lost partners that served outside the set.
+        """Return the longest wait for a set's lost members, and for lost partners that served outside the set.
 
         ``lacks_copy`` says that even leases which those members had replicated may be missing.
         """
@@ -156,17 +171,19 @@ class Waits(Component):
         index = replicas.index
         waits = []
         for member in replicas.members.values():
-            if member.lost_at is not None and not member.is_cleared:
-                is_back = replicas.has_live(member.node)
-                alone_until = LONG_AGO if is_back else self._losses.alone_until_timer(member.node, member.lost_at)
-                loss = Loss(member.lost_at, alone_until, lacks_copy=lacks_copy)
-                waits.append(self._hold(self._lost_row(replicas, member.node), loss, index, lease))
-                for row in ledger.lost_stores(member.node):
-                    waits.append(self._hold(row, Loss(row.lost_at(), lacks_copy=lacks_copy), index, lease))
+            if member.lost_at is None or member.is_cleared:  # not lost, or its leases are known again
+                continue
+            is_back = replicas.has_live(member.node)
+            alone_until = LONG_AGO if is_back else self._losses.alone_until_timer(member.node, member.lost_at)
+            loss = Loss(member.lost_at, alone_until, lacks_copy=lacks_copy)
+            waits.append(self._for_store(self._lost_row(replicas, member.node), loss, index, lease))
+            for row in ledger.lost_stores(member.node):
+                waits.append(self._for_store(row, Loss(row.lost_at(), lacks_copy=lacks_copy), index, lease))
+        # A server that served alone may have leases in a block without being a member of its set.
         for row in ledger.rows.values():
             if row.loss is not None and not replicas.has_live(row.node):
                 served_alone = Loss(LONG_AGO, row.loss.alone_until, heard_until=row.loss.heard_until)
-                waits.append(self._hold(row, served_alone, index, lease))
+                waits.append(self._for_store(row, served_alone, index, lease))
         return _longest(waits)
 
     def _lost_row(self, replicas: ReplicaSet, node: NodeIdentity) -> Row | None:
@@ -203,20 +220,22 @@ class Waits(Component):
         context = self._context
         ledger = self._ledger
         has_partner = context.has_partner or any(row.node != SELF for row in ledger.rows.values())
+        # A mesh node does not wait for its own lost store. It knows that it is one once no partner has shown up.
         is_in_mesh = not has_partner and now >= context.absence.loss_noticed_at + RECOGNISES_WITHIN_S
-        rows = [row for row in ledger.rows.values() if row.has_our_share and not is_in_mesh]
+        rows = [] if is_in_mesh else [row for row in ledger.rows.values() if row.has_our_share]
         return self._for_rows(rows, index).or_longer(self.for_missed_leases(index))
 
     def knows_own_share(self, index: BlockIndex, now: float) -> bool:
         """Return whether the wait of :meth:`for_own_share` is over.
 
-        Only then may this node answer for the block (``model/consents.pml``).
+        Only then may this node consent to another node's claim of the block (``model/consents.pml``).
         """
         may_doubt = self._partners.was_replaced or now < self._ledger.leases_end_at
         return not may_doubt or now >= self.for_own_share(index, now).ends_at
 
     def may_claim(self, index: BlockIndex, now: float) -> bool:
         """Return whether this node may claim a block, as far as the waits for unclaimed blocks are concerned."""
+        # At a clean stop, this node has left its share to the partner.
         has_left_share = self._standing.is_back_from_stop and self.awaits_partner()
         return not has_left_share and self.knows_own_share(index, now)
 
@@ -229,6 +248,7 @@ class Waits(Component):
         wait = self._for_rows(rows, index)
         if peer is None or (rows and self._replica_sets.is_unmet(node)):
             return wait
+        # ``gone_at`` is the end of the wait as computed when the peer was declared down; infinity before that.
         is_shorter = peer.is_down and bool(rows) and wait.ends_at < peer.gone_at
         return wait if is_shorter else Wait(wait.reason, peer.gone_at)
 
@@ -246,7 +266,7 @@ class Waits(Component):
     def has_lost_copies(self, replicas: ReplicaSet) -> bool:
         """Return whether all copies of a lease may have been lost. Members that have handed over lose no lease."""
         stopped = [x for x in replicas.uncovered() if (row := self._ledger.present(x.node)) and row.has_stopped]
-        return replicas.losses() > max(1, len(stopped))
+        return replicas.losses() > max(1, len(stopped))  # after a single loss, this node has the other copy
 
     def for_full_copy(self, replicas: ReplicaSet) -> Wait:
         """Return the wait until even a full-length lease from a lost member has ended."""
@@ -257,7 +277,7 @@ class Waits(Component):
     def unmet_with_leases(self, index: BlockIndex, now: float) -> list[Row]:
         """Return the stores that may have leases in this node's share, as they have never met this node."""
         rows = self._losses.unmet() if now < self._ledger.leases_end_at else []
-        return [row for row in rows if now < self._hold(row, row.loss, index).ends_at]
+        return [row for row in rows if now < self._for_store(row, row.loss, index).ends_at]
 
     def may_others_wait(self, index: BlockIndex, now: float) -> bool:
         """Return whether the partners of an unmet server may still wait for its leases, even if this node does not."""
@@ -289,11 +309,11 @@ class Waits(Component):
         member = replicas.members[node]
         if member.lost_at is None or member.is_cleared:
             return NO_WAIT
-        wait = self._hold(self._lost_row(replicas, node), Loss(member.lost_at), replicas.index)
+        wait = self._for_store(self._lost_row(replicas, node), Loss(member.lost_at), replicas.index)
         return wait.or_longer(self.for_lost_stores(node, replicas.index))
 
     def for_lost_stores(self, node: NodeIdentity, index: BlockIndex) -> Wait:
-        """Return the hold for the stores that a server no longer has."""
+        """Return the wait for the stores that a server no longer has."""
         return self._for_rows(self._ledger.lost_stores(node), index)
 
     def for_own_addresses(self, replicas: ReplicaSet) -> Wait:
@@ -319,15 +339,16 @@ class Waits(Component):
         A server may have renewed the binding just before it went down or lost its store.
         """
         wait = NO_WAIT
+        # A server that was lost before the binding began cannot have renewed it.
         began_at = LONG_AGO if lease.since is None or self._partners.has_deaf_partner else lease.since - 2 * TRANSIT_S
         members = replicas.members.values()
         if began_at <= replicas.lost_at and any(self._may_have_granted(each, lease, replicas) for each in members):
             wait = self._for_members(replicas, lacks_copy=False, lease=lease)
         # A replica set may have forgotten a lost store, or have been founded after the loss.
-        settled_at = max(began_at, lease.ending.released_at if lease.ending.is_early else LONG_AGO)
+        grants_matter_from = max(began_at, lease.ending.released_at if lease.ending.is_early else LONG_AGO)
         for row in self._ledger.rows.values():
-            if row.is_replaced and settled_at <= row.lost_at() and self._leases.plan.is_dynamic(lease.address):
-                wait = wait.or_longer(self._hold(row, row.loss, replicas.index, lease))
+            if row.is_replaced and grants_matter_from <= row.lost_at() and self._leases.plan.is_dynamic(lease.address):
+                wait = wait.or_longer(self._for_store(row, row.loss, replicas.index, lease))
         return wait
 
     def _may_have_granted(self, member: StoredMember, lease: Lease, replicas: ReplicaSet) -> bool:
@@ -341,7 +362,8 @@ class Waits(Component):
         ending = lease.ending
         if peer is not None and self._partners.cannot_have(peer, lease, replicas):
             return False
-        if not ending.is_early or not self._context.has_clock_run_since(ending.released_at):
+        is_release_dated = ending.is_early and self._context.has_clock_run_since(ending.released_at)
+        if not is_release_dated:
             return True
         was_silent = peer is not None and self._partners.counts_as_off_since(peer, ending.released_at)
         return ending.released_at <= member.lost_at and not was_silent

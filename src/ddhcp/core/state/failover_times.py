@@ -1,8 +1,11 @@
 """Compute how long the leases of a lost server can run, and track this node's own lease times.
 
-A server's *terms* are its lease times and its lead time (``terms.py``). The *hold* is the time after its loss in which
+A server's *terms* are its lease times and its lead time (``terms.py``). The *wait* is the time after its loss in which
 leases may run that no other server knows. Example: with a lead time of five minutes, a lost partner's free addresses
 are withheld for about five minutes, or for a whole lease time if that partner may have served alone.
+
+A *row* has the terms of one server's store (``ledger.py``). Only partners send rows, so for the nodes of a mesh this
+node assumes the highest terms that it has seen. A *scope* is a subnet, a class's ranges in a subnet, or an IPv6 pool.
 """
 
 from __future__ import annotations
@@ -64,7 +67,7 @@ class FailoverTimes:
         self.assumes_former = False  # these include terms that this node has lowered since
         self._edits: deque[tuple[float, Seconds]] = deque(maxlen=MAX_EDITS)  # until when this node had which terms
 
-    # --- the hold ---------------------------------------------------------------------------------
+    # --- the wait ---------------------------------------------------------------------------------
 
     def wait_ends_at(self, row: Row | None, loss: Loss, index: BlockIndex | None, lease: Lease | None = None) -> float:
         """Return when the last lease ends that a lost server can have granted unknown to the others.
@@ -72,15 +75,17 @@ class FailoverTimes:
         ``row``: None if the server has sent no terms. ``index``: None for any block. ``lease``: the binding in
         question, or None for the free addresses.
         """
+        # First the leases that a server grants without a replica while its partners run: short ones, and renewals.
         if lease is None:
-            covered_at = min(self._ends_at(row, LEAD, None, loss.at), self._ends_at(row, LONGEST, index, loss.at))
+            short_end_at = min(self._ends_at(row, LEAD, None, loss.at), self._ends_at(row, LONGEST, index, loss.at))
         else:
-            covered_at = max(
+            short_end_at = max(
                 self._renewal_ends_at(row, index, lease, loss.at), self._ends_at(row, DEFAULT, index, loss.at)
             )
+        # Then those of full length. If no running server has stored the replicated ones, they are unknown too.
         if loss.lacks_copy or row is None or not row.has_witness():
-            return max(covered_at, self.leases_end_at(row, index, loss.uncovered_until))
-        return max(covered_at, self.unknown_leases_end_at(row, index, loss.uncovered_until))
+            return max(short_end_at, self.leases_end_at(row, index, loss.uncovered_until))
+        return max(short_end_at, self.unknown_leases_end_at(row, index, loss.uncovered_until))
 
     def _renewal_ends_at(self, row: Row | None, index: BlockIndex | None, lease: Lease, lost_at: float) -> float:
         """Return when a binding ends if a lost server renewed it at the last moment.
@@ -115,11 +120,12 @@ class FailoverTimes:
         return max([terms.ends_at(key, granted_until) for terms in self._terms_of(row) for key in keys])
 
     def _terms_of(self, row: Row | None) -> list[Terms]:
+        """Return all terms that a server may have used."""
         if row is None or not row.terms.seconds:
             return [self.assumed, self._configured]
         # A server uses higher terms as soon as its partners know them, so another node may have an outdated row.
-        is_binding = row.is_partner or row.is_replaced or not self._ledger.is_witness(row)
-        return [row.terms] if is_binding else [row.terms, self.assumed]
+        is_up_to_date = row.is_partner or row.is_replaced or not self._ledger.is_witness(row)
+        return [row.terms] if is_up_to_date else [row.terms, self.assumed]
 
     def longest_of_s(self, node: NodeIdentity, index: BlockIndex, at: float) -> int:
         """Return the longest term under which a server's leases in a block can still run at ``at``."""
@@ -138,8 +144,8 @@ class FailoverTimes:
         row = self._ledger.present(missing.address)
         if row is not None and DEFAULT in row.terms.seconds:
             return row.terms.seconds
-        then = [seconds for until, seconds in self._edits if LONG_AGO < missing.heard_at < until]
-        return then[0] if then else self._configured.seconds
+        since_heard = [seconds for until, seconds in self._edits if LONG_AGO < missing.heard_at < until]
+        return since_heard[0] if since_heard else self._configured.seconds
 
     # --- this node's terms ------------------------------------------------------------------------
 
@@ -199,6 +205,7 @@ class FailoverTimes:
                 outside = max(outside, ends_at)
             else:
                 by_scope[scope] = max(by_scope[scope], ends_at)
+        # Several scopes can have one subnet, and so one key. The latest end comes last, and wins.
         ends = {
             self._key(LONGEST, scope): max(outside, by_scope[scope])
             for scope in sorted(by_scope, key=by_scope.__getitem__)
@@ -310,8 +317,10 @@ class FailoverTimes:
         return [self._key(kind, scope) for scope in scopes] or [kind]
 
     def _by_subnet(self, kind: int, terms: list[int]) -> Seconds:
+        """Key the ``terms``, which are in the order of the scopes, by subnet. Adds the highest under ``kind``."""
         plan = self._leases.plan
-        # A subnet may begin where the home prefix does. Of those with addresses, the longest term comes last.
+        # Several scopes may begin at one address, such as a subnet and the home prefix. The last in this order wins:
+        # a scope with addresses, and of those the one with the longest term.
         found = sorted((plan.size_of(x) > 0, term_s, x) for x, term_s in zip(plan.scope_numbers, terms, strict=True))
         by_first = {self._span(scope)[0]: (self._key(kind, scope), term_s) for _, term_s, scope in found}
         seconds = dict(by_first.values())

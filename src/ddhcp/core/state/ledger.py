@@ -1,7 +1,9 @@
 """The ledger: under which lease times each partner grants leases, and which partners are lost.
 
-Partners store the ledger and send it to each other. A *row* stands for one store of one server, and outlives both.
-``authority/losses.py`` decides about the rows.
+The survivors of a failure need both facts to know when the last lease of the lost server has ended. So partners store
+the ledger and send it to each other. A *row* stands for one lease store of one server, and outlives both: a server that
+returns with an empty disk gets a second row, and the first is marked as replaced. ``authority/losses.py`` decides about
+the rows. A server's *terms* are its lease times and its lead time (``terms.py``).
 
 The *holder* is the node that keeps this copy of the ledger. A *witness* of a row has been in contact with that store.
 """
@@ -21,7 +23,7 @@ from .terms import Seconds, Terms
 ID_SIZE: Final = 8
 MAX_ROWS: Final = 32  # beyond that, the oldest loss is forgotten
 
-# How certain a verdict on a loss is. For a lost store, a more certain one replaces another.
+# How certain the record of a loss is. For a lost store, a more certain one replaces another.
 GUESSED: Final = 0  # by a server that is no witness
 IN_DOUBT: Final = 1  # by a witness that may have missed something
 WITNESSED: Final = 2
@@ -70,14 +72,14 @@ class Row:
         self.node = node
         self.name = ""  # for the operator
         self.terms = Terms({})
-        self.witnesses: set[bytes] = set()  # the rows of the servers that it has met, and whose shares it leaves alone
+        self.witnesses: set[bytes] = set()  # the row IDs of the stores that this one has been in contact with
         self.loss: Loss | None = None  # None while it may run
         self.is_replaced = False  # the server has another store now; final, and implies a loss
-        self.has_stopped = False  # it has handed over, and has not been heard since
+        self.has_stopped = False  # the server has stopped cleanly, and has not been heard since
         # The rest is what the ledger's holder knows at first hand.
         self.is_partner = False  # the holder is a witness and was its partner, so the server keeps to ``terms``
         self.is_stand_in = False  # written by the holder in place of a row that has not arrived; never sent
-        self.has_our_share = False  # the server may have claimed blocks of the holder's share unasked
+        self.has_our_share = False  # the server may have claimed free blocks that are normally the holder's
         self.hosts_digest = 0  # of its reservations
         self.hosts_known_at = LONG_AGO  # the server has the reservations that the holder had at that time
 

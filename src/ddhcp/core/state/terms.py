@@ -1,7 +1,10 @@
 """A server's *terms*: the longest leases that it grants without telling a partner (``model/terms.pml``).
 
-If the server is lost, its partners wait that long for leases that they do not know. A term has a kind and a subnet,
-which together form its integer key.
+If the server is lost, its partners wait that long for leases that they do not know. A lowered term still counts while
+its leases run. Example: the lease time is lowered from a day to an hour, and the last lease of a day ends at 18:00. If
+the server is lost at noon, its partners wait until 18:00. If it is lost at 20:00, they wait an hour.
+
+A term has a kind and a subnet, which together form its integer key: see :func:`key_of`.
 """
 
 from __future__ import annotations
@@ -14,11 +17,12 @@ from .blocks import DRIFT, TRANSIT_S
 
 ACK_DELAY_S: Final = 1.5  # a client may count its lease from an ACK that waited this long
 
-# The kinds of term. Each is also the key of its highest value, which stands for the subnets that are not listed.
+# The kinds of term. A kind alone is a key too. Its value is the highest of all subnets, and stands for unlisted ones.
 LONGEST: Final = 0  # the longest time of any dynamic lease
 DEFAULT: Final = 1  # the default lease time; a binding with a shorter term may be renewed for this long
 LEAD: Final = 2  # the longest time of a lease that no replica has stored
-# The longest time of any lease, also a host's own; once lowered, it stands for the leases that partners have stored.
+# The longest time of any lease, including a reservation's own lease time. Among the lowered terms, this kind means that
+# the partners have stored the leases, which then matter only if the partners are lost too.
 STORED: Final = 3
 _KINDS: Final = 4
 
@@ -27,7 +31,7 @@ LastEnds = dict[int, float]  # when the last lease in each subnet ends, by the k
 
 
 def key_of(kind: int, subnet: int) -> int:
-    """Return the key of a term in the subnet with that middle address."""
+    """Return the key of a term. ``subnet`` is the address in the middle of the subnet, which identifies it."""
     return (subnet + 1) * _KINDS + kind
 
 
@@ -52,6 +56,7 @@ def with_margin_s(lease_s: float) -> float:
 
 
 def _last_end(last_ends: LastEnds | None, key: int) -> float:
+    """Return when the last lease in the subnet of ``key`` ends; infinity if the leases are unknown."""
     if last_ends is None:
         return math.inf
     return last_ends.get(with_kind(key, LONGEST), last_ends[LONGEST])
@@ -130,5 +135,6 @@ class Terms:
         return has_changed
 
     def _add_former(self, key: int, seconds: int, ends_at: float) -> None:
+        """Record a lowered value. Several values of one term merge into the highest value and the latest end."""
         known_s, known_until = self.former.get(key, (0, LONG_AGO))
         self.former[key] = max(known_s, seconds), max(known_until, ends_at)
