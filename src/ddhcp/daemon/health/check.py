@@ -2,6 +2,9 @@
 
 Each server runs a trial: it sends DHCP requests on its client links, and probes the routers and DNS servers that it
 gives to clients. Its report then tells which messages have reached it. ``cluster/evidence.py`` gathers both.
+
+A check has three steps: collect reports, to see which peers can take part; run the trials on all servers at once;
+collect reports again, and compare them. In tables by server, ``NO_PEER`` stands for this server.
 """
 
 from __future__ import annotations
@@ -36,16 +39,16 @@ Reports = Mapping[NodeIdentity, Dated]
 
 
 class Check:
-    """Runs a trial on this node and its peers. ``problems()`` returns this node's own health problems."""
+    """Runs a trial on this node and its peers. ``own_findings()`` returns the findings of this node's status."""
 
     def __init__(
-        self, node: Node, evidence: Evidence, redundancy: SubnetRedundancy, problems: Callable[[], list[Finding]],
-        clock: Callable[[], float],
+        self, node: Node, evidence: Evidence, redundancy: SubnetRedundancy,
+        own_findings: Callable[[], list[Finding]], clock: Callable[[], float],
     ) -> None:  # fmt: skip
         self._node = node
         self._evidence = evidence
         self._redundancy = redundancy
-        self._problems = problems
+        self._own_findings = own_findings
         self._clock = clock
         self._running: Deferred[replies.Check] | None = None
 
@@ -65,7 +68,9 @@ class Check:
         evidence = self._evidence
         clock = self._clock
         known = self._node.inspect.known_peers(clock())
-        peers = [peer for peer in known if peer.is_partner or len(known) < MAX_SERVERS]
+        is_small = len(known) < MAX_SERVERS  # in a large mesh, only the partners take part
+        peers = [peer for peer in known if peer.is_partner or is_small]
+        # A peer that is up counts as NO_ANSWER until its trial and its report have arrived.
         states = {NO_PEER: CHECKED} | {x.address: NO_ANSWER if x.state == "up" else ABSENT for x in peers}
         if self._node.inspect.is_muted:
             states.update((peer.address, NOT_ASKED) for peer in peers)
@@ -94,7 +99,7 @@ class Check:
         now = self._clock()
         judged = self._redundancy.judge(reports, now)
         offered = [each for trial in trials.values() for each in trial.offered]
-        own = self._problems()
+        own = self._own_findings()
         found = [
             *self._conflicts(trials),
             *own,
@@ -110,7 +115,7 @@ class Check:
         if unchecked := [self._name(peer) for peer, state in states.items() if state == NO_ANSWER]:
             text = f"{listed(unchecked)} did not take part. It has just failed, or is older than version 0.5."
             found.append(finding("not-checked", text))
-        found.sort(key=lambda problem: problem.level != FAILING)
+        found.sort(key=lambda each: each.level != FAILING)
         return {
             "result": worst_level(found),
             "servers": [{"name": self._name(peer), "state": state} for peer, state in states.items()],
@@ -118,7 +123,7 @@ class Check:
                 {"network": network, "name": each.subnet.name, "redundancy": each.as_json(now)}
                 for network, each in judged.items()
             ],
-            "findings": [problem.as_json() for problem in found],
+            "findings": [each.as_json() for each in found],
             "servers_left_out": left_out,
         }
 
@@ -132,7 +137,8 @@ class Check:
         return [each.replace(":", "") for each in (*accepted, *reported)]
 
     def _problems_of_peers(self, trials: Mapping[NodeIdentity, Trial], own: list[Finding]) -> Iterator[Finding]:
-        said = {problem.text for problem in own}
+        """Yield what the peers' own status reports, unless the same text has been reported already."""
+        said = {each.text for each in own}
         for peer, trial in trials.items():
             for each in trial.problems if peer != NO_PEER else ():
                 if each.text not in said and each.name not in _JUDGED_HERE:
@@ -158,13 +164,14 @@ class Check:
     def _resolvers_on_one_server(
         self, trials: Mapping[NodeIdentity, Trial], reports: Reports, judged: Mapping[str, Judgement]
     ) -> Iterator[Finding]:
+        """Report the subnets with several DHCP servers whose DNS servers all run on one of those."""
         shared = {network for network, each in judged.items() if len(each.servers) > 1}
         for peer, dated in reports.items():
             elsewhere = {x for other, each in reports.items() if other != peer for x in each.report.identifiers}
             addresses = set(dated.report.identifiers) - elsewhere
             # A mesh node may be the DNS server of its own clients, which roam when it is down.
-            tellers = [other for other in trials if other != peer or self._node.subnets.reach.has_partners]
-            offered = [each for teller in tellers for each in trials[teller].offered]
+            offering = [other for other in trials if other != peer or self._node.subnets.reach.has_partners]
+            offered = [each for server in offering for each in trials[server].offered]
             dependent = [x.network for x in offered if x.dns_servers and addresses.issuperset(x.dns_servers)]
             if networks := [network for network in dict.fromkeys(dependent) if network in shared]:
                 yield finding(
@@ -176,6 +183,7 @@ class Check:
 
 
 def _lacking(offered: list[Offered]) -> Iterator[Finding]:
+    """Report the subnets whose clients get no router, an unreachable router, or no DNS server."""
     if networks := list(dict.fromkeys(each.network for each in offered if each.lacks_router)):
         yield finding(
             "no-router",
@@ -232,6 +240,7 @@ def _failing_resolvers(trials: Mapping[NodeIdentity, Trial]) -> Iterator[Finding
 def _foreign_servers(
     node: Node, reports: Reports, known: list[str], name_of: Callable[[NodeIdentity], str]
 ) -> Iterator[Finding]:
+    """Report the replies to trial requests that came from no server of the swarm, and from no ``known`` server."""
     ours = [each for dated in reports.values() for each in dated.report.identifiers]
     found = {
         f"a program on {name_of(peer)} itself" if answer.source == THIS_MACHINE else answer.source: subnet.network

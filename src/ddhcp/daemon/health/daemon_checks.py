@@ -72,7 +72,7 @@ def daemon_findings(
     registry: RegistryView | None = None,
     is_peer_off: bool = False,
 ) -> list[Finding]:
-    """Run the health checks and return the problems, worst first.
+    """Return the findings about the daemon, worst first.
 
     ``others``: the parameters of other swarms on the server link. ``is_peer_off``: a peer was stopped, declared down
     or retired, which explains a silent link.
@@ -90,7 +90,7 @@ def daemon_findings(
         *_names(daemon),
         *_http(daemon),
     ]
-    return sorted(found, key=lambda problem: problem.level != FAILING)
+    return sorted(found, key=lambda each: each.level != FAILING)
 
 
 def _links(daemon: DaemonState) -> Iterable[Finding]:
@@ -121,13 +121,13 @@ def _links(daemon: DaemonState) -> Iterable[Finding]:
     for name in daemon.clients_missing:
         why = daemon.client_faults.get(name) or f"check `ip address show {name}`"
         lack = "is not served, so its clients get no replies"
-        advice = ""
+        hint = ""
         if name in daemon.dhcp6.up:
             lack = "is not ready for IPv4, so its clients get no DHCPv4 replies"
-            advice = " For DHCPv6 alone, list it in ipv6-only-interfaces."
+            hint = " For DHCPv6 alone, list it in ipv6-only-interfaces."
         yield finding(
             "client-link-down",
-            f"The client interface {name} {lack}: {why}.{advice}",
+            f"The client interface {name} {lack}: {why}.{hint}",
             is_failing=not is_any_up,
             subjects=[name],
         )
@@ -257,6 +257,10 @@ def _peers(
         )
         explained = "No other server runs, so there is no failover. Start the server that is off, or add one."
         yield finding("no-peers", explained if is_peer_off else unexplained, causes=("mesh-split",))
+    yield from _equal_node_ids(node, address, heard)
+
+
+def _equal_node_ids(node: NodeView, address: NodeIdentity, heard: list[PeerView]) -> Iterable[Finding]:
     peer_names = {peer.address: peer.name for peer in heard}
     addresses: dict[bytes, set[NodeIdentity]] = {node.node_id: {address}} if address != UNKNOWN else {}
     for peer in heard:

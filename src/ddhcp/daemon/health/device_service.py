@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Final
 
 from ...console.durations import at_most, is_endless
 from ...core import Node
-from ...core.views import RedundancyView
+from ...core.views import RedundancyView, ReplicaPeerView
 from .admission import Admission
 from .findings import FAILING, WARNING, Impact
 from .occurrences import Finding, listed
@@ -29,7 +29,7 @@ NONE: Final = "none"
 UNKNOWN: Final = "unknown"  # it depends on a partner that cannot report
 COUNTDOWN_S: Final = 120.0  # a longer wait is given as a time of day
 MAX_TIMES: Final = 3  # in the sentence; the JSON has all
-_REACHED: Final = (PROVEN, UNPROVEN, UNREADY)
+_REACHED: Final = (PROVEN, UNPROVEN, UNREADY)  # the states of a server that clients may reach
 
 
 def device_service(
@@ -40,15 +40,10 @@ def device_service(
     admitted: Admission,
     now: float,
 ) -> replies.DeviceService:
-    """Return the status's "devices" object."""
+    """Return the status's "devices" object. ``judged``: each subnet with the state of its servers."""
     running = [peer for peer in view.peers if peer.is_partner and peer.is_running]
     if any(each.impact is Impact.THIS_SERVER and each.level == FAILING for each in found):
-        if running:
-            text = f"Devices get no addresses from this server, but a partner still runs: {labels(running)}."
-            return _answer(UNKNOWN, UNKNOWN, WARNING, text, {})
-        served = UNKNOWN if node.subnets.reach.has_partners else NONE  # its own fault may hide a partner
-        text = "Devices get no addresses from this server, and no partner is in contact."
-        return _answer(served, served, FAILING, text, {})
+        return _without_this_server(node, running)
     if admitted.is_closed:
         return _answer(NONE, NONE, WARNING, f"No device gets an address: {admitted.cause}, and there is none.", {})
     subnets = [each for each in judged if each.count(*_REACHED)]
@@ -57,27 +52,19 @@ def device_service(
 
     impacts = {each.impact for each in found}
     has_gaps = Impact.SOME_DEVICES in impacts or (Impact.THIS_SERVER in impacts and not running)
+    waits = _shortest_waits(node, subnets, now)
     known = SOME if has_gaps else ALL
     sentences = ["Some devices may get no address." if has_gaps else "Known devices keep their addresses."]
-    waits = _shortest_waits(node, subnets, now)
-    cut_off = [peer for peer in running if peer.state != "up"]
-    is_everywhere = all(each.subnet.network in waits for each in subnets)
-    where = "" if is_everywhere else f" in {listed(list(waits))}"
-    if waits and cut_off:
-        new = UNKNOWN
-        sentences.append(f"New ones{where} depend on {labels(cut_off)}, which is cut off.")
-    elif waits and running and all(x.pools_open_at is None for each in subnets for x in each.servers[1:]):
-        new = UNKNOWN  # the partners have just started, or are too old to tell
-        sentences.append(f"New ones{where} depend on {labels(running)}.")
-    elif waits:
-        new = NONE if is_everywhere else SOME
-        sentences.append(_about_waits(waits, is_everywhere=is_everywhere))
-    elif any(each.name == "clients-unanswered" and each.impact is not Impact.NONE for each in found) and not has_gaps:
-        new = SOME  # what clients have got outranks the forecast
+    if waits:
+        new, about_new = _during_waits(waits, subnets, running)
+        sentences.append(about_new)
+    elif has_gaps:
+        new = SOME
+    elif any(each.name == "clients-unanswered" and each.impact is not Impact.NONE for each in found):
+        new = SOME  # no wait is expected, but what clients have got counts for more
         sentences.append("Some new ones have got none.")
     else:
-        new = known
-    if new == ALL:
+        new = ALL
         sentences = [_about_full_service(node, admitted, now)]
     is_doubtful = Impact.WRONG_ANSWERS in impacts
     if is_doubtful:
@@ -86,7 +73,33 @@ def device_service(
     return _answer(known, new, level, " ".join(sentences), waits)
 
 
+def _without_this_server(node: Node, running: Sequence[ReplicaPeerView]) -> replies.DeviceService:
+    """Answer for a server that serves nobody. ``running``: the partners that show signs of life."""
+    if running:
+        text = f"Devices get no addresses from this server, but a partner still runs: {labels(running)}."
+        return _answer(UNKNOWN, UNKNOWN, WARNING, text, {})
+    served = UNKNOWN if node.subnets.reach.has_partners else NONE  # this server's fault may hide a running partner
+    text = "Devices get no addresses from this server, and no partner is in contact."
+    return _answer(served, served, FAILING, text, {})
+
+
+def _during_waits(
+    waits: Mapping[str, float], subnets: Sequence[Judgement], running: Sequence[ReplicaPeerView]
+) -> tuple[str, str]:
+    """Return which new devices are served while some pools have no address for them, and a sentence that says so."""
+    is_everywhere = all(each.subnet.network in waits for each in subnets)
+    where = "" if is_everywhere else f" in {listed(list(waits))}"
+    if cut_off := [peer for peer in running if peer.state != "up"]:
+        return UNKNOWN, f"New ones{where} depend on {labels(cut_off)}, which is cut off."
+    # Partners that have just started, or have an older version, do not report their waits.
+    has_reports = any(partner.pools_open_at is not None for each in subnets for partner in each.servers[1:])
+    if running and not has_reports:
+        return UNKNOWN, f"New ones{where} depend on {labels(running)}."
+    return NONE if is_everywhere else SOME, _about_waits(waits, is_everywhere=is_everywhere)
+
+
 def _about_full_service(node: Node, admitted: Admission, now: float) -> str:
+    """Say who gets addresses while nothing is wrong, which only the configuration limits."""
     if admitted.by_class and not admitted.is_open:
         return "Only devices with a reservation or of certain classes get addresses."
     has_ranges = any(each.size for each in node.subnets.usage(now)) or node.subnets.room.ipv6(now)
@@ -114,8 +127,8 @@ def _shortest_waits(node: Node, subnets: Sequence[Judgement], now: float) -> dic
     found = {}
     for each in subnets:
         this_server, *others = each.servers
-        told = [x.pools_open_at for x in others if x.state in _REACHED and x.pools_open_at is not None]
-        by_server = [{pool: at - now for pool, at in pools.items()} for pools in told]
+        reported = [x.pools_open_at for x in others if x.state in _REACHED and x.pools_open_at is not None]
+        by_server = [{pool: at - now for pool, at in pools.items()} for pools in reported]
         if this_server.state in _REACHED:
             by_server.append(own.get(each.subnet.network, {}))
         for pool in by_server[0] if by_server else ():

@@ -27,13 +27,14 @@ def entries(found: Sequence[Finding]) -> list[replies.Attention]:
     return sorted(rows, key=lambda row: (row["level"] != FAILING, not row["remedies"]))
 
 
-def _first_cause(problem: Finding, found: Sequence[Finding]) -> Finding:
-    for name in (*problem.causes, *FINDINGS[problem.name].follows):
+def _first_cause(effect: Finding, found: Sequence[Finding]) -> Finding:
+    """Follow the chain of causes to its start. A finding about other subnets is no cause."""
+    for name in (*effect.causes, *FINDINGS[effect.name].follows):
         for each in found:
-            is_elsewhere = each.subnets and problem.subnets and set(each.subnets).isdisjoint(problem.subnets)
+            is_elsewhere = each.subnets and effect.subnets and set(each.subnets).isdisjoint(effect.subnets)
             if each.name == name and not is_elsewhere:
                 return _first_cause(each, found)
-    return problem
+    return effect
 
 
 def _entry(cause: Finding, consequences: list[Finding]) -> replies.Attention:

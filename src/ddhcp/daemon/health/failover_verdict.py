@@ -20,7 +20,10 @@ _NOTHING_TO_LEASE: Final = "Nothing to lease"
 
 
 class FailoverVerdict:
-    """Sums up the redundancy of all subnets. ``lacking``: how many subnets have fewer servers than intended."""
+    """Sums up the redundancy of all subnets, which ``subnet_redundancy.py`` has judged one by one.
+
+    ``lacking``: how many subnets have fewer servers than intended.
+    """
 
     def __init__(self, judged: Iterable[Judgement], settings: Settings) -> None:
         self._used = [each for each in judged if each.state != UNUSED]
@@ -43,6 +46,7 @@ class FailoverVerdict:
         return {"redundant": True, "level": level, "headline": headline, "text": text}
 
     def _objection(self, view: RedundancyView, replicas: int, *, is_ready: bool) -> str:
+        """Say why the servers are not redundant; "" if they are."""
         if self._unserved:
             return self._share(self._unserved, "no server")
         if not replicas:
@@ -79,6 +83,7 @@ class FailoverVerdict:
         return "ok", "Redundant", f"In {which}, clients' messages reach at least two servers."
 
     def _share(self, subnets: list[Judgement], what: str) -> str:
+        """Return a sentence such as "2 of 5 subnets have only one server"."""
         if len(self._used) == 1:
             return f"The subnet has {what}."
         verb = "has" if len(subnets) == 1 else "have"

@@ -28,7 +28,7 @@ class Impact(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class FindingType:
-    """The definition of a finding. :func:`.occurrences.finding` reports an occurrence, with its particulars."""
+    """One kind of fault or risk. :func:`.occurrences.finding` reports an occurrence, with its particulars."""
 
     name: str
     title: str
@@ -40,7 +40,7 @@ class FindingType:
     follows: tuple[str, ...] = ()  # possible causes; while one is reported, this finding joins its entry and alert
     is_quiet: bool = False  # the finding ends by itself or may be intended, so it needs no alert
     page: str = ""  # where the manual says more
-    lacks_remedy: bool = False  # an occurrence's text may lack advice, so the status entry appends ``remedy``
+    lacks_remedy: bool = False  # an occurrence's text may lack a remedy, so the status entry appends ``remedy``
     names_clients: bool = False  # the alert includes the occurrence's ``example``, which names clients
 
 

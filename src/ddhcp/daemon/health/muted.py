@@ -34,6 +34,6 @@ UNKNOWN_WHILE_MUTED: Final = frozenset(
 )
 
 
-def known_while_muted(problems: Iterable[Finding]) -> list[Finding]:
+def known_while_muted(findings: Iterable[Finding]) -> list[Finding]:
     """Leave out the findings that would blame a partner or the link for the disk."""
-    return [each for each in problems if each.name not in UNKNOWN_WHILE_MUTED]
+    return [each for each in findings if each.name not in UNKNOWN_WHILE_MUTED]

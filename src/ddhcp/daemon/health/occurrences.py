@@ -1,4 +1,4 @@
-"""Build a ``Finding``: one occurrence of a finding that ``findings.py`` defines. Also the helpers for its text."""
+"""Build a ``Finding``: a fault or risk that exists now, of a type that ``findings.py`` defines. Also text helpers."""
 
 from __future__ import annotations
 
@@ -17,13 +17,12 @@ MAX_NAMED = 4  # subnets, peers or clients in one message
 
 @dataclass(frozen=True, slots=True)
 class Finding:
-    """An occurrence of a finding. ``name``: the finding's name in the catalogue. ``text``: the cause and remedy.
+    """A fault or risk that exists now. ``name``: its type in the catalogue. ``text``: the cause and remedy.
 
     ``example`` names clients, so it is left out of the ``summary``, which is shown without a token. ``subjects``: the
     servers, interfaces or subnets concerned; alerts follow each separately. ``remedies`` and ``subnets``: the commands
-    and networks that the text names. ``server``: in a check, the peer that has the problem. ``causes``: further
-    findings under which the status lists this problem. Unlike ``FindingType.follows``, they do not merge its alert into
-    theirs.
+    and networks that the text names. ``server``: in a check, the peer that has the finding. ``causes``: further
+    findings under which the status lists this one. Unlike with ``FindingType.follows``, its alert stays separate.
     """
 
     name: str
@@ -38,7 +37,7 @@ class Finding:
     causes: tuple[str, ...] = ()
 
     def as_json(self) -> replies.Problem:
-        """Return the health problem in the API's format."""
+        """Return the finding in the API's format."""
         text = f"{self.text} {self.example}".rstrip()
         return {
             "name": self.name,
@@ -91,7 +90,7 @@ def listed(names: Sequence[str], total: int = 0) -> str:
     return ", ".join(names[:MAX_NAMED]) + (f" and {more:,} more" if more > 0 else "")
 
 
-def worst_level(problems: Iterable[Finding]) -> str:
-    """Return the worst level among ``problems``: "ok", "warning" or "failing"."""
-    levels = {problem.level for problem in problems}
+def worst_level(findings: Iterable[Finding]) -> str:
+    """Return the worst level among ``findings``: "ok", "warning" or "failing"."""
+    levels = {each.level for each in findings}
     return FAILING if FAILING in levels else WARNING if WARNING in levels else "ok"

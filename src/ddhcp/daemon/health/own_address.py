@@ -1,4 +1,4 @@
-"""The health problem of a server whose own address in a subnet is leased, deprecated or gone."""
+"""Report that this server's own address in a subnet is gone, deprecated, dynamic, or leased to a client too."""
 
 from __future__ import annotations
 

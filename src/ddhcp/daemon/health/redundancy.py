@@ -1,7 +1,8 @@
 """Report the failover state: each peer's phase, what clients notice, when the phase ends, and which command helps.
 
 After a failure, a server withholds the addresses on which leases unknown to it may run. That period is a wait (see
-``waits.py``). A takeover gives a running server the addresses of a server that is down.
+``waits.py``). A takeover gives a running server the addresses of a server that is down. A server is *unconfirmed* from
+its own return until it has synchronised with its partners, and *demoted* while a partner serves in its place.
 """
 
 from __future__ import annotations
@@ -112,7 +113,7 @@ def _meaning(peer: ReplicaPeerView, view: RedundancyView) -> str:
         return "It has served without this server, which renews its own leases and serves no new client."
     if peer.phase == DOWN.name and (needed := takeover_needs(view)):
         return f"It counts as off; the takeover of its free addresses needs {listed(needed)} back or declared down."
-    if peer.sooner:
+    if peer.sooner:  # subnets with shorter leases have shorter timers
         first_s = peer.sooner[0][1]
         subnets = [subnet for subnet, ends_s in peer.sooner if ends_s == first_s]
         return f"{_MEANINGS[peer.phase]} In {listed(subnets)}, it counts as down in {at_most(first_s)}."
@@ -138,8 +139,9 @@ def _remedy(peer: ReplicaPeerView, view: RedundancyView) -> Remedy | None:
     The command is safe if the peer is off. ``end-wait`` is never suggested here: it is safe only if the operator knows
     which leases the peer has granted.
     """
-    is_in_hand = peer.phase == DOWN.name or (peer.phase == STOPPED.name and not view.is_strict)
-    if peer.is_running or is_in_hand or view.unconfirmed_s:
+    # With `peer-down-after = "never"` (strict), even a stopped partner keeps some addresses until the command.
+    needs_no_command = peer.phase == DOWN.name or (peer.phase == STOPPED.name and not view.is_strict)
+    if peer.is_running or needs_no_command or view.unconfirmed_s:
         return None
     return Remedy(commands.PEER_DOWN, label(peer))
 

@@ -37,7 +37,7 @@ _CAUSES = {
 
 
 def rival_findings(node: Node, now: float) -> Iterator[Finding]:
-    """Yield one problem for each of the first few rivals, and for each foreign server."""
+    """Yield one finding for each of the first few rivals, and for each foreign server."""
     for rival in node.service.rivals(now)[:MAX_NAMED]:
         if rival.is_leasing:
             yield finding("other-server", _text(rival))
@@ -70,10 +70,10 @@ def _foreign(found: ForeignServerView, accept: Remedy) -> Finding:
 
 def _text(rival: RivalView) -> str:
     example = f" (such as {dotted(rival.address)})" if rival.address else ""
-    advice = _CAUSES[rival.cause].format(server=rival.server)
+    remedy = _CAUSES[rival.cause].format(server=rival.server)
     if not rival.is_ddhcp:
-        advice = f"Stop it, or separate the ranges, unless it runs ddhcp. If it does: {advice[0].lower()}{advice[1:]}"
+        remedy = f"Stop it, or separate the ranges, unless it runs ddhcp. If it does: {remedy[0].lower()}{remedy[1:]}"
     return (
         f"Server {rival.server} leases addresses of this server's ranges{example} without being its partner, so two "
-        f"clients may get one address. {advice}"
+        f"clients may get one address. {remedy}"
     )

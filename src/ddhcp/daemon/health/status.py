@@ -1,4 +1,4 @@
-"""Assemble the answer to ``status``: a node's counts, and the problems that the other health modules find."""
+"""Assemble the answer to ``status``: a node's counts, and the findings of the other health modules."""
 
 from __future__ import annotations
 
@@ -64,7 +64,7 @@ class Health:
         return Check(self._node, self._cluster.evidence, self.subnets, self._findings_for_check, self._clock)
 
     def complaints(self) -> list[Complaint]:
-        """Return this server's problems in the form that is sent to a peer that runs ``check``."""
+        """Return this server's findings in the form that is sent to a peer that runs ``check``."""
         return [Complaint(x.name, x.level == FAILING, x.text, list(x.subnets)) for x in self._findings_for_check()]
 
     def _findings_for_check(self) -> list[Finding]:
@@ -89,6 +89,7 @@ class Health:
         return self._collect(self._clock())[1]
 
     def _collect(self, now: float) -> tuple[replies.Status, list[Finding]]:
+        """Return the status and its findings. One pass computes both, so that they agree."""
         node = self._node
         inspect = node.inspect
         pool = node.subnets.pool
@@ -119,13 +120,13 @@ class Health:
         if totals.ipv6 is not None:
             from .status6 import ignored_clients, ipv6_status
 
-            ipv6, ipv6_problems = ipv6_status(node, totals.ipv6, daemon.dhcp6.routes, redundancy, now)
-            found += [*ipv6_problems, *ignored_clients(node, self._recent, now)]
+            ipv6, ipv6_findings = ipv6_status(node, totals.ipv6, daemon.dhcp6.routes, redundancy, now)
+            found += [*ipv6_findings, *ignored_clients(node, self._recent, now)]
         if self.alerts is not None:
             found += self.alerts.findings()
-        if inspect.is_muted:
+        if inspect.is_muted:  # the disk fails, so this server sends nothing to its partners
             found = known_while_muted(found)
-        found.sort(key=lambda problem: problem.level != FAILING)
+        found.sort(key=lambda each: each.level != FAILING)
         wait = inspect.wait(now)
         margin_s = inspect.promise_margin_s(now)
         failover = FailoverVerdict(judged, self._host.shared_config.effective.settings)
@@ -148,7 +149,7 @@ class Health:
                 redundancy, node.config.replicas, is_ready=is_ready, is_closed=admitted.is_closed
             ),
             "attention": entries(found),
-            "problems": [problem.as_json() for problem in found],
+            "problems": [each.as_json() for each in found],
             "learning": totals.is_learning,
             "waits": None if wait is None else {"reason": wait.reason, "seconds": round(wait.seconds, 1)},
             "stopping": totals.is_stopping,

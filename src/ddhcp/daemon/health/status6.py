@@ -1,4 +1,4 @@
-"""The DHCPv6 part of the ``status`` command: its counts, and the problems of its pools and clients."""
+"""The DHCPv6 part of the ``status`` command: its counts, and the findings about its pools and clients."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ IGNORED_WITHIN_S = 600.0  # how long a message that matched no subnet is reporte
 def ipv6_status(
     node: Node, totals: SlotTotals, routes: int, redundancy: RedundancyView, now: float
 ) -> tuple[replies.Status6, list[Finding]]:
-    """Return the status's "ipv6" object, and the health problems of DHCPv6."""
+    """Return the status's "ipv6" object, and the findings about DHCPv6."""
     by_subnet = node.subnets.ipv6.usage(now)
     usage = [pool for pools in by_subnet for pool in pools]
     status: replies.Status6 = {
@@ -59,8 +59,8 @@ def ignored_clients(node: Node, recent: RecentEvents, now: float) -> Iterator[Fi
             f"DHCPv6 messages from relay {relay} on {link} are dropped: no subnet contains that address, or `relays` "
             f'lists only others. Add a [[subnet]] for its clients, or relays = ["{relay}"] to theirs.',
         )
-    astray = {(each["relay"], each["link"]): None for each in ignored if each["reason"] == "relay-elsewhere"}
-    for address, name in list(astray)[-MAX_NAMED:]:
+    misrouted = {(each["relay"], each["link"]): None for each in ignored if each["reason"] == "relay-elsewhere"}
+    for address, name in list(misrouted)[-MAX_NAMED:]:
         yield finding(
             "relay-dropped",
             f"DHCPv6 messages from relay {address} on {name} are dropped: the route to it uses another interface. If "

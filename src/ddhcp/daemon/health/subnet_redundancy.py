@@ -5,7 +5,11 @@ The evidence is each server's report of the messages that it has heard: those of
 unreached if it has missed messages that a failover partner received or sent, and silent if its replies to a trial did
 not arrive. It is unready while it lacks lease records or free addresses.
 
-Only failover partners are compared with each other, since in a mesh each node has clients of its own.
+Example: a firewall on server B drops DHCP. A's report says that it heard clients ten seconds ago, and B's that it has
+heard none for an hour. So A is proven, B is unreached, and the subnet has a single server.
+
+Only failover partners are compared with each other, since in a mesh each node has clients of its own. In tables by
+server, ``NO_PEER`` stands for this server.
 """
 
 from __future__ import annotations
@@ -97,7 +101,7 @@ class Judgement:
     @property
     def state(self) -> str:
         """One of ``STATES``."""
-        if self.subnet.key is None:
+        if self.subnet.key is None:  # neither a range nor a reserved address
             return UNUSED
         if self.count(PROVEN) > 1:
             return REDUNDANT
@@ -164,7 +168,9 @@ class Judgement:
 
 
 def _cause(server: Server, subnet: SubnetReach) -> str:
-    name, (port, client_port) = server.name, (547, 546) if subnet.is_ipv6 else (67, 68)
+    """Say why a server does not count for a subnet, and what helps."""
+    name = server.name
+    port, client_port = (547, 546) if subnet.is_ipv6 else (67, 68)
     if server.state == ABSENT:
         return f"{name} is stopped or unreachable; start it, or repair the server link."
     if server.state == NOT_SERVING:
@@ -209,13 +215,16 @@ class _Seen:
         self.is_on_link = report.is_on_link
         self.answers = report.answers
         self.hears_router = report.hears_router
+        # The server was listening in this period.
         self.since = dated.at - report.served_age / 1000
         self.until = dated.at
-        self.informed_at, self.tried_at = instant(report.informed_age), instant(report.trial_age)
+        self.informed_at = instant(report.informed_age)  # when it last answered a trial request
+        self.tried_at = instant(report.trial_age)  # when its own last trial began
         self.unready_s = None if report.unready_age == NEVER else report.unready_age / 1000
         self.pools_open_at = {
             x.pool: math.inf if x.wait_ms == NEVER else dated.at + x.wait_ms / 1000 for x in report.pool_waits
         }
+        # By relay agent, or "" for the link: when the last message came, and when the third from last.
         self.paths = [(path.relay, instant(path.age), instant(path.thrice_age)) for path in report.paths]
         self.heard_at = max((at for _, at, _ in self.paths), default=-math.inf)
 
@@ -250,21 +259,35 @@ def is_from(answer: Answer, identifiers: list[str]) -> bool:
     return answer.source in identifiers or answer.server in identifiers
 
 
-def _compared(name: str, own: _Seen, running: list[_Seen], gone: list[_Seen]) -> Server:
-    """Compare a server's ``own`` report with its partners'. ``gone``: the last reports of absent partners."""
-    others = [*running, *gone]
+def _unreached(name: str, own: _Seen, others: list[_Seen]) -> Server | None:
+    """Judge a server as unreached if it has missed a partner's trial, or messages that a partner has received."""
     for other in others:
-        is_off_link = own.hears_router and not other.hears_router and other.has_missed_trial(own)
-        if own.has_missed_trial(other) and not is_off_link:
+        # If two servers miss each other's trials, the one that does not hear the router either is the one cut off.
+        is_other_cut_off = own.hears_router and not other.hears_router and other.has_missed_trial(own)
+        if own.has_missed_trial(other) and not is_other_cut_off:
             return Server(name, UNREACHED, BY_CHECK, other.tried_at, is_on_link=own.is_on_link)
         for relay, at, thrice_since in other.paths:
             if own.has_missed(relay, thrice_since):
                 return Server(name, UNREACHED, BY_CLIENTS, at, relay, own.is_on_link)
-    trials = [other for other in others if own.since <= other.tried_at + SLACK_S <= own.informed_at + SLACK_S]
-    if trials and not any(is_from(answer, own.identifiers) for other in trials for answer in other.answers):
-        return Server(name, SILENT, BY_CHECK, trials[0].tried_at)
+    return None
+
+
+def _silent(name: str, own: _Seen, others: list[_Seen]) -> Server | None:
+    """Judge a server as silent if it has answered its partners' trial requests, and none of them got the answer."""
+    askers = [other for other in others if own.since <= other.tried_at + SLACK_S <= own.informed_at + SLACK_S]
+    if askers and not any(is_from(answer, own.identifiers) for asker in askers for answer in asker.answers):
+        return Server(name, SILENT, BY_CHECK, askers[0].tried_at)
+    return None
+
+
+def _compared(name: str, own: _Seen, running: list[_Seen], gone: list[_Seen]) -> Server:
+    """Compare a server's ``own`` report with its partners'. ``gone``: the last reports of absent partners."""
+    others = [*running, *gone]
+    if fault := _unreached(name, own, others) or _silent(name, own, others):
+        return fault
     if own.unready_s is not None and running:
         return Server(name, UNREADY, is_settling=own.unready_s < SETTLE_S)
+    # The server is proven once it has heard clients on every path on which a partner has.
     relays = {relay for other in others for relay, at, _ in other.paths if at > -math.inf}
     if any(own.heard_from(relay) == -math.inf for relay in ("", *relays)):
         return Server(name, UNPROVEN)
@@ -312,7 +335,8 @@ class SubnetRedundancy:
 
     def judgements(self, now: float) -> dict[str, Judgement]:
         """Return the judgement of each subnet, by network."""
-        (plan, reports, until), reach = self._basis, self._node.subnets.reach
+        plan, reports, until = self._basis
+        reach = self._node.subnets.reach
         if plan is not reach.plan or reports is not self._evidence.reports or now >= until:
             self._latest = self.judge(self._evidence.current(now), now)
             self._basis = reach.plan, self._evidence.reports, now + len(self._latest) // SUBNETS_PER_S
@@ -326,7 +350,8 @@ class SubnetRedundancy:
         subnets = node.subnets.reach.subnets()
         serving = node.subnets.reach.servers(subnets, [*partners, *others])
         compared = {peer: reports[peer] for peer in (NO_PEER, *partners) if peer in reports}
-        last = [x for peer, x in self._evidence.latest.items() if not partners.get(peer, True) and peer not in reports]
+        absent = {peer for peer, is_up in partners.items() if not is_up}
+        last_of_absent = [x for peer, x in self._evidence.latest.items() if peer in absent and peer not in reports]
         found = {
             subnet.network: Judgement(subnet, is_muted=inspect.is_muted, has_partners=bool(partners))
             for subnet in subnets
@@ -337,18 +362,18 @@ class SubnetRedundancy:
                 continue
             network = subnet.network
             seen = _seen_in(network, compared, now)
-            gone = [_Seen(x, x.subnets[network], now) for x in last if network in x.subnets]
+            gone = [_Seen(x, x.subnets[network], now) for x in last_of_absent if network in x.subnets]
             servers = _possible_servers(subnet, serving[network], partners, seen)
             concerned = list(dict.fromkeys([NO_PEER, *partners, *servers]))
             found[network].unlisted = len(concerned[MAX_SERVERS:])
             for peer in concerned[:MAX_SERVERS]:
                 name = names[peer]
-                if not partners.get(peer, True):
+                if peer in absent:
                     server = Server(name, ABSENT)
                 elif peer not in servers:
                     server = Server(name, NOT_SERVING)
                 elif peer in seen or peer in partners:
-                    server = self._in_round(name, peer, seen, gone)
+                    server = self._by_report(name, peer, seen, gone)
                     if peer != NO_PEER and peer in seen:
                         server.pools_open_at = seen[peer].pools_open_at
                 else:
@@ -364,7 +389,9 @@ class SubnetRedundancy:
         others = [peer.address for peer in inspect.peers(now) if peer.state == "up" and peer.address not in partners]
         return partners, others
 
-    def _in_round(self, name: str, peer: NodeIdentity, seen: Mapping[NodeIdentity, _Seen], gone: list[_Seen]) -> Server:
+    def _by_report(
+        self, name: str, peer: NodeIdentity, seen: Mapping[NodeIdentity, _Seen], gone: list[_Seen]
+    ) -> Server:
         """Judge this server or a partner by its report.
 
         A partner of an older version sends no report, and is judged by its answers to trial requests.
@@ -399,7 +426,7 @@ class SubnetRedundancy:
             return
         judged = self.judgements(now).values()
         yield from _grouped("subnet-unserved", "No server is known to serve", unserved(judged))
-        if self._node.subnets.reach.has_partners:  # a partner's absence is a problem of its own
+        if self._node.subnets.reach.has_partners:  # a partner's absence has a finding of its own
             single = [x for x in single_by_accident(judged, settings) if x.is_at_risk]
             yield from _grouped("subnet-not-redundant", "Only one server serves", single)
             withheld = [x for x in judged if x.is_withheld and x.is_at_risk]
@@ -418,6 +445,7 @@ def single_by_accident(judged: Iterable[Judgement], settings: Settings) -> list[
 
 
 def _grouped(name: str, lead: str, judged: list[Judgement]) -> Iterator[Finding]:
+    """Yield one finding for the subnets of each cause. Its text begins with ``lead``."""
     by_cause: dict[str, list[str]] = {}
     for each in judged:
         by_cause.setdefault(each.text, []).append(each.subnet.network)

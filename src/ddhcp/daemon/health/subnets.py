@@ -1,4 +1,7 @@
-"""The ``subnets`` command, and the health problems of subnets and relays."""
+"""The ``subnets`` command, and the findings about subnets and relays.
+
+A *room* is a group of pools that serve the same clients, such as two subnets on one link.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +22,7 @@ if TYPE_CHECKING:
 
 NEARLY_FULL = 0.9  # share of a subnet's dynamic addresses
 
-_RELAY_ADVICE = {
+_RELAY_REMEDIES = {
     "relay-not-allowed": 'it is not configured. To admit it, add relays = ["{relay}"] to {subnet}',
     "relay-elsewhere": "the route to it uses another interface. If the routing is asymmetric and no untrusted host is "
     'on {link}, set dhcp.relay-interfaces = ["{link}"]',
@@ -68,7 +71,7 @@ def networks_of(node: Node, rooms: Sequence[Room]) -> list[str]:
     return list(dict.fromkeys(node.subnets.room.name_of(scope) for room in rooms for scope in room.scopes))
 
 
-def cure_for(node: Node, rooms: Sequence[Room], redundancy: RedundancyView) -> str:
+def shortage_remedy(node: Node, rooms: Sequence[Room], redundancy: RedundancyView) -> str:
     """Say what would free addresses in these full or nearly full pools."""
     subnets = {node.inspect.waits.subnet_of(scope) for room in rooms for scope in room.scopes}
     return ended_wait_text(redundancy, subnets) or "Enlarge the range or shorten the leases"
@@ -85,13 +88,13 @@ def exhaustion(node: Node, redundancy: RedundancyView, now: float, *, ipv6: bool
         yield finding(
             "pool-full",
             f"No {one} is free in {_listed(node, full)}, so new clients there get none. "
-            f"{cure_for(node, full, redundancy)}.",
+            f"{shortage_remedy(node, full, redundancy)}.",
             is_failing=len(full) == len(rooms),
             subjects=networks_of(node, full),
             subnets=networks_of(node, full),
         )
     if short := [each for each in rooms if 0 < each.free <= (1 - NEARLY_FULL) * each.size]:
-        text = f"Few {several} are free in {_listed(node, short)}. {cure_for(node, short, redundancy)}."
+        text = f"Few {several} are free in {_listed(node, short)}. {shortage_remedy(node, short, redundancy)}."
         yield finding("pool-nearly-full", text, subjects=networks_of(node, short), subnets=networks_of(node, short))
 
 
@@ -118,10 +121,10 @@ def _relays(node: Node, now: float) -> Iterator[Finding]:
         network = node.subnets.network_at(address)
         is_configured = any(subnet.network == network for subnet in node.config.policy.subnets)
         subnet = f"the [[subnet]] {network}" if is_configured else "a [[subnet]] for its clients"
-        advice = _RELAY_ADVICE[reason].format(relay=relay, link=link, subnet=subnet)
+        remedy = _RELAY_REMEDIES[reason].format(relay=relay, link=link, subnet=subnet)
         yield finding(
             "relay-dropped",
-            f"Messages from relay {relay} on {link} are dropped: {advice}.",
+            f"Messages from relay {relay} on {link} are dropped: {remedy}.",
             subnets=[str(network)] if is_configured else [],
         )
 

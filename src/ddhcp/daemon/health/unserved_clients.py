@@ -1,4 +1,4 @@
-"""The health problems that follow from what clients get: no reply, repeated NAKs, or another client's address."""
+"""The findings that follow from what clients get: no reply, repeated NAKs, or another client's address."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from .findings import SHORTAGES, Impact
 from .occurrences import MAX_NAMED, Finding, counted, finding, listed
 from .redundancy import label, partners_waits
 from .remedies import Remedy
-from .subnets import cure_for, networks_of, room_of
+from .subnets import networks_of, room_of, shortage_remedy
 from .waits import WHEN_TO_END, can_be_ended, time_left
 
 _OWNER_SILENT = "the server that owns the address does not answer. Check that server and the server link"
@@ -48,7 +48,7 @@ _REFUSALS = {
 
 
 def service_findings(node: Node, redundancy: RedundancyView, now: float, *, ipv6: bool = False) -> Iterator[Finding]:
-    """Yield the problems of one family's clients that go unserved or share an address."""
+    """Yield the findings about one address family's clients that go unserved or share an address."""
     view = node.service.view(now, ipv6=ipv6)
     if view.unanswered is not None:
         yield _unanswered(node, view.unanswered, room_of(node, now, ipv6=ipv6), redundancy, ipv6=ipv6)
@@ -61,7 +61,7 @@ def service_findings(node: Node, redundancy: RedundancyView, now: float, *, ipv6
 def _unanswered(
     node: Node, found: Unserved, rooms: Sequence[Room], redundancy: RedundancyView, *, ipv6: bool
 ) -> Finding:
-    """Say why clients get no reply, and what helps."""
+    """Say why clients get no reply, and what helps. ``rooms``: the groups of pools that serve the same clients."""
     what, who = ("lease for", "DHCPv6 client") if ipv6 else ("reply to", "client")
     subnets: list[str] = []
     remedies: list[Remedy] = []
@@ -80,7 +80,7 @@ def _unanswered(
         causes = ("store-failing",)
     elif full := [each for each in rooms if not each.free]:
         subnets = networks_of(node, full)
-        cause = f"no address is free in {listed(subnets)}. {cure_for(node, full, redundancy)}"
+        cause = f"no address is free in {listed(subnets)}. {shortage_remedy(node, full, redundancy)}"
         is_failing = False  # the finding "pool-full" sets the level, by whether all subnets are full
     else:
         cause, remedies = _unusable(sum(each.free for each in rooms), redundancy)
@@ -106,20 +106,20 @@ def _unusable(free: int, redundancy: RedundancyView) -> tuple[str, list[Remedy]]
         if any(peer.is_running for peer in silent):  # it still leases, so it must not be declared down
             return f"{cause} without {listed(names)}. Repair the server link", []
         peer_down = Remedy(commands.PEER_DOWN, names[0])
-        cure = f"Restore contact, or run `{peer_down}` if it is off and will stay off"
-        return f"{cause} without {listed(names)}. {cure}", [peer_down]
+        remedy = f"Restore contact, or run `{peer_down}` if it is off and will stay off"
+        return f"{cause} without {listed(names)}. {remedy}", [peer_down]
     for peer in redundancy.peers:
         if peer.phase == RECOVERING and peer.ends_s and not redundancy.recovering_s:
             return f"{cause}, as {label(peer)} has lost its store, and withholds its share {time_left(peer.ends_s)}", []
     # Clients are served again once the first share is usable.
     if left_s := max(redundancy.recovering_s, redundancy.unconfirmed_s) or redundancy.takeover_s:
-        cure = WHEN_TO_END if can_be_ended(redundancy) else "Only waiting helps"
-        return f"{cause} for another {at_most(left_s)}, as leases unknown to it may be running. {cure}", []
+        remedy = WHEN_TO_END if can_be_ended(redundancy) else "Only waiting helps"
+        return f"{cause} for another {at_most(left_s)}, as leases unknown to it may be running. {remedy}", []
     if elsewhere := partners_waits(redundancy):
         return f"{cause}, as {elsewhere}", []
     return (
         f"at their last attempt, this server could not lease any of the {addresses}. If that lasts, these belong to "
-        "other servers or classes, or cannot be stored. Check the other problems, `ddhcpctl peers` and the classes",
+        "other servers or classes, or cannot be stored. Check the other findings, `ddhcpctl peers` and the classes",
         [],
     )
 

@@ -52,15 +52,18 @@ def describe_waits(waits: list[WaitView]) -> str:
     ``waits`` has the longest first. A subnet with several waits is named once, with its longest.
     """
     reason = REASONS[waits[0].reason]
-    times = {subnet: _time(wait) for wait in reversed(waits) for subnet in wait.subnets}
-    subnets = {time: [x for x in sorted(times) if times[x] == time] for time in dict.fromkeys(map(_time, waits))}
-    spans = [f"{time} in {listed(names)}" for time, names in subnets.items() if names] or [_time(waits[0])]
+    time_of_subnet = {subnet: _time(wait) for wait in reversed(waits) for subnet in wait.subnets}
+    subnets_by_time: dict[str, list[str]] = {_time(wait): [] for wait in waits}
+    for subnet in sorted(time_of_subnet):
+        subnets_by_time[time_of_subnet[subnet]].append(subnet)
+    spans = [f"{time} in {listed(names)}" for time, names in subnets_by_time.items() if names] or [_time(waits[0])]
     text = f"{SUBJECTS[reason.addresses]} are withheld {', and '.join(spans[:MAX_DESCRIBED])}: {reason.because}."
     where = " on every running server" if waits[0].others else ""
     if not reason.needless_if:
         return text
     # ``end-wait`` ends all waits, so its condition must cover every lost store. Contact with a partner proves nothing
     # if that partner's store is lost too.
+    # ``lost`` has the names of the servers whose stores are lost; "" is this server.
     lost = waits[0].lost if reason.addresses in (PARTNERS_FREE, ENDED) else ()
     condition = LISTS_ALL if "" in lost or len(lost) > 1 else reason.needless_if
     names = list(dict.fromkeys(name or "this server" for name in lost))
@@ -126,11 +129,9 @@ def advice(inspect: Inspection, forecast: Forecast, names: Sequence[str], now: f
 def _timer(peers: Sequence[ReplicaPeerView], forecast: Forecast) -> str:
     """Say when these peers are declared down without a command, if they ever are."""
     ends_s = [peer.ends_s for peer in peers if peer.ends_s is not None and peer.phase != UNCONFIRMED]
-    return (
-        f" (the timer does that {_within(forecast.timer_s or max(ends_s))})"
-        if peers and len(ends_s) == len(peers)
-        else ""
-    )
+    if not peers or len(ends_s) < len(peers):
+        return ""
+    return f" (the timer does that {_within(forecast.timer_s or max(ends_s))})"
 
 
 def _within(seconds: float) -> str:
@@ -160,6 +161,7 @@ def can_be_ended(view: RedundancyView) -> bool:
 
 
 def _for(view: RedundancyView, addresses: str) -> list[WaitView]:
+    """Return the running waits that withhold one kind of addresses, the longest first."""
     return [wait for wait in view.waits if REASONS[wait.reason].addresses == addresses]
 
 
