@@ -14,7 +14,7 @@ from pathlib import Path
 from bench import rounds
 from bench.machine import build_name, describe
 from bench.network import ROOT
-from bench.rounds import Results, undisturbed
+from bench.rounds import Results, comparable, undisturbed
 from bench.scenarios import (
     DDHCP,
     DNS,
@@ -75,7 +75,7 @@ def _paragraph(text: str) -> str:
 
 def _values(results: Results, key: str, *path: str) -> list[float | None]:
     """Return one figure of each run of a job, None where the run does not count."""
-    found = undisturbed(results, key)
+    found = comparable(results, key)
     for name in path:
         found = [each and each.get(name) for each in found]
     return list(found)

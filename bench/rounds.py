@@ -89,6 +89,18 @@ def undisturbed(results: Results, key: str) -> list[Any]:
     return [run if run and (results["is_tiny"] or run["other_load"] <= MAX_OTHER_LOAD) else None for run in runs]
 
 
+def comparable(results: Results, key: str) -> list[Any]:
+    """Like :func:`undisturbed`, but leave out a round for all jobs of a row if it does not count for one of them.
+
+    The machine's speed varies between rounds, so medians of different rounds would give a wrong ratio.
+    """
+    keys_by_row = [[job.key for job in row.jobs] for row in rows()]
+    keys = next((keys for keys in keys_by_row if key in keys), [key])
+    row_runs = [undisturbed(results, each) for each in keys if each in results["runs"]]
+    is_whole = [all(runs) for runs in zip(*row_runs, strict=False)]
+    return [run if counts else None for run, counts in zip(undisturbed(results, key), is_whole, strict=False)]
+
+
 def shortcomings(results: Results, wanted: Sequence[Row]) -> list[str]:
     """Return a line for each row that has too few rounds, with the cause."""
     lines = []

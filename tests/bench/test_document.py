@@ -120,6 +120,12 @@ def test_a_run_on_a_busy_machine_changes_no_figure(write) -> None:
     assert "Runs left out: 1 for more load" in write(found)[1]
 
 
+def test_a_round_that_one_server_lacks_counts_for_none() -> None:
+    found = results(1000, 2000, 9000, 9000)
+    found["runs"]["single kea"] = [{"other_load": load, "acquire": {"per_s": 1000}} for load in (0.0, 0.0, 0.5, 0.5)]
+    assert "| 1,500 | 1,000 | 1.50 (1.00 to 2.0) |" in SECTIONS["new clients"](found)
+
+
 def test_a_row_without_results_is_marked_not_measured() -> None:
     assert "| a pair | not measured | not measured | not measured | not measured |" in report(results(1000))
 
