@@ -324,9 +324,8 @@ class Losses(Component):
 
         The peer is trusted if it is that server's partner, or knows more than this node.
         """
-        if row.has_stopped != received.has_stopped and (
-            received.is_partner or (received.has_stopped and row.loss is None)
-        ):
+        knows_stop_better = received.is_partner or (received.has_stopped and row.loss is None)
+        if row.has_stopped != received.has_stopped and knows_stop_better:
             row.has_stopped = received.has_stopped
             self._ledger.note_changed()
         if row.loss is None:
@@ -334,9 +333,8 @@ class Losses(Component):
         elif received.loss is None:
             is_news = received.is_partner and not self._is_declared_down(row.node)
         else:
-            is_news = received.loss.certainty > row.loss.certainty or (
-                received.is_partner and row.loss.certainty < OVERRULED
-            )
+            is_more_certain = received.loss.certainty > row.loss.certainty
+            is_news = is_more_certain or (received.is_partner and row.loss.certainty < OVERRULED)
         if is_news and not _is_same(row.loss, received.loss):
             self._set_loss(row, received.loss)
 
