@@ -30,6 +30,7 @@ TRANSMISSION_S = 5  # by which an instant gets later when servers tell it to eac
 EARLY_CONSENT = 12168  # the seed in which a new disk consents to a claim before it is told of its loss
 LONG_WAITS = (50006, 50037, 50435)  # a loss dated too late; the terms of the new store; a term that was never agreed
 UNSTORED_RENEWAL = 80420  # the seed in which a wait ends with a renewal that a crash may have hidden
+NEWCOMERS_TIMER = 90863  # the seed in which a server's timer declares down a server that it has never met
 FIRST_SEED, LAST_SEED = map(int, os.environ.get("DDHCP_HISTORY_SEEDS", "0-39").split("-"))
 
 
@@ -218,7 +219,7 @@ class History:
 
 
 @pytest.mark.parametrize(
-    "seed", sorted({*range(FIRST_SEED, LAST_SEED + 1), EARLY_CONSENT, *LONG_WAITS, UNSTORED_RENEWAL})
+    "seed", sorted({*range(FIRST_SEED, LAST_SEED + 1), EARLY_CONSENT, *LONG_WAITS, UNSTORED_RENEWAL, NEWCOMERS_TIMER})
 )
 def test_no_address_is_leased_twice_and_no_wait_is_too_long(seed):
     history = History(seed)

@@ -16,6 +16,7 @@ met A, and copies that record from B. If B dies before C has it, C assumes that 
 
 from __future__ import annotations
 
+import logging
 import math
 from typing import Final
 
@@ -353,7 +354,7 @@ class Losses(Component):
             self._review_stand_ins()
         for row in self.unmet():
             if row.loss is None and not row.is_stand_in and self._is_abandoned(row):
-                self._record_loss(row, now, now)
+                self._record_unmet_loss(row, now)
         for row in ledger.rows.values():
             self._assume_terms(row, now)
         for row in self._times.rows_with_leases(None, now):
@@ -427,6 +428,16 @@ class Losses(Component):
             return True
         is_watched = row.node in self._peers.partners or bool(self._replica_sets.shared_with(row.node))
         return not is_watched and not self.has_running_witness(row)
+
+    def _record_unmet_loss(self, row: Row, now: float) -> None:
+        """Record the loss of a server that this node has never met, and log why a wait begins.
+
+        Such a server is no partner, so its timer has only removed it from the replica sets, which is not logged.
+        """
+        self._record_loss(row, now, now)
+        peer = self._peers.get(row.node)
+        if peer is not None and peer.is_unreachable and not self._is_declared_down(row.node):
+            self._context.log(logging.WARNING, "peer-declared-down", by="timer", **peer.log_fields())
 
     def has_running_witness(self, row: Row) -> bool:
         """Return whether this node can reach a witness of a row."""
