@@ -253,6 +253,30 @@ def test_a_node_with_another_block_size_keeps_off_and_both_sides_report_it(nodes
     assert not any(rivals(mesh))
 
 
+@pytest.mark.first_case_quick
+@pytest.mark.parametrize(("size", "has_disk"), [(32, True), (32, False), (8, True), (2, True)])
+def test_a_node_whose_block_size_is_changed_says_that_its_devices_lose_their_addresses(size, has_disk) -> None:
+    mesh = settled(3, [number % 3 for number in range(36)], SMALL)
+    mesh.nodes[2] = Node(replace(SMALL, pool=Pool(0x0A000000, 26, size)), random.Random(0))
+    mesh.restart(2, None if has_disk else Disk())
+    for seconds in (10, 100):
+        mesh.live(seconds)
+        status = Host(mesh, 2).status()
+        assert status["devices"]["known"] == "some"
+        assert status["attention"][0]["name"] == "block-size-differs"
+        assert Host(mesh, 0).status()["devices"]["known"] == "all"
+    assert len(status["attention"]) == 1
+    assert len(mesh.held()) < 36
+    if size == 32:  # both blocks overlap those of the other nodes
+        assert status["devices"]["text"].startswith("Some devices may get no address. New ones get none.")
+
+    mesh.nodes[2] = Node(SMALL, random.Random(1))
+    mesh.restart(2)
+    mesh.live(100)
+    assert Host(mesh, 2).status()["devices"]["known"] == "all"
+    assert len(mesh.held()) == 36
+
+
 def test_a_node_with_another_block_size_names_the_true_end_of_its_listening() -> None:
     mesh = settled(2, [0, 1], SMALL)
     odd = mesh.nodes[start_with_block_size(mesh, 2)]

@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from ...primitives.identifiers import Address
+from ..identity.peer import address_text
 from ..membership.foreign_servers import ForeignServerView
 from ..membership.rivals import RivalView
 from ..pool import FIRST_SLOT
@@ -96,6 +97,10 @@ class ServiceInspection(Component):
     def rivals(self, now: float) -> list[RivalView]:
         """Return the servers that lease from this node's ranges without being its peers."""
         return self._rivals.view(now)
+
+    def prevailing_nodes(self) -> list[str]:
+        """Return the addresses of the nodes with another block size, if this node leaves their blocks to them."""
+        return list(map(address_text, sorted(self._other_sizes.nodes))) if self._other_sizes.yields else []
 
     def refused(self, now: float) -> list[tuple[bytes, Decision]]:
         """Return the devices whose last request for an address was in vain, by chaddr, the most recent first."""

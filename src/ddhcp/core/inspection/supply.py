@@ -63,7 +63,9 @@ class SupplyInspection(Component):
                 self._open_at[self._running.subnet_of(scope), self._room.name_of(scope)] = now + wait_s
 
     def _is_undisturbed(self, now: float) -> bool:
-        """Return whether no start, absence or loss restricts the claims of this node and its partners."""
+        """Return whether no start, absence, loss or other block size restricts the claims of this node."""
+        if self._other_sizes.yields:
+            return False
         components = self._components
         has_started = self._context.link_up and not components.learning.is_running
         has_loss = now < self._ledger.leases_end_at or components.partners.was_replaced
@@ -120,6 +122,8 @@ class SupplyInspection(Component):
                 yield address
 
     def _wait_s(self, address: Address, index: BlockIndex, now: float) -> float:
+        if self._components.arbitration.is_off_limits(index, now):
+            return math.inf
         wait = self._running.at(address, now)
         wait_s = 0.0 if wait is None else wait.ends_s
         standing = self._components.standing

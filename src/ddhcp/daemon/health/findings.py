@@ -44,7 +44,7 @@ class FindingType:
     names_clients: bool = False  # the alert includes the occurrence's ``example``, which names clients
 
 
-_LOST_CONTACT: Final = ("peer-missing", "peer-partitioned", "server-link-down")
+_LOST_CONTACT: Final = ("peer-missing", "peer-partitioned", "server-link-down", "block-size-differs")
 WAITS: Final = ("recovering", "unconfirmed", "takeover-pending")
 SHORTAGES: Final = ("pool-full", *WAITS, *_LOST_CONTACT)  # why no address is left for a new client
 
@@ -56,6 +56,7 @@ STATUS_FINDINGS: Final = (
         "A partner, or a server with copies of leases, is unreachable.",
         "Start that server, or retire it if it will stay off.",
         Impact.FAILOVER,
+        follows=("block-size-differs",),
         lacks_remedy=True,
         page="how-to/two-servers.md#when-a-server-stays-down",
     ),
@@ -141,6 +142,13 @@ STATUS_FINDINGS: Final = (
         page="how-to/troubleshooting.md#another-server-leases-from-the-same-range",
     ),
     FindingType(
+        "block-size-differs",
+        "Wrong block size",
+        "More servers use another block size, so this server leaves the addresses of their blocks to them.",
+        "Give this server their `block-bits`, and restart it.",
+        Impact.SOME_DEVICES,
+    ),
+    FindingType(
         "key-mismatch",
         "Server with another key",
         "A server's messages are rejected for their key, and it is not known to lease addresses.",
@@ -162,6 +170,7 @@ STATUS_FINDINGS: Final = (
         "All other servers have an incompatible block size or prefix.",
         "Give all the same `block-bits` and `network`.",
         Impact.WRONG_ANSWERS,
+        follows=("block-size-differs",),
     ),
     FindingType(
         "equal-node-ids",
@@ -218,7 +227,7 @@ STATUS_FINDINGS: Final = (
         "The free addresses of a server that was declared down are not usable yet.",
         "Wait, or start that server. If it is gone, add another.",
         Impact.NEW_DEVICES,
-        follows=("recovering", "unconfirmed"),
+        follows=("recovering", "unconfirmed", "block-size-differs"),
         lacks_remedy=True,
         is_quiet=True,
     ),
@@ -255,6 +264,7 @@ STATUS_FINDINGS: Final = (
         "Enlarge the range, or shorten the leases.",
         Impact.NEW_DEVICES,
         failing_if="all of one family are",
+        follows=("block-size-differs",),
     ),
     FindingType(
         "pool-nearly-full",

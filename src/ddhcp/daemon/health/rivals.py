@@ -38,9 +38,16 @@ _CAUSES = {
 
 def rival_findings(node: Node, now: float) -> Iterator[Finding]:
     """Yield one finding for each of the first few rivals, and for each foreign server."""
+    if others := node.service.prevailing_nodes():
+        yield finding(
+            "block-size-differs",
+            f"This server has blocks of {node.config.pool.block_size} addresses, unlike {listed(others)}. It neither "
+            "renews nor leases an address in their blocks. Give it their block-bits (-b), and restart it.",
+        )
     for rival in node.service.rivals(now)[:MAX_NAMED]:
         if rival.is_leasing:
-            yield finding("other-server", _text(rival))
+            causes = ("block-size-differs",) if rival.cause == "block-size" else ()
+            yield finding("other-server", _text(rival), causes=causes)
         else:
             yield finding("key-mismatch", f"Server {rival.server} cannot become a partner. {_CAUSES[rival.cause]}")
     for server in node.service.foreign_servers(now):
