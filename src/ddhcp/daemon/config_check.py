@@ -27,7 +27,7 @@ from .names.config import names_config
 from .process.open_directories import open_directory_warnings
 from .process.privileges import find_identity
 from .process.service_user import Service, acting_as, service_of
-from .shared_config.manager import is_sharing_enabled, judge_own
+from .shared_config.manager import is_sharing_enabled, build_strictly
 from .shared_config.overlay import standing_alone
 from .shared_config.records import EMPTY, RecordMap
 from .shared_config.storage import ConfigFile
@@ -40,7 +40,7 @@ def check(local: Settings) -> list[str]:
     """
     service = service_of(local.file)
     shared, warnings = _stored_shared(local, service)
-    judged = cache(partial(judge_own, local, shared, _build))
+    judged = cache(partial(build_strictly, local, shared, _build))
     errors = _errors_of([judged, *_startup_steps(local)])
     access_errors = _errors_of(_access_steps(local))  # also loads the modules that the service's user may not read
     if service is not None and service.identity is not None:
@@ -62,7 +62,7 @@ def check(local: Settings) -> list[str]:
 
 def require_startable(local: Settings, shared: RecordMap) -> None:
     """Raise :class:`~.errors.SettingsError` if a running daemon could not start again with these settings."""
-    steps: list[Callable[[], object]] = [partial(judge_own, local, shared, _build), *_startup_steps(local)]
+    steps: list[Callable[[], object]] = [partial(build_strictly, local, shared, _build), *_startup_steps(local)]
     if local[schema.USER] is None or os.geteuid() == 0:  # a start reads secrets before it drops its privileges
         steps += _access_steps(local)
     if errors := _errors_of(steps):

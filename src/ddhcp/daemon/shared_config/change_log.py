@@ -1,6 +1,8 @@
-"""The change log: who changed the shared configuration, when, where and how.
+"""The change log: who changed the shared configuration, when, on which node and how.
 
-Each change is one more shared record, so it is saved and replicated together with the entries that it describes.
+``ddhcpctl config log`` lists the changes, and an earlier version is restored by undoing them. Each change is stored as
+one more record of the shared configuration, so the log is saved and replicated together with the entries that it
+describes. The record's value is the JSON array ``[user, command, {key: [value before, value after]}]``.
 """
 
 from __future__ import annotations
@@ -37,7 +39,7 @@ class Change:
     def _content(self) -> tuple[Origin, Difference]:
         try:
             by, command, rows = json.loads(self.record.value or "")[:3]
-            difference = _edited({key: (_text(before), _text(after)) for key, (before, after) in rows.items()})
+            difference = _made_by_operators({key: (_text_or_none(before), _text_or_none(after)) for key, (before, after) in rows.items()})
             return Origin(str(by), str(command)), difference
         except (ValueError, TypeError, LookupError, AttributeError, RecursionError):
             return Origin(), {}
@@ -53,25 +55,28 @@ class Change:
         return self._content[1]
 
 
-def _text(value: object) -> str | None:
+def _text_or_none(value: object) -> str | None:
     if value is None or isinstance(value, str):
         return value
     raise TypeError
 
 
-def _edited(rows: Difference) -> Difference:
-    """Keep only the changes to entries and labels. A name that a device has sent is treated as an absent label."""
+def _made_by_operators(rows: Difference) -> Difference:
+    """Keep only the changes to entries and labels, which are what operators edit.
+
+    A label's record can instead hold the host name that a device has sent. Such a name counts as no label.
+    """
     pairs = {key: (operators_value(key, before), operators_value(key, after)) for key, (before, after) in rows.items()}
     return {key: pair for key, pair in pairs.items() if pair != (None, None)}
 
 
 def changes_of(shared: RecordMap) -> list[Change]:
     """List the recorded changes of the shared configuration, newest first."""
-    return [Change(record) for record in _kept(completed(shared))]
+    return [Change(record) for record in _newest_first(completed(shared))]
 
 
-def _kept(shared: RecordMap) -> list[Record]:
-    return sorted(shared.changes.values(), key=lambda record: record.rank, reverse=True)
+def _newest_first(shared: RecordMap) -> list[Record]:
+    return sorted(shared.changes.values(), key=lambda record: record.precedence, reverse=True)
 
 
 def _key(version: int, author: str) -> str:
@@ -80,7 +85,8 @@ def _key(version: int, author: str) -> str:
 
 def describe(edit: Record, origin: Origin, difference: Difference) -> Record:
     """Build the change log's record of the edit to which the record ``edit`` belongs."""
-    # An unknown user sorts first, so the author's own record outranks one that :func:`completed` derived.
+    # Another node may derive a record of the same edit, with the user "" (see ``completed``). The greater value wins
+    # such a tie, so the user comes first in the value, and the author's own record prevails.
     value = json.dumps([origin.by, origin.command, dict(sorted(difference.items()))])
     return Record(_key(edit.version, edit.author), value, edit.version, edit.author, edit.author_name, edit.edited_at)
 
@@ -90,23 +96,39 @@ def completed(shared: RecordMap) -> RecordMap:
 
     Nodes of version 0.3 keep no log, so their changes are added here. The oldest changes beyond the limit are dropped.
     """
-    kept = _kept(shared)
-    since = kept[-1].version if kept else shared.version  # edits before the log's oldest are partly overwritten
-    unlogged = {
-        _key(*edit): records
-        for edit in shared.edits_since(since)
-        if _key(*edit) not in shared.records and (records := [x for x in shared.records_of(*edit) if x.edited_at])
-    }
-    derived = [describe(each[0], Origin(), {x.key: (x.previous, x.value) for x in each}) for each in unlogged.values()]
-    newest_first = sorted((*kept, *derived), key=lambda record: record.rank, reverse=True)
-    count = _fitting(newest_first)
-    # A tombstone is a record without a value. Every node derives the same one, and its later time makes it win.
-    dropped = [x._replace(value=None, edited_at=x.edited_at + 1) for x in newest_first[count:] if x.key not in unlogged]
-    updates = [*(record for record in newest_first[:count] if record.key in unlogged), *dropped]
+    logged = _newest_first(shared)
+    # Edits before the oldest logged one are not added, because later edits have overwritten some of their records.
+    derived = _unlogged_changes(shared, since=logged[-1].version if logged else shared.version)
+    newest_first = sorted((*logged, *derived.values()), key=lambda record: record.precedence, reverse=True)
+    count = _count_within_limits(newest_first)
+    added = [record for record in newest_first[:count] if record.key in derived]
+    # A record without a value (a tombstone) deletes a change. Every node derives the same tombstone, and its later
+    # time makes it win over the change.
+    tombstones = [
+        record._replace(value=None, edited_at=record.edited_at + 1)
+        for record in newest_first[count:]
+        if record.key not in derived
+    ]
+    updates = added + tombstones
     return shared.merged(updates) if updates else shared
 
 
-def _fitting(newest_first: list[Record]) -> int:
+def _unlogged_changes(shared: RecordMap, since: int) -> dict[str, Record]:
+    """Derive the log's record, by key, for each edit from version ``since`` on that has none."""
+    derived = {}
+    for version, author in shared.edits_since(since):
+        key = _key(version, author)
+        if key in shared.records:
+            continue
+        # Records of ddhcp 0.2 have neither a time nor the previous value, so they cannot be logged.
+        records = [record for record in shared.records_of(version, author) if record.edited_at]
+        if records:
+            difference = {record.key: (record.previous, record.value) for record in records}
+            derived[key] = describe(records[0], Origin(), difference)
+    return derived
+
+
+def _count_within_limits(newest_first: list[Record]) -> int:
     size = 0
     for count, record in enumerate(newest_first[:MAX_VERSIONS]):
         size += len(record.value or "")
@@ -121,9 +143,11 @@ def state_after(shared: RecordMap, version: int) -> RecordMap:
     if all(change.record.version != version for change in log):
         raise ValueError(f"version {version} is not in the change log; list the versions with: ddhcpctl config log")
     past: dict[str, Record] = {}
+    # Undo the later changes, newest first, so that each key ends with the value from before the oldest of them.
     for change in (each for each in log if each.record.version > version):
         past |= {key: Record(key, before, 1, "") for key, (before, _) in change.difference.items()}
-    # The author of a later change may not have seen an earlier one, across a partition.
+    # Across a partition, the author of a later change may not have seen an earlier change, and so logged a wrong
+    # "before". Where a change up to ``version`` has set the key, its "after" therefore counts instead.
     for change in (each for each in reversed(log) if each.record.version <= version):
         for key in change.difference.keys() & past.keys():
             past[key] = Record(key, change.difference[key][1], change.record.version, "")
@@ -132,4 +156,4 @@ def state_after(shared: RecordMap, version: int) -> RecordMap:
 
 def difference_of(before: RecordMap, changes: Changes) -> Difference:
     """Pair the new values of the changed entries and labels with their old ones."""
-    return _edited({key: (before.value_of(key), value) for key, value in changes.items()})
+    return _made_by_operators({key: (before.value_of(key), value) for key, value in changes.items()})

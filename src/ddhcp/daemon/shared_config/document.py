@@ -1,4 +1,8 @@
-"""Converts between a TOML configuration file and the entries of the shared configuration."""
+"""Converts between a TOML configuration file and the entries of the shared configuration.
+
+:func:`read` serves ``ddhcpctl config apply``, and :func:`write` serves the export. An entry is one setting, subnet,
+class, reservation or denied MAC address: a key such as ``subnet 10.0.0.0/24``, with JSON text as its value.
+"""
 
 from __future__ import annotations
 
@@ -24,6 +28,9 @@ from .entries import DENY, OPTION, OPTION6, SCALARS, TABLES, keys_of, option_key
 from .records import LABEL, ORDER, Values
 
 _Convert = Callable[[Any], object]  # from a setting's value to TOML
+# Returns the TOML value to store, given a setting's path in the file, its parsed value and the matching converter.
+_TomlValue = Callable[[tuple[str | int, ...], Any, _Convert], Any]
+# An exported file begins with one such comment for each key that was not in force. ``read`` recognises the comments.
 _INACTIVE = "# Not in force on this server, which apply accepts: "
 # Settings with one record per item.
 _LISTS = (dhcp.GLOBAL_OPTIONS.key, dhcp.GLOBAL_OPTIONS6.key, dhcp.DENY.key, LABELS.key)
@@ -33,7 +40,7 @@ _LISTS = (dhcp.GLOBAL_OPTIONS.key, dhcp.GLOBAL_OPTIONS6.key, dhcp.DENY.key, LABE
 class Document:
     """The part of a configuration file that nodes share, and the names of the local settings that were left out.
 
-    ``inactive``: the keys that a backup marks as not in force on the node that wrote it. ``lines``: where the
+    ``inactive``: the keys that an export marks as not in force on the node that wrote it. ``lines``: where the
     settings, subnets, classes and reservations begin, by key.
     """
 
@@ -56,13 +63,16 @@ def read(text: str, source: str, fits_node: Callable[[Values], bool] = lambda va
     for key in ignored:
         del settings.given[key]
     for name, tables in settings.entries.items():
-        fields = {x for entry in tables for x in entry.values.keys() - shared_fields(name, entry.values).keys()}
-        ignored += sorted(f"{name}.{field}" for field in fields - {dhcp.HOST_ADDRESS6.name})
+        local_fields: set[str] = set()
+        for entry in tables:
+            local_fields |= entry.values.keys() - shared_fields(name, entry.values).keys()
+        ignored += sorted(f"{name}.{field}" for field in local_fields - {dhcp.HOST_ADDRESS6.name})
     if OPT_SERVER_ID in settings[dhcp.GLOBAL_OPTIONS]:
         ignored.append(option_key(OPT_SERVER_ID))
     root = tomllib.loads(decode(text.encode()))
 
     def as_written(place: tuple[str | int, ...], parsed: Any, convert: _Convert) -> object:
+        """Prefer the operator's own spelling, such as "1h" for 3600 seconds."""
         value: Any = root
         try:
             for part in place:
@@ -72,7 +82,7 @@ def read(text: str, source: str, fits_node: Callable[[Values], bool] = lambda va
         return value
 
     values = _values(settings, as_written)
-    root.clear()  # building the policy takes the most memory
+    root.clear()  # frees memory before the validation below, which needs the most
     inactive = frozenset(re.findall(f"^{_INACTIVE}(.+?)\r?$", text, re.MULTILINE))
     try:
         combine(settings, Settings())
@@ -80,7 +90,9 @@ def read(text: str, source: str, fits_node: Callable[[Values], bool] = lambda va
         if not fits_node({key: value for key, value in values.items() if key not in inactive}):
             raise
     places: dict[str, Place] = {key: setting.place for key, setting in SCALARS.items()}
-    places |= {table_key(table, each): each.place for table in TABLES.values() for each in settings.all_of(table)[::-1]}
+    for table in TABLES.values():
+        for entry in settings.all_of(table):
+            places.setdefault(table_key(table, entry), entry.place)
     return Document(values, ignored, inactive, {key: line_of(settings.lines, place) for key, place in places.items()})
 
 
@@ -89,23 +101,30 @@ def values_of(settings: Settings) -> Values:
     return _values(settings, lambda place, parsed, convert: convert(parsed))
 
 
-def _values(settings: Settings, raw: Callable[[tuple[str | int, ...], Any, _Convert], Any]) -> Values:
-    found = {key: raw(x.place, settings[x], to_toml_value) for key, x in SCALARS.items() if settings.is_given(x)}
-    options = raw(dhcp.GLOBAL_OPTIONS.place, settings[dhcp.GLOBAL_OPTIONS], to_toml_value)
-    found |= {option_key(code_of(name)): value for name, value in options.items() if code_of(name) != OPT_SERVER_ID}
-    options6 = raw(dhcp.GLOBAL_OPTIONS6.place, settings[dhcp.GLOBAL_OPTIONS6], options6_table)
-    found |= {OPTION6 + option6_key(code6_of(name)): value for name, value in options6.items()}
-    found |= {DENY + mac.hex(":"): True for mac in settings[dhcp.DENY]}
+def _values(settings: Settings, toml_value: _TomlValue) -> Values:
+    """Turn the shared part of ``settings`` into entries: JSON text by key."""
+    by_key = {
+        key: toml_value(setting.place, settings[setting], to_toml_value)
+        for key, setting in SCALARS.items()
+        if settings.is_given(setting)
+    }
+    options = toml_value(dhcp.GLOBAL_OPTIONS.place, settings[dhcp.GLOBAL_OPTIONS], to_toml_value)
+    by_key |= {option_key(code_of(name)): value for name, value in options.items() if code_of(name) != OPT_SERVER_ID}
+    options6 = toml_value(dhcp.GLOBAL_OPTIONS6.place, settings[dhcp.GLOBAL_OPTIONS6], options6_table)
+    by_key |= {OPTION6 + option6_key(code6_of(name)): value for name, value in options6.items()}
+    by_key |= {DENY + mac.hex(":"): True for mac in settings[dhcp.DENY]}
     for name, table in TABLES.items():
         keys = []
         for entry in settings.all_of(table):
-            keys.append(unused_key(table_key(table, entry), found))
-            written = raw(entry.place, entry.values, to_toml_table)
+            key = unused_key(table_key(table, entry), by_key)
+            keys.append(key)
+            written = toml_value(entry.place, entry.values, to_toml_table)
             shared = shared_fields(name, entry.values)
-            found[keys[-1]] = {field: value for field, value in written.items() if field in shared}
+            by_key[key] = {field: value for field, value in written.items() if field in shared}
+        # The order of subnets and classes matters. It needs an entry of its own, unless the keys are sorted anyway.
         if table is not dhcp.RESERVATION and keys != sorted(keys):
-            found[ORDER + name] = keys
-    parts = dual_stack.split({key: json.dumps(value) for key, value in found.items()})
+            by_key[ORDER + name] = keys
+    parts = dual_stack.split({key: json.dumps(value) for key, value in by_key.items()})
     return {**{key: value for key, value in parts.items() if value is not None}, **labels.to_values(settings[LABELS])}
 
 
@@ -122,13 +141,15 @@ def write(values: Values) -> str:
     parts = [(f"[{name}]\n" if name else "") + _lines(fields) for name, fields in sections.items() if fields]
     for table in reversed(TABLES.values()):  # reservations, the longest list, come last
         parts += [f"[[{table.name}]]\n{_lines(json.loads(values[key]))}" for key in keys_of(table, values)]
-    if given := {x.removeprefix(LABEL): labels.text_of(values[x]) for x in sorted(values) if x.startswith(LABEL)}:
-        parts.append(f"[{LABELS.key}]\n{_lines(given)}")
+    label_keys = sorted(key for key in values if key.startswith(LABEL))
+    if label_keys:
+        by_mac = {key.removeprefix(LABEL): labels.text_of(values[key]) for key in label_keys}
+        parts.append(f"[{LABELS.key}]\n{_lines(by_mac)}")
     return "\n".join(parts)
 
 
 def write_comments(invalid: Values, inactive: Iterable[str]) -> str:
-    """Write the head of a backup: the ``invalid`` entries that it leaves out, and the keys that are not in force."""
+    """Write the head of an export: the ``invalid`` entries that it leaves out, and the keys that are not in force."""
     lines = [f"# Left out, as it is invalid or lost a conflict: {key} = {invalid[key]}" for key in sorted(invalid)]
     lines += [_INACTIVE + key for key in sorted(inactive)]
     return "".join((line if line.isprintable() else line.encode("unicode_escape").decode()) + "\n" for line in lines)

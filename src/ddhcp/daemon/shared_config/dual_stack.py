@@ -1,7 +1,14 @@
-"""Keeps the IPv6 part of a shared setting, class or reservation in an entry of its own, ``ipv6 KEY``.
+"""Stores the IPv6 part of a shared setting, class or reservation as a separate entry, and joins the parts again.
 
-A node of version 0.3 rejects a whole entry if it cannot read a part, and would so lose a host's IPv4 address or the
-name servers. It never sees the second entry (see ``stored_keys``). An invalid IPv6 part also leaves the rest in force.
+The shared configuration maps keys to JSON values. A node of version 0.3 knows no IPv6, and rejects a whole entry if it
+cannot read a part. It would so lose a host's IPv4 address, or the name servers. Therefore the IPv6 part is stored under
+a second key, ``ipv6 KEY``, which such a node ignores (see ``stored_keys``). As a further benefit, an invalid IPv6 part
+leaves the IPv4 part in force.
+
+Example: ``dhcp.relays = ["10.0.0.1", "fd00::1"]`` is stored as these two entries::
+
+    dhcp.relays       ["10.0.0.1"]
+    ipv6 dhcp.relays  ["fd00::1"]
 """
 
 from __future__ import annotations
@@ -16,111 +23,152 @@ from ...settings.addresses6 import by_family
 from ...settings.options import DUAL_STACK, code_of, is_option
 from .records import IPV6, Changes, Values
 
-_LISTS: Final = frozenset((
+# Global settings and options whose value is a list that may mix IPv4 and IPv6 addresses.
+_MIXED_LIST_KEYS: Final = frozenset((
     dhcp.RANGES.key, dhcp.RELAYS.key, *(f"{dhcp.GLOBAL_OPTIONS.key}.{option_name(code)}" for code in DUAL_STACK),
 ))  # fmt: skip
 _RESERVATION: Final = f"{dhcp.RESERVATION.name} "
 _TABLES: Final = (_RESERVATION, f"{dhcp.CLASS.name} ")
+# Fields of a class or reservation that concern only DHCPv6.
 _IPV6_FIELDS: Final = frozenset(each.name for each in (dhcp.HOST_PREFIX, dhcp.OWN_OPTIONS6, *dhcp.IPV6_PROFILE))
-_LIST_FIELDS: Final = (dhcp.HOST_ADDRESS.name, dhcp.CLASS_RANGES.name, dhcp.IN_SUBNETS.name)
-_EFFECTS: Final = frozenset(each.name for each in (dhcp.DENIED, dhcp.OWN_OPTIONS, *dhcp.PROFILE))
+# Fields that may list both IPv4 and IPv6 items.
+_MIXED_LIST_FIELDS: Final = (dhcp.HOST_ADDRESS.name, dhcp.CLASS_RANGES.name, dhcp.IN_SUBNETS.name)
+# Fields that change what a matching client gets.
+_EFFECTIVE_FIELDS: Final = frozenset(each.name for each in (dhcp.DENIED, dhcp.OWN_OPTIONS, *dhcp.PROFILE))
+# Fields that say which client a reservation is for.
 _IDENTIFIERS: Final = frozenset(each.name for each in (
     dhcp.HOST_MAC, dhcp.HOST_CLIENT_ID, dhcp.HOST_DUID, dhcp.HOST_CALLED, dhcp.HOST_CIRCUIT_ID, dhcp.HOST_REMOTE_ID,
 ))  # fmt: skip
-_NAMES: Final = _IDENTIFIERS | {dhcp.NAME.name, dhcp.HOST_HOSTNAME.name}
+# Fields that only identify or name a host.
+_NAMING_FIELDS: Final = _IDENTIFIERS | {dhcp.NAME.name, dhcp.HOST_HOSTNAME.name}
 
 
 def has_parts(key: str) -> bool:
     """Whether the value of a key can have both an IPv4 and an IPv6 part."""
-    return key in _LISTS or key.startswith(_TABLES)
+    return key in _MIXED_LIST_KEYS or key.startswith(_TABLES)
 
 
 def split(changes: Changes) -> dict[str, str | None]:
-    """Split each changed value into two entries: ``KEY`` for its IPv4 part and ``ipv6 KEY`` for its IPv6 part."""
-    found = dict(changes)
+    """Split each changed value into two entries: ``KEY`` for its IPv4 part and ``ipv6 KEY`` for its IPv6 part.
+
+    A part that is empty becomes None, which removes the entry.
+    """
+    result = dict(changes)
     for key, value in changes.items():
-        if has_parts(key):
-            four, six = (None, None) if value is None else _parts(key, json.loads(value))
-            found[IPV6 + key] = json.dumps(six) if six else None
-            if six:
-                found[key] = json.dumps(four) if four else None
-    return found
-
-
-def _parts(key: str, value: Any) -> tuple[object, object]:
-    if key in _LISTS:
-        return by_family(value)
-    four: dict[str, Any] = {}
-    six: dict[str, Any] = {}
-    for name, given in value.items():
-        if name == dhcp.OWN_OPTIONS.name:
-            options: tuple[dict[str, object], dict[str, object]] = {}, {}
-            for option, each in given.items():
-                _divide(option, each, *options, is_list=is_option(option) and code_of(option) in DUAL_STACK)
-            four |= {name: options[0]} if options[0] else {}
-            six |= {name: options[1]} if options[1] else {}
-        elif name in _IPV6_FIELDS:
-            six[name] = given
+        if not has_parts(key):
+            continue
+        ipv4, ipv6 = (None, None) if value is None else _split_value(key, json.loads(value))
+        if ipv6:
+            result[IPV6 + key] = json.dumps(ipv6)
+            result[key] = json.dumps(ipv4) if ipv4 else None
         else:
-            _divide(name, given, four, six, is_list=name in _LIST_FIELDS)
-    # ``subnets`` lists only IPv6 subnets. An older node does not see that limit, and would apply the class or
-    # reservation in all subnets. So the fields that have an effect move into the IPv6 part too.
-    is_confined = dhcp.IN_SUBNETS.name in six.keys() - four.keys()
-    if not key.startswith(_RESERVATION):
-        moved = _EFFECTS & value.keys() if is_confined else frozenset()
-        return {name: four[name] for name in four if name not in moved}, six | {x: value[x] for x in sorted(moved)}
-    if six and dhcp.HOST_ADDRESS.name not in four and (is_confined or four.keys() <= _NAMES):
+            result[IPV6 + key] = None
+    return result
+
+
+def _split_value(key: str, value: Any) -> tuple[object, object]:
+    """Return the IPv4 part and the IPv6 part of an entry's value."""
+    if key in _MIXED_LIST_KEYS:
+        return by_family(value)
+    ipv4, ipv6 = _split_fields(value)
+    # If the field ``subnets`` lists only IPv6 subnets, a node of version 0.3 does not see that limit, and would apply
+    # the class or reservation in all subnets. So the fields that have an effect then move into the IPv6 part too.
+    is_for_ipv6_subnets = dhcp.IN_SUBNETS.name in ipv6 and dhcp.IN_SUBNETS.name not in ipv4
+    if not key.startswith(_RESERVATION):  # a class
+        if is_for_ipv6_subnets:
+            for name in sorted(_EFFECTIVE_FIELDS & value.keys()):
+                ipv4.pop(name, None)
+                ipv6[name] = value[name]
+        return ipv4, ipv6
+    # A reservation that is of no use in IPv4 moves as a whole.
+    matters_in_ipv4 = dhcp.HOST_ADDRESS.name in ipv4 or (not is_for_ipv6_subnets and bool(ipv4.keys() - _NAMING_FIELDS))
+    if ipv6 and not matters_in_ipv4:
         return None, value
-    return four, six
+    return ipv4, ipv6
 
 
-def _divide(name: str, given: object, four: dict[str, Any], six: dict[str, Any], *, is_list: bool) -> None:
-    own, other = by_family(given) if is_list else ([], [])
-    if not other and name != dhcp.HOST_ADDRESS.name:
-        four[name] = given
+def _split_fields(fields: Mapping[str, Any]) -> tuple[dict[str, Any], dict[str, Any]]:
+    """Sort the fields of a class or reservation into an IPv4 table and an IPv6 table."""
+    ipv4: dict[str, Any] = {}
+    ipv6: dict[str, Any] = {}
+    for name, value in fields.items():
+        if name == dhcp.OWN_OPTIONS.name:
+            options4: dict[str, Any] = {}
+            options6: dict[str, Any] = {}
+            for option, option_value in value.items():
+                may_be_mixed = is_option(option) and code_of(option) in DUAL_STACK
+                _distribute(option, option_value, options4, options6, may_be_mixed=may_be_mixed)
+            if options4:
+                ipv4[name] = options4
+            if options6:
+                ipv6[name] = options6
+        elif name in _IPV6_FIELDS:
+            ipv6[name] = value
+        else:
+            _distribute(name, value, ipv4, ipv6, may_be_mixed=name in _MIXED_LIST_FIELDS)
+    return ipv4, ipv6
+
+
+def _distribute(name: str, value: object, ipv4: dict[str, Any], ipv6: dict[str, Any], *, may_be_mixed: bool) -> None:
+    """Put the IPv6 items of one field or option into ``ipv6``, and the rest into ``ipv4``.
+
+    A value without IPv6 items keeps its spelling. The exception is a reserved address: a list of one address becomes
+    the address itself.
+    """
+    items4, items6 = by_family(value) if may_be_mixed else ([], [])
+    if not items6 and name != dhcp.HOST_ADDRESS.name:
+        ipv4[name] = value
         return
-    for part, items in ((four, own), (six, other)):
+    for part, items in ((ipv4, items4), (ipv6, items6)):
         if items:
             part[name] = items[0] if len(items) == 1 else items
 
 
 def join(parsed: Mapping[str, Any]) -> dict[str, Any]:
-    """Reverse :func:`split` for parsed values.
-
-    If an older node has removed an entry, its IPv6 part is left out too, unless that part is complete by itself.
-    """
-    return _join(parsed, lambda four, six: four + six if isinstance(four, tuple) else four)
+    """Reverse :func:`split` for parsed values, in which lists are tuples."""
+    return _join_entries(parsed, lambda ipv4, ipv6: ipv4 + ipv6 if isinstance(ipv4, tuple) else ipv4)
 
 
 def join_text(values: Values) -> Values:
-    """Like :func:`join`, for the JSON text of valid entries."""
-    keys = {each for key in values if key.startswith(IPV6) for each in (key, key.removeprefix(IPV6)) if each in values}
-    whole = _join({key: json.loads(values[key]) for key in keys}, lambda four, six: [*_items(four), *_items(six)])
-    others = {key: value for key, value in values.items() if key not in keys}
-    return others | {key: json.dumps(whole[key]) for key in sorted(whole)}
+    """Like :func:`join`, for the JSON text of valid entries. Only entries that have an IPv6 part are decoded."""
+    ipv6_keys = {key for key in values if key.startswith(IPV6)}
+    ipv4_keys = {key.removeprefix(IPV6) for key in ipv6_keys} & values.keys()
+    parts = {key: json.loads(values[key]) for key in ipv4_keys | ipv6_keys}
+    joined = _join_entries(parts, lambda ipv4, ipv6: [*_as_list(ipv4), *_as_list(ipv6)])
+    others = {key: value for key, value in values.items() if key not in parts}
+    return others | {key: json.dumps(joined[key]) for key in sorted(joined)}
 
 
-def _joined(four: Any, six: Any, concatenate: Callable[[Any, Any], object]) -> object:
-    if not (isinstance(four, dict) and isinstance(six, dict)):
-        return concatenate(four, six)
-    # Both parts name the host if an older node has reserved an IPv4 address for one that had IPv6 alone.
-    both = {name: _joined(four[name], six[name], concatenate) for name in (four.keys() & six.keys()) - _NAMES}
-    return four | {name: each for name, each in six.items() if name not in four} | both
+def _join_parts(ipv4: Any, ipv6: Any, concatenate: Callable[[Any, Any], object]) -> object:
+    """Join two tables field by field, or any other two values with ``concatenate``."""
+    if not (isinstance(ipv4, dict) and isinstance(ipv6, dict)):
+        return concatenate(ipv4, ipv6)
+    # Both parts name the host if a node of version 0.3 has reserved an IPv4 address for a host that had only an IPv6
+    # address. The names in the IPv4 part then count.
+    common = (ipv4.keys() & ipv6.keys()) - _NAMING_FIELDS
+    in_both = {name: _join_parts(ipv4[name], ipv6[name], concatenate) for name in common}
+    only_in_ipv6 = {name: value for name, value in ipv6.items() if name not in ipv4}
+    return ipv4 | only_in_ipv6 | in_both
 
 
-def _join(values: Mapping[str, Any], concatenate: Callable[[Any, Any], object]) -> dict[str, Any]:
-    found = dict(values)
-    for key in [key for key in values if key.startswith(IPV6)]:
-        six = found.pop(key)
-        subject = key.removeprefix(IPV6)
-        if subject in values:
-            found[subject] = _joined(values[subject], six, concatenate)
-        elif subject in _LISTS or (subject.startswith(_RESERVATION) and not _IDENTIFIERS.isdisjoint(six)):
-            found[subject] = six
-    return found
+def _join_entries(values: Mapping[str, Any], concatenate: Callable[[Any, Any], object]) -> dict[str, Any]:
+    """Fold each entry ``ipv6 KEY`` into ``KEY``.
+
+    A node of version 0.3 that removes ``KEY`` leaves the IPv6 part behind. That part is dropped, unless it is complete
+    by itself: a list, or a reservation that identifies its client.
+    """
+    result = dict(values)
+    for ipv6_key in [key for key in values if key.startswith(IPV6)]:
+        ipv6 = result.pop(ipv6_key)
+        key = ipv6_key.removeprefix(IPV6)
+        if key in values:
+            result[key] = _join_parts(values[key], ipv6, concatenate)
+        elif key in _MIXED_LIST_KEYS or (key.startswith(_RESERVATION) and not _IDENTIFIERS.isdisjoint(ipv6)):
+            result[key] = ipv6
+    return result
 
 
-def _items(value: object) -> list[object]:
+def _as_list(value: object) -> list[object]:
     if isinstance(value, list):
         return value
     if value:

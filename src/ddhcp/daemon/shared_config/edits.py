@@ -1,4 +1,13 @@
-"""Translates operator commands into changes of the shared configuration. All functions raise ValueError."""
+"""Translates operator commands, such as "reserve this address", into changes of the shared configuration.
+
+The configuration maps keys such as ``subnet 10.0.0.0/24`` or ``reservation MAC`` to JSON text (``Values``). Most
+functions take the ``current`` entries and return ``Changes``: the new text by key, or None to remove a key. They raise
+ValueError for bad input, and change nothing themselves; ``manager`` validates and applies the result.
+
+An entry's IPv6 part is stored under a second key, ``ipv6 KEY``. So an edit joins the two parts, changes the whole, and
+splits the result again (see ``dual_stack``). ``json.loads`` gives an entry's fields as the operator wrote them, which
+is the form that is edited. ``try_parse`` gives them as typed values, which is the form that is compared.
+"""
 
 from __future__ import annotations
 
@@ -24,13 +33,15 @@ from .records import IPV6, LABEL, ORDER, Changes, RecordMap, Values
 
 Reserved = IPv4Address | IPv6Address | IPv6Network
 Network = IPv4Network | IPv6Network
-_SERVED = frozenset(each.name for each in (dhcp.HOST_CLASSES, dhcp.OWN_OPTIONS, *dhcp.PROFILE))
+# The fields of a reservation that configure its client beyond the address: classes, options, lease times and so on.
+_CLIENT_SETTINGS = frozenset(each.name for each in (dhcp.HOST_CLASSES, dhcp.OWN_OPTIONS, *dhcp.PROFILE))
 
-_ORDERED = (dhcp.SUBNET, dhcp.CLASS)
-_SUBNETS = (f"{dhcp.SUBNET.name} ", ORDER + dhcp.SUBNET.name)
-_POOLS = (schema.NETWORK_SETTING.key, dhcp.RANGES.key)  # say which addresses to lease where there is no subnet
+_ORDERED_TABLES = (dhcp.SUBNET, dhcp.CLASS)
+_SUBNET_PREFIXES = (f"{dhcp.SUBNET.name} ", ORDER + dhcp.SUBNET.name)
+# The settings that say which addresses to lease where there is no subnet.
+_GLOBAL_POOL_KEYS = (schema.NETWORK_SETTING.key, dhcp.RANGES.key)
 
-# Subnet fields of the API: the key in [[subnet]], and the option that can say the same.
+# For each subnet field of the API: its key in [[subnet]], and the code of the option that can say the same.
 SUBNET_FIELDS: Mapping[str, tuple[str | None, int | None]] = {
     "ranges": (dhcp.SUBNET_RANGES.name, None),
     "routers": (dhcp.SUBNET_ROUTERS.name, OPT_ROUTER),
@@ -44,10 +55,12 @@ SUBNET_FIELDS: Mapping[str, tuple[str | None, int | None]] = {
 class HostEdit:
     """A reservation to add or update. Empty fields keep their value, unless ``replaces`` is set.
 
-    ``mac`` identifies the device. It is a MAC address, DUID or client identifier, as ``kind`` says. ``address``
-    replaces only the reserved address of its own kind: IPv4, IPv6 or prefix. ``subnet``: edit only the device's
-    reservation in that subnet. ``values``: further keys of the reservation; an empty value removes its key.
-    ``options``: options to set beside the existing ones; None removes an option.
+    * ``mac`` identifies the device. Despite its name, it is a MAC address, DUID or client identifier, as ``kind`` says.
+    * ``address`` replaces only the reserved address of its own kind: IPv4, IPv6 or prefix.
+    * ``old_mac``: move the reservation from this MAC address to ``mac``, as when a device is replaced.
+    * ``subnet``: edit only the device's reservation in that subnet.
+    * ``values``: further fields of the reservation; an empty value removes its field.
+    * ``options``: options to set beside the existing ones; None removes an option.
     """
 
     mac: bytes
@@ -74,12 +87,18 @@ def replace_all(current: Values, wanted: Values, *, prune: bool) -> Changes:
     history, that setting always stays, since turning the history off deletes it.
     """
 
-    def lacks(prefixes: tuple[str, ...]) -> bool:
-        return not prune and not any(key.removeprefix(IPV6).startswith(prefixes) for key in wanted)
+    def file_has(prefixes: tuple[str, ...]) -> bool:
+        return any(key.removeprefix(IPV6).startswith(prefixes) for key in wanted)
 
-    kept = [prefix for each in (_SUBNETS, (RESERVATION,), (DENY,), (LABEL,)) if lacks(each) for prefix in each]
-    kept += [*(_POOLS if lacks((*_SUBNETS, *_POOLS)) else ()), schema.HISTORY.key]
-    return {**{key: None for key in current if not key.removeprefix(IPV6).startswith(tuple(kept))}, **wanted}
+    preserved: tuple[str, ...] = (schema.HISTORY.key,)  # prefixes of the keys that stay
+    if not prune:
+        for prefixes in (_SUBNET_PREFIXES, (RESERVATION,), (DENY,), (LABEL,)):
+            if not file_has(prefixes):
+                preserved += prefixes
+        if not file_has((*_SUBNET_PREFIXES, *_GLOBAL_POOL_KEYS)):
+            preserved += _GLOBAL_POOL_KEYS
+    removals = {key: None for key in current if not key.removeprefix(IPV6).startswith(preserved)}
+    return {**removals, **wanted}
 
 
 def merge(current: Values, fragment: Values) -> Changes:
@@ -91,13 +110,14 @@ def merge(current: Values, fragment: Values) -> Changes:
         if key.partition(" ")[0] in TABLES:
             given[key] = json.dumps(_merged_fields(json.loads(old[key]), json.loads(given[key])))
     changes = dual_stack.split(given)
-    for table in _ORDERED:
+    for table in _ORDERED_TABLES:
         if added := [key for key in keys_of(table, fragment) if key not in current]:
-            changes |= _order(table, [*keys_of(table, current), *added])
+            changes |= _order_change(table, [*keys_of(table, current), *added])
     return changes
 
 
 def _merged_fields(old: Mapping[str, Any], new: Mapping[str, Any]) -> dict[str, Any]:
+    """Lay new fields over old ones. A new option replaces the old one even if the two are spelled differently."""
     fields = {**old, **new}
     is_ipv6 = ":" in str(new.get(dhcp.SUBNET_NETWORK.name, ""))
     for name in old.keys() & new.keys() & {dhcp.OWN_OPTIONS.name, dhcp.OWN_OPTIONS6.name}:
@@ -115,14 +135,15 @@ def _option_identity(option: str, *, is_ipv6: bool) -> int | str:
     return "domain" if names_domain(option) else code6_of(option)
 
 
-def _order(table: Entries, keys: list[str]) -> dict[str, str | None]:
+def _order_change(table: Entries, keys: list[str]) -> dict[str, str | None]:
+    """Return the change that stores the order of subnets or classes. Sorted keys need no such entry."""
     return {ORDER + table.name: None if keys == sorted(keys) else json.dumps(keys)}
 
 
 def table_named(values: Values, subject: str) -> str | None:
     """Return the key for "subnet NETWORK", "subnet NAME" or "class NAME", if there is such an entry."""
     kind, _, name = subject.strip().partition(" ")
-    table = next((each for each in _ORDERED if each.name == kind), None)
+    table = next((each for each in _ORDERED_TABLES if each.name == kind), None)
     name = name.strip()
     if table is None or not name:
         raise ValueError(f'{excerpt(subject)} cannot be removed; write "subnet NETWORK" or "class NAME"')
@@ -137,18 +158,23 @@ def table_named(values: Values, subject: str) -> str | None:
 
 def remove_tables(current: Values, keys: Sequence[str], *, prune: bool) -> Changes:
     """Remove subnets and classes by their keys; with ``prune``, also the addresses reserved in those subnets."""
-    whole: dict[str, str | None] = dict.fromkeys(keys)
+    unsplit: dict[str, str | None] = dict.fromkeys(keys)
     tables = [try_parse(key, current[key]) or {} for key in keys]
-    networks = [each[dhcp.SUBNET_NETWORK.name] for each in tables if dhcp.SUBNET_NETWORK.name in each]
-    for key, value in reservations(current).items() if prune else ():
-        reserved = _reserved(try_parse(key, value) or {})
-        others = [x for x in reserved if isinstance(x, IPv6Network) or not any(x in each for each in networks)]
-        if others != reserved:
-            whole[key] = json.dumps(_with_reserved(json.loads(value), others)) if others else None
-    changes = dual_stack.split(whole)
-    for table in _ORDERED:
+    networks = [fields[dhcp.SUBNET_NETWORK.name] for fields in tables if dhcp.SUBNET_NETWORK.name in fields]
+
+    def stays(reserved: Reserved) -> bool:
+        return isinstance(reserved, IPv6Network) or not any(reserved in network for network in networks)
+
+    if prune:
+        for key, value in reservations(current).items():
+            reserved = _reserved(try_parse(key, value) or {})
+            remaining = list(filter(stays, reserved))
+            if remaining != reserved:
+                unsplit[key] = json.dumps(_with_reserved(json.loads(value), remaining)) if remaining else None
+    changes = dual_stack.split(unsplit)
+    for table in _ORDERED_TABLES:
         if ORDER + table.name in current:
-            changes |= _order(table, [key for key in keys_of(table, current) if key not in keys])
+            changes |= _order_change(table, [key for key in keys_of(table, current) if key not in keys])
     return changes
 
 
@@ -162,17 +188,17 @@ def restore(current: Values, past: Values) -> Changes:
 
 def set_values(values: Mapping[str, object]) -> Changes:
     """Set or remove global settings and options. A name may leave out its table, as in ``lease-time``."""
-    short = {setting.name: key for key, setting in SCALARS.items()}
+    key_by_name = {setting.name: key for key, setting in SCALARS.items()}
     changes = {}
     for given, value in values.items():
         name = given.strip().lower().replace("_", "-")
-        key = short.get(name, name)
+        key = key_by_name.get(name, name)
         option = name.removeprefix(OPTION)
         if key.startswith(OPTION6):
             key = OPTION6 + option6_key(code6_of(key.removeprefix(OPTION6)))
         elif key not in SCALARS:
             if not is_option(option):
-                hint = did_you_mean(name, [*short, *(info.name for info in OPTIONS.values())])
+                hint = did_you_mean(name, [*key_by_name, *(info.name for info in OPTIONS.values())])
                 raise ValueError(f"{excerpt(given)} is neither a shared setting nor a DHCP option{hint}")
             key = option_key(code_of(option))
         changes[key] = None if value is None else json.dumps(value)
@@ -199,9 +225,9 @@ def reservations_by_device(hosts: Values) -> dict[bytes, list[str]]:
     index: dict[bytes, list[str]] = {}
     for key in sorted(hosts):
         fields = try_parse(key, hosts[key]) or {}
-        for device in {
-            x for kind in (dhcp.HOST_MAC, dhcp.HOST_DUID, dhcp.HOST_CLIENT_ID) for x in fields.get(kind.name, ())
-        }:
+        kinds = (dhcp.HOST_MAC, dhcp.HOST_DUID, dhcp.HOST_CLIENT_ID)
+        devices = {device for kind in kinds for device in fields.get(kind.name, ())}
+        for device in devices:
             index.setdefault(device, []).append(key)
     return index
 
@@ -213,6 +239,7 @@ def keys_in(current: Values, device: bytes, subnet: Network | None) -> list[str]
 
 
 def _is_in(fields: Mapping[str, Any], subnet: Network | None) -> bool:
+    """Whether a reservation belongs to a subnet: by its address, or else by its field ``subnets``."""
     if subnet is None:
         return True
     address = fields.get((dhcp.HOST_ADDRESS if subnet.version == 4 else dhcp.HOST_ADDRESS6).name)
@@ -229,7 +256,7 @@ def unreserve(current: Values, device: bytes, address: Reserved | None, subnet: 
     for key in keys_in(current, device, subnet):
         reserved = _reserved(try_parse(key, hosts[key]))
         if address is None or address in reserved:
-            others = [each for each in reserved if address not in (None, each)]
+            others = [] if address is None else [each for each in reserved if each != address]
             changes[key] = json.dumps(_with_reserved(json.loads(hosts[key]), others)) if others else None
     return dual_stack.split(changes)
 
@@ -241,44 +268,64 @@ def allow(current: Values, device: bytes) -> Changes:
     for key in keys_in(current, device, None):
         fields = json.loads(hosts[key])
         if fields.pop("deny", False):
-            changes[key] = json.dumps(fields) if len(fields) > 1 else None
+            has_more_than_identifier = len(fields) > 1
+            changes[key] = json.dumps(fields) if has_more_than_identifier else None
     return dual_stack.split(changes)
 
 
 def reserve(current: Values, hosts: Sequence[HostEdit]) -> tuple[Changes, list[str]]:
-    """Add or update reservations, keeping their options. Returns the changes and the configuration key of each host."""
-    values = dict(reservations(current))
-    index = reservations_by_device(values)
-    taken = {**current, **values}
+    """Add or update reservations, keeping their options. Returns the changes and the configuration key of each host.
+
+    A device can have one reservation per subnet. If ``hosts`` gives a device two IPv4 addresses, the second address
+    therefore goes into another reservation instead of overwriting the first. The same holds for IPv6.
+    """
+    values = dict(reservations(current))  # this and the next two follow the edits, so that each edit sees earlier ones
+    keys_by_device = reservations_by_device(values)
+    taken_keys = {**current, **values}
     changes: dict[str, str | None] = {}
     keys = []
-    given: set[tuple[str, type]] = set()  # a second address of one kind is for another subnet
+    already_set: set[tuple[str, type]] = set()  # the key and the type of address of each edit so far
     for host in hosts:
-        kind = type(host.address)
+        address_type = type(host.address)
         device = host.old_mac or host.mac
-        own = [key for key in index.get(device, ()) if _is_in(try_parse(key, values[key]) or {}, host.subnet)]
-        key = _closest(values, [key for key in own if (key, kind) not in given], host.address)
+        candidates = [
+            key
+            for key in keys_by_device.get(device, ())
+            if _is_in(try_parse(key, values[key]) or {}, host.subnet) and (key, address_type) not in already_set
+        ]
+        key = _closest(values, candidates, host.address)  # None: a new reservation is needed
         fields: dict[str, Any] = json.loads(values[key]) if key else {host.kind: host.mac.hex(":")}
         reserved = _reserved(try_parse(key, values[key])) if key else []
         if key and device != host.mac:
+            # The reservation moves to another MAC address. Its key contains that address, so it gets a new key.
             macs = try_parse(key, values[key])["mac"]
             fields["mac"] = [(host.mac if mac == device else mac).hex(":") for mac in macs]
             changes[key] = None
             key = None
-            index[device] = [each for each in index[device] if changes.get(each, "") is not None]
-        fields = _with_address(fields, reserved, host)
-        if host.name:
-            fields["hostname"] = host.name
-        elif host.replaces:
-            fields.pop("hostname", None)
-        fields = _confined(_with_values(fields, host), host, was_served=not _SERVED.isdisjoint(fields))
+            keys_by_device[device] = [each for each in keys_by_device[device] if not _is_removed(each, changes)]
+        fields = _edited(fields, reserved, host)
         if key is None:
-            key = unused_key(RESERVATION + host.mac.hex(":"), taken)
-            index.setdefault(host.mac, []).append(key)
-        changes[key] = values[key] = taken[key] = json.dumps(fields)
-        given.add((key, kind))
+            key = unused_key(RESERVATION + host.mac.hex(":"), taken_keys)
+            keys_by_device.setdefault(host.mac, []).append(key)
+        changes[key] = values[key] = taken_keys[key] = json.dumps(fields)
+        already_set.add((key, address_type))
         keys.append(key)
     return dual_stack.split(changes), keys
+
+
+def _is_removed(key: str, changes: Changes) -> bool:
+    return key in changes and changes[key] is None
+
+
+def _edited(fields: dict[str, Any], reserved: Sequence[Reserved], host: HostEdit) -> dict[str, Any]:
+    """Return a reservation's TOML table after an edit. ``reserved``: its addresses before the edit."""
+    fields = _with_address(fields, reserved, host)
+    if host.name:
+        fields["hostname"] = host.name
+    elif host.replaces:
+        fields.pop("hostname", None)
+    had_settings = not _CLIENT_SETTINGS.isdisjoint(fields)
+    return _with_subnets(_with_values(fields, host), host, had_settings=had_settings)
 
 
 def _with_address(fields: dict[str, Any], reserved: Sequence[Reserved], host: HostEdit) -> dict[str, Any]:
@@ -296,36 +343,49 @@ def _with_address(fields: dict[str, Any], reserved: Sequence[Reserved], host: Ho
 
 def _with_values(fields: dict[str, Any], host: HostEdit) -> dict[str, Any]:
     """Return a reservation's TOML table with the edit's ``values`` and ``options``."""
-    given = dict(host.values)
+    updates = dict(host.values)
     if host.options:
-        codes = set(map(code_of, host.options))
-        before = (fields | given).get(dhcp.OWN_OPTIONS.name) or {}
-        kept = {name: value for name, value in before.items() if code_of(name) not in codes}
-        given[dhcp.OWN_OPTIONS.name] = kept | {name: value for name, value in host.options.items() if value is not None}
-    return {name: value for name, value in (fields | given).items() if value or name not in given}
+        edited_codes = set(map(code_of, host.options))
+        before = (fields | updates).get(dhcp.OWN_OPTIONS.name) or {}
+        untouched = {name: value for name, value in before.items() if code_of(name) not in edited_codes}
+        added = {name: value for name, value in host.options.items() if value is not None}
+        updates[dhcp.OWN_OPTIONS.name] = untouched | added
+    return _updated(fields, updates)
 
 
-def _confined(fields: dict[str, Any], host: HostEdit, *, was_served: bool) -> dict[str, Any]:
-    """Return a reservation's TOML table with its key ``subnets`` adapted to an edit.
+def _updated(fields: dict[str, Any], updates: dict[str, Any]) -> dict[str, Any]:
+    """Return ``fields`` with ``updates``, in which an empty value removes its field."""
+    return {name: value for name, value in (fields | updates).items() if value or name not in updates}
 
-    The key is added if the edit is for one subnet and the reservation would otherwise apply elsewhere, where its
-    routers and boot server are wrong. It is removed if the new address is outside those subnets. ``was_served``: the
-    reservation had options, classes or similar settings before the edit.
+
+def _with_subnets(fields: dict[str, Any], host: HostEdit, *, had_settings: bool) -> dict[str, Any]:
+    """Return a reservation's TOML table with its field ``subnets``, which limits where it applies, adapted to an edit.
+
+    The field is added if the edit is for one subnet and the reservation would otherwise apply elsewhere, where its
+    routers and boot server are wrong. The field is removed if the new address is outside the listed subnets.
+    ``had_settings``: the reservation had any of ``_CLIENT_SETTINGS`` before the edit.
     """
-    is_concerned = host.subnet is not None or dhcp.IN_SUBNETS.name in fields
-    parsed = try_parse(RESERVATION, json.dumps(fields)) if is_concerned else None
-    if parsed is None:  # if it is invalid, validation names the fault
+    if host.subnet is None and dhcp.IN_SUBNETS.name not in fields:
+        return fields
+    parsed = try_parse(RESERVATION, json.dumps(fields))
+    if parsed is None:  # the reservation is invalid, which the later validation reports
         return fields
     if subnets := parsed.get(dhcp.IN_SUBNETS.name):
-        has_left = isinstance(host.address, IPv4Address | IPv6Address) and all(host.address not in x for x in subnets)
-        return {name: value for name, value in fields.items() if name != dhcp.IN_SUBNETS.name} if has_left else fields
-    has_first_options = not was_served and not _SERVED.isdisjoint(fields) and len(_reserved(parsed)) == 1
-    if host.subnet is not None and (has_first_options or not _is_in(parsed, host.subnet)):
+        address = host.address
+        if isinstance(address, IPv4Address | IPv6Address) and all(address not in subnet for subnet in subnets):
+            return {name: value for name, value in fields.items() if name != dhcp.IN_SUBNETS.name}
+        return fields
+    if host.subnet is None:
+        return fields
+    gets_first_settings = not had_settings and not _CLIENT_SETTINGS.isdisjoint(fields)
+    has_one_address = len(_reserved(parsed)) == 1
+    if (gets_first_settings and has_one_address) or not _is_in(parsed, host.subnet):
         return fields | {dhcp.IN_SUBNETS.name: [str(host.subnet)]}
     return fields
 
 
 def _reserved(fields: Mapping[str, Any]) -> list[Reserved]:
+    """List the IPv4 address, IPv6 address and prefix that a parsed reservation has."""
     return [fields[x.name] for x in (dhcp.HOST_ADDRESS, dhcp.HOST_ADDRESS6, dhcp.HOST_PREFIX) if x.name in fields]
 
 
@@ -333,8 +393,8 @@ def _with_reserved(fields: dict[str, Any], reserved: Sequence[Reserved]) -> dict
     """Return a reservation's TOML table with exactly these addresses and this prefix."""
     addresses = [str(x) for x in sorted(reserved, key=lambda x: x.version) if not isinstance(x, IPv6Network)]
     prefix = next((str(each) for each in reserved if isinstance(each, IPv6Network)), None)
-    given = {dhcp.HOST_ADDRESS.name: addresses[0] if len(addresses) == 1 else addresses, dhcp.HOST_PREFIX.name: prefix}
-    return {name: value for name, value in (fields | given).items() if value or name not in given}
+    address = addresses[0] if len(addresses) == 1 else addresses
+    return _updated(fields, {dhcp.HOST_ADDRESS.name: address, dhcp.HOST_PREFIX.name: prefix})
 
 
 def _closest(values: Values, keys: Sequence[str], address: Reserved | None) -> str | None:
@@ -343,6 +403,7 @@ def _closest(values: Values, keys: Sequence[str], address: Reserved | None) -> s
 
     def distance(key: str) -> float:
         alike = [each for each in _reserved(try_parse(key, values[key])) if isinstance(each, type(wanted))]
+        # The more leading bits two addresses have in common, the smaller their XOR.
         return _number(alike[0]) ^ _number(wanted) if alike else math.inf
 
     return min(keys, key=distance, default=None)
@@ -356,11 +417,14 @@ def set_subnet(current: Values, network: IPv4Network | IPv6Network, given: Mappi
     """Change some :data:`SUBNET_FIELDS` of a subnet, creating it if necessary. An empty value restores the default."""
     key = f"{dhcp.SUBNET.name} {network}"
     fields: dict[str, Any] = json.loads(current[key]) if key in current else {"network": str(network)}
-    options = fields.pop("options", {}) | fields.pop("options6", {})  # which are the same in an IPv6 subnet
+    options = fields.pop("options", {}) | fields.pop("options6", {})  # in an IPv6 subnet, the two names mean the same
     for argument, value in given.items():
         name, code = SUBNET_FIELDS[argument]
-        options = {option: each for option, each in options.items() if not _is_same(option, code, network)}
-        target, name = (fields, name) if name else (options, argument.replace("_", "-"))
+        options = {option: each for option, each in options.items() if not _is_option_for(option, code, network)}
+        target = fields
+        if name is None:  # the subnet has no field for this argument, so the value is stored as an option
+            target = options
+            name = argument.replace("_", "-")
         if value in ("", []):
             target.pop(name, None)
         else:
@@ -368,7 +432,7 @@ def set_subnet(current: Values, network: IPv4Network | IPv6Network, given: Mappi
     return {key: json.dumps(fields | ({"options": options} if options else {}))}
 
 
-def _is_same(option: str, code: int | None, network: IPv4Network | IPv6Network) -> bool:
+def _is_option_for(option: str, code: int | None, network: IPv4Network | IPv6Network) -> bool:
     """Whether ``option``, a key in a subnet's options, is the DHCPv4 option ``code`` or its DHCPv6 equivalent."""
     if network.version == 4:
         return code_of(option) == code

@@ -1,8 +1,9 @@
-"""The keys and values of the shared configuration, derived from the settings schema.
+"""The keys and values of the shared configuration: what may be shared, how it is named, and how it is parsed.
 
-Keys read as an operator would name them: ``dhcp.lease-time``, ``options.routers``, ``deny MAC``, ``subnet NETWORK``,
-``class NAME``, ``reservation MAC``, ``ipv6 KEY`` (see ``dual_stack``). A value is the JSON form of what the operator
-wrote in TOML.
+An *entry* is one key with its value. Keys read as an operator would name them: ``dhcp.lease-time``,
+``options.routers``, ``deny MAC``, ``subnet NETWORK``, ``class NAME``, ``reservation MAC``, ``ipv6 KEY`` (see
+``dual_stack``). A value is the JSON form of what the operator wrote in TOML. A *table* is a subnet, class or
+reservation. All of this is derived from the settings schema.
 """
 
 from __future__ import annotations
@@ -31,13 +32,15 @@ OPTION6: Final = f"{dhcp.GLOBAL_OPTIONS6.key}."
 DENY: Final = "deny "
 RESERVATION: Final = f"{dhcp.RESERVATION.name} "
 _UNSUPPORTED: Final = "this version of ddhcp does not support it as a shared setting"
+# Nodes without a swarm key cannot authenticate each other, so they share only reservations with these fields.
 _BASIC_FIELDS: Final = {dhcp.HOST_MAC.name, dhcp.HOST_CLIENT_ID.name, dhcp.HOST_ADDRESS.name, dhcp.HOST_HOSTNAME.name}
 _BASIC_FIELDS6: Final = {*_BASIC_FIELDS, dhcp.HOST_DUID.name, dhcp.HOST_ADDRESS6.name, dhcp.HOST_PREFIX.name}
-# A table is named after the first of these fields that it has.
+# The key of a subnet, class or reservation contains the value of the first of these fields that it has.
 _IDENTIFIERS: Final = ("mac", "network", "name", "address", "hostname", "ranges", "address6", "prefix")
 
 
 def _is_portable(setting: Setting[object]) -> bool:
+    """Whether a setting means the same on every host, which a path or the name of an interface does not."""
     kind = setting.kind.item if isinstance(setting.kind, ListOf) else setting.kind
     return kind not in (INTERFACE, PATH)
 
@@ -58,8 +61,8 @@ FIELDS: Final = {
 def shared_fields(kind: str, table: Mapping[str, object]) -> Mapping[str, Setting[object]]:
     """Return the fields of a subnet, class or reservation that nodes share. ``table`` may be parsed or as written.
 
-    A subnet ``::/64`` also shares ``interface``, since nothing else says where that subnet is. The field can only name
-    a client interface.
+    A subnet ``::/64`` follows whichever prefix an interface has. It also shares the field ``interface``, since nothing
+    else says where that subnet is. The field can only name a client interface.
     """
     is_follower = kind == dhcp.SUBNET.name and is_followed(table.get(dhcp.SUBNET_NETWORK.name))
     return FIELDS[kind] | {dhcp.SUBNET_INTERFACE.name: dhcp.SUBNET_INTERFACE} if is_follower else FIELDS.get(kind, {})
@@ -67,14 +70,15 @@ def shared_fields(kind: str, table: Mapping[str, object]) -> Mapping[str, Settin
 
 def option_key(code: int) -> str:
     """Return the configuration key of a global DHCP option."""
-    code %= IPV6_PART
+    code %= IPV6_PART  # parsed options keep their IPv6 addresses under the code plus IPV6_PART
     return OPTION + (option_name(code) if code in OPTIONS else str(code))
 
 
 def table_key(table: Entries, entry: Entry) -> str:
     """Return the configuration key of a subnet, class or reservation."""
     value = next(filter(None, map(entry.values.get, _IDENTIFIERS)), "unnamed")
-    if value == FOLLOWED and entry.get(dhcp.NAME):  # each interface may have one
+    # Each interface may have a subnet ::/64, so the name is needed to tell these subnets apart.
+    if value == FOLLOWED and entry.get(dhcp.NAME):
         return f"{table.name} {value} {entry.get(dhcp.NAME)}"
     first = value[0] if isinstance(value, tuple) else value
     return f"{table.name} {first.hex(':') if isinstance(first, bytes) else first}"
@@ -106,10 +110,10 @@ def parse(key: str, value: str) -> Any:
         raw = json.loads(value)
     except RecursionError:
         raise ValueError("the value is nested too deeply") from None
-    is_part = key.startswith(IPV6)
+    is_ipv6_part = key.startswith(IPV6)
     key = key.removeprefix(IPV6)
     kind = key.partition(" ")[0]
-    if is_part and not has_parts(key):
+    if is_ipv6_part and not has_parts(key):
         raise ValueError(_UNSUPPORTED)
     if key in SCALARS:
         return SCALARS[key].kind.read(raw)
@@ -125,7 +129,8 @@ def parse(key: str, value: str) -> Any:
     if key.startswith(ORDER) and isinstance(raw, list):
         return {str(each): position for position, each in enumerate(raw)}
     fields = shared_fields(kind, raw) if isinstance(raw, dict) else {}
-    if fields and raw.keys() <= fields.keys() and (is_part or set(TABLES[kind].required) <= raw.keys()):
+    # What remains must be a table. Its IPv6 part need not repeat the required fields.
+    if fields and raw.keys() <= fields.keys() and (is_ipv6_part or set(TABLES[kind].required) <= raw.keys()):
         return read_fields(fields, raw, lambda setting, given, name: setting.kind.read(given))
     raise ValueError(_UNSUPPORTED)
 
@@ -140,7 +145,9 @@ def try_parse(key: str, value: str | None) -> Any:
 
 def _host_fields(key: str, value: str | None) -> dict[str, Any]:
     """Return the settings of an entry that is a reservation, else none."""
-    return (try_parse(key, value) if key.removeprefix(IPV6).startswith(RESERVATION) else None) or {}
+    if not key.removeprefix(IPV6).startswith(RESERVATION):
+        return {}
+    return try_parse(key, value) or {}
 
 
 def reserved_address(key: str, value: str | None) -> IPv4Address | IPv6Address | None:
@@ -153,12 +160,15 @@ def reserved(key: str, value: str | None) -> set[IPv4Address | IPv6Address | IPv
     """Return all addresses and prefixes that a shared configuration entry reserves."""
     fields = _host_fields(key, value)
     settings = (dhcp.HOST_ADDRESS, dhcp.HOST_ADDRESS6, dhcp.HOST_PREFIX)
-    return {found for each in settings if (found := fields.get(each.name))}
+    return {fields[setting.name] for setting in settings if fields.get(setting.name)}
 
 
 def is_equivalent(key: str, first: str | None, second: str | None) -> bool:
     """Whether two configuration values mean the same, as "1h" and 3600 do."""
-    return first == second or ((parsed := try_parse(key, first)) is not None and parsed == try_parse(key, second))
+    if first == second:
+        return True
+    parsed = try_parse(key, first)
+    return parsed is not None and parsed == try_parse(key, second)
 
 
 def is_basic(key: str, value: str | None) -> bool:
@@ -166,11 +176,14 @@ def is_basic(key: str, value: str | None) -> bool:
     if not key.removeprefix(IPV6).startswith(RESERVATION):
         return key.startswith(LABEL)
     basic = _BASIC_FIELDS6 if key.startswith(IPV6) else _BASIC_FIELDS
-    return value is None or ((fields := try_parse(key, value)) is not None and fields.keys() <= basic)
+    if value is None:
+        return True
+    fields = try_parse(key, value)
+    return fields is not None and fields.keys() <= basic
 
 
 def is_basic_record(record: Record) -> bool:
-    """Whether a shared configuration record may be exchanged without the peer authentication key."""
+    """Whether a shared configuration record may be exchanged without the swarm key."""
     if record.key.startswith(CHANGE):
         return all(is_basic(key, value) for key, values in Change(record).difference.items() for value in values)
     return is_basic(record.key, record.value) and is_basic(record.key, record.previous)

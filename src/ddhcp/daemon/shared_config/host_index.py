@@ -1,7 +1,11 @@
-"""Indexes the shared reservations by their "claims": the client identifiers and the IPv4 address that each names.
+"""Indexes the shared reservations by client identifier and address.
 
-These have nothing to do with claims on address blocks. Reservations that are not in force are included. A change
-updates only the index entries of the changed reservations.
+There can be tens of thousands of reservations. With this index, an edit finds a device's reservations, and those that
+could clash with them, without reading all the others. A change updates only the index entries of the changed
+reservations. Reservations that are not in force are included.
+
+In this file a *claim* is something that a reservation takes for itself: a client identifier, an IPv4 address or its
+configuration key. It has nothing to do with claims on address blocks.
 """
 
 from __future__ import annotations
@@ -18,34 +22,37 @@ from .entries import DENY, RESERVATION, try_parse
 from .records import EMPTY, IPV6, RecordMap, Values
 
 Claim = bytes | int | str  # an identifier of any kind, an IPv4 address, or a configuration key without its " #2"
-_BINARY: Final = (dhcp.HOST_MAC, dhcp.HOST_DUID, dhcp.HOST_CLIENT_ID, dhcp.HOST_CIRCUIT_ID, dhcp.HOST_REMOTE_ID)
+_BINARY_IDENTIFIERS: Final = (dhcp.HOST_MAC, dhcp.HOST_DUID, dhcp.HOST_CLIENT_ID, dhcp.HOST_CIRCUIT_ID, dhcp.HOST_REMOTE_ID)
 
 
 def claims_of(key: str, fields: Mapping[str, Any]) -> set[Claim]:
     """Return a reservation's claims. Reservations without a common claim cannot clash, except in IPv6."""
-    found: set[Claim] = {value for setting in _BINARY for value in fields.get(setting.name, ())}
-    found.update(name.lower().encode() for name in fields.get(dhcp.HOST_CALLED.name, ()))
+    claims: set[Claim] = {value for setting in _BINARY_IDENTIFIERS for value in fields.get(setting.name, ())}
+    claims.update(name.lower().encode() for name in fields.get(dhcp.HOST_CALLED.name, ()))
     if isinstance(address := fields.get(dhcp.HOST_ADDRESS.name), IPv4Address):
-        found.add(int(address))
-    return found | {key.partition(" #")[0]}
+        claims.add(int(address))
+    return claims | {key.partition(" #")[0]}
 
 
 def whole(key: str, values: Values) -> Any:
     """Parse a shared reservation with its IPv6 part; None if there is no valid one."""
     if IPV6 + key not in values:
         return try_parse(key, values.get(key))
-    parts = {each: fields for each in (key, IPV6 + key) if (fields := try_parse(each, values.get(each)))}
-    return dual_stack.join(parts).get(key)
+    parts = {part: try_parse(part, values.get(part)) for part in (key, IPV6 + key)}
+    valid_parts = {part: fields for part, fields in parts.items() if fields}
+    return dual_stack.join(valid_parts).get(key)
 
 
 def is_listed(key: str, values: Values) -> bool:
-    """Whether a key is that of a valid reservation with a MAC address."""
+    """Whether a key belongs in the list of reservations: the reservation is valid and has a MAC address."""
     return key.startswith(RESERVATION) and bool((whole(key, values) or {}).get(dhcp.HOST_MAC.name))
 
 
 @dataclass(frozen=True, slots=True)
 class HostIndex:
     """The keys of the reservations in ``shared``; one key stands for both the IPv4 and the IPv6 part.
+
+    ``claimants``: for each claim, the keys of the reservations that make it.
 
     ``listed``: the keys for which :func:`is_listed` holds, in ascending order.
 
@@ -95,10 +102,11 @@ class HostIndex:
             else:
                 result.context.discard(key)
         for key in sorted(hosts):
-            result._replace(key, self)
+            result._reindex(key, self)
         return result
 
-    def _replace(self, key: str, before: HostIndex) -> None:
+    def _reindex(self, key: str, before: HostIndex) -> None:
+        """Update the index for one reservation that was added, changed or removed since ``before``."""
         old = before.claims(key)
         new = self.claims(key)
         values = self.shared.values

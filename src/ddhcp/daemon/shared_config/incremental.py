@@ -1,8 +1,10 @@
-"""Applies a change of a few reservations without rebuilding the whole configuration. The result equals ``overlay``'s.
+"""Applies a change of a few reservations without rebuilding the whole configuration, which is slow if it is large.
 
 If a reservation shares no identifier or address with another, its validity does not depend on the others. So
-``overlay`` checks and builds only the changed reservations, which are then inserted into the current configuration. For
-any other change, and after any conflict or refusal, ``overlay`` runs with all entries.
+``overlay`` builds a small *trial* configuration, from the changed reservations and the *context*: the subnets, classes
+and settings on which a reservation can depend. The reservations of the trial are then inserted into the current
+configuration. The result equals that of a full ``overlay``, which runs instead for any other change, and whenever a
+reservation or entry is invalid.
 """
 
 from __future__ import annotations
@@ -20,9 +22,10 @@ from .records import IPV6, RecordMap, is_entry
 
 
 class OwnHosts:
-    """The identifiers and addresses that the reservations in a node's own ``settings`` claim.
+    """The reservations in a node's own configuration file, as far as they matter to a change of shared reservations.
 
-    ``context``: the same settings, with only the reservations that assign a class.
+    ``claims``: the identifiers, addresses and keys that they use. ``context``: the node's ``settings``, with only the
+    reservations that assign a class.
     """
 
     def __init__(self, settings: Settings) -> None:
@@ -36,7 +39,8 @@ def amended(current: Effective, before: HostIndex, after: HostIndex, local: OwnH
     """Return the configuration with the records of ``after``; None if it has to be built from all entries."""
     old, new = before.shared, after.shared
     changed = new.changed_since(old.digests)
-    # a change can make rejected or stranded entries valid
+    # While any shared entry (``rejected``) or local reservation (``stranded``) is left out as invalid, a change may
+    # make it valid, which only a full rebuild notices.
     if changed is None or current.is_outdated or current.rejected or current.stranded:
         return None
     keys = {key for key in changed if is_entry(key) and (key in old.values or key in new.values)}
@@ -47,7 +51,8 @@ def amended(current: Effective, before: HostIndex, after: HostIndex, local: OwnH
     trial = overlay(local.context, excerpt, build)
     if trial.rejected or trial.stranded:
         return None
-    if _apart_from_hosts(trial) != _apart_from_hosts(current):  # as when a link has changed
+    # Something else has changed since the last build, such as the address of an interface.
+    if _apart_from_hosts(trial) != _apart_from_hosts(current):
         return None
     return _spliced(current, trial, new, keys)
 
@@ -60,6 +65,10 @@ def _stands_alone(key: str, index: HostIndex, local: OwnHosts) -> bool:
 
 
 def _apart_from_hosts(effective: Effective) -> object:
+    """Return a value that is equal for two configurations that agree in what the node derives from its host.
+
+    It leaves out the policy and the pool's further ranges, since reservations change both.
+    """
     pool = effective.config.pool
     policy = effective.config.policy
     home = Pool(pool.prefix, pool.prefix_len, pool.block_size)
@@ -69,7 +78,9 @@ def _apart_from_hosts(effective: Effective) -> object:
 def _spliced(current: Effective, trial: Effective, shared: RecordMap, keys: set[str]) -> Effective | None:
     """Replace the reservations ``keys`` by those that ``trial`` has built. None if one of them concerns IPv6."""
     policy = current.config.policy
-    own = len(current.local.all_of(dhcp.RESERVATION))
+    # ``hosts`` (built) and ``tables`` (as settings) are parallel lists that begin with the node's own reservations.
+    # ``order`` holds the sort keys of the shared reservations, which follow those.
+    local_count = len(current.local.all_of(dhcp.RESERVATION))
     order = list(current.order)
     hosts = list(policy.reservations)
     tables = list(current.settings.all_of(dhcp.RESERVATION))
@@ -77,21 +88,24 @@ def _spliced(current: Effective, trial: Effective, shared: RecordMap, keys: set[
     added: list[Reservation] = []
     for key in keys:
         if key in current.shared.values:
-            at = bisect_left(order, position_of(current.shared, key, key))
-            del order[at], tables[own + at]
-            removed.append(hosts.pop(own + at))
+            index = bisect_left(order, position_of(current.shared, key, key))
+            del order[index], tables[local_count + index]
+            removed.append(hosts.pop(local_count + index))
     built = zip(trial.settings.all_of(dhcp.RESERVATION), trial.config.policy.reservations, strict=True)
-    for position, (table, host) in zip(trial.order, (each for each in built if each[0].is_shared), strict=True):
-        if position[-1] in keys:
-            at = bisect_left(order, position)
-            order.insert(at, position)
-            tables.insert(own + at, table)
-            hosts.insert(own + at, host)
+    shared_built = ((table, host) for table, host in built if table.is_shared)
+    for position, (table, host) in zip(trial.order, shared_built, strict=True):
+        _, _, key = position
+        if key in keys:
+            index = bisect_left(order, position)
+            order.insert(index, position)
+            tables.insert(local_count + index, table)
+            hosts.insert(local_count + index, host)
             added.append(host)
     if any(host.address6 is not None or host.prefix6 is not None for host in (*removed, *added)):
         return None
     result = tuple(hosts)
     policy = replace(policy, reservations=result, hosts=policy.hosts.replacing(removed, added, result))
+    # The pool is the home prefix plus whatever the policy leases or reserves outside it, so it is derived anew.
     home = replace(current.config.pool, more=())
     config = replace(current.config, pool=home.including(policy.spans(home.spans)), policy=policy)
     settings = current.settings.with_entries(dhcp.RESERVATION, tables)

@@ -1,10 +1,11 @@
-"""Stores the labels that operators give to devices, and remembers the names of denied and reserved devices.
+"""Stores the labels that operators give to devices, and remembers the host names of denied and reserved devices.
 
-Such a name would otherwise be lost with the device's lease. Labels and remembered names are only displayed. Unlike the
-host name of a reservation, they are never sent to a client or to DNS.
+A device's host name is normally known from its lease, and would be lost when the lease ends. Labels and remembered
+names are only displayed. Unlike the host name of a reservation, they are never sent to a client or to DNS.
 
-A record holds either a remembered name, as a JSON string, or a label, as a JSON object, which version 0.4 passes on
-unread. Where possible, a label is kept in the device's reservation instead.
+Both use the shared record ``label MAC``. Its value is a JSON string for a remembered name, and the JSON object
+``{"label": TEXT}`` for a label, which version 0.4 passes on unread. Where possible, a label is stored in the device's
+reservation instead.
 """
 
 from __future__ import annotations
@@ -22,7 +23,7 @@ from ...settings.value_types import BadValue, toml
 from .entries import DENY, RESERVATION
 from .records import IPV6, LABEL, MAX_ENTRIES, Changes, Record, RecordMap, Values, operators_value
 
-MAX_LABELS: Final = MAX_ENTRIES  # for which records.MAX_RECORDS leaves room
+MAX_LABELS: Final = MAX_ENTRIES  # records.MAX_RECORDS leaves room for this many
 
 
 def name_of(shared: RecordMap, mac: bytes) -> str | None:
@@ -55,12 +56,12 @@ def to_values(given: Mapping[bytes, str]) -> Values:
 
 def values_of(shared: RecordMap) -> Values:
     """Return the values of the records that hold labels, without malformed ones, which no file could restore."""
-    found = {}
+    by_mac = {}
     for key, record in shared.labels.items():
         with contextlib.suppress(BadValue):
             if _is_label(record) and (mac := read_mac(key.removeprefix(LABEL))):
-                found[mac] = read_label(_name(record))
-    return to_values(found)
+                by_mac[mac] = read_label(_name(record))
+    return to_values(by_mac)
 
 
 def text_of(value: str | None) -> str | None:
@@ -81,7 +82,8 @@ def display(value: str | None) -> str | None:
 def called(shared: RecordMap, name: str) -> list[bytes]:
     """Return the MAC addresses of the labelled, denied or reserved devices with this name, in any case."""
     keys = (key for key, record in shared.labels.items() if name and (_name(record) or "").lower() == name.lower())
-    return [mac for key in keys if not _unused(shared, [key]) and (mac := read_mac(key.removeprefix(LABEL)))]
+    macs = (read_mac(key.removeprefix(LABEL)) for key in keys if not _unused(shared, [key]))
+    return [mac for mac in macs if mac]
 
 
 def remember(shared: RecordMap, mac: bytes, name: str) -> Changes:
@@ -97,11 +99,10 @@ def _unused(shared: RecordMap, keys: Iterable[str]) -> list[str]:
 
     There can be many reserved devices, so built-in functions filter them out, without a Python loop.
     """
-    without_entry = filterfalse(shared.values.__contains__, map(methodcaller("replace", LABEL, RESERVATION, 1), keys))
-    macs = [key.removeprefix(RESERVATION) for key in without_entry]
-    unlisted = (
-        LABEL + x for x in macs if DENY + x not in shared.values and IPV6 + RESERVATION + x not in shared.values
-    )
+    values = shared.values
+    reservation_keys = map(methodcaller("replace", LABEL, RESERVATION, 1), keys)  # "label MAC" to "reservation MAC"
+    macs = [key.removeprefix(RESERVATION) for key in filterfalse(values.__contains__, reservation_keys)]
+    unlisted = (LABEL + mac for mac in macs if DENY + mac not in values and IPV6 + RESERVATION + mac not in values)
     return [key for key in unlisted if not _is_label(shared.labels[key])]
 
 

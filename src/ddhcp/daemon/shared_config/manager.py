@@ -1,4 +1,12 @@
-"""Validates, persists and activates changes of the shared configuration, one at a time and off the event loop."""
+"""Validates, saves and activates changes of the shared configuration.
+
+Changes come from an operator (``edit``), from a peer (``merge``) or from a reload of the node's own file. Building a
+large configuration takes too long for the event loop. So edits and merges are queued, and one at a time is built and
+saved in a thread; the loop then activates the result.
+
+An operator's edit is refused if it makes anything invalid or cannot be saved. A peer's records are accepted even then,
+so that all nodes converge; invalid entries are merely left out of the running configuration (see ``overlay``).
+"""
 
 from __future__ import annotations
 
@@ -72,19 +80,23 @@ class ConfigManager:
         self._file = file
         self._build = build
         self._queue: deque[tuple[Callable[[Effective], _Outcome], Deferred[Edit]]] = deque()
-        self.effective = self.reloaded = self._overlay(local, file.load())
+        self.effective = self._overlay(local, file.load())
+        self.reloaded = self.effective  # what ``prepare_reload`` built last
+        # A local reservation may need a shared subnet or class, and is left out ("stranded") while that is missing.
+        # This is an error in the node's file only if no shared configuration exists or is expected.
         may_build_on_shared = is_sharing_enabled(local) and (self.shared.records or local[schema.WAIT_FOR_POLICY])
         if not may_build_on_shared:
             raise_problems(local, self.effective.stranded)
-        self._hosts: tuple[HostIndex, ...] = (HostIndex.of(self.shared),)  # of the current records and of a change
-        self._own: OwnHosts | None = None
+        # The index of the current records and, while a change is being built, that of the changed records.
+        self._host_indexes: tuple[HostIndex, ...] = (HostIndex.of(self.shared),)
+        self._own_hosts: OwnHosts | None = None
         self.save_error = ""
         self.on_change: Callable[[], None] = lambda: None
 
     def start(self, runtime: Runtime) -> None:
         """Attach the shared configuration manager to the running daemon."""
         self.runtime = runtime
-        self.readers = OneAtATime(lambda work: self.runtime.background(work))  # for work on all records
+        self.readers = OneAtATime(lambda work: self.runtime.background(work))  # queues slow reads of all records
         if self._file.set_aside is not None:
             runtime.log(logging.ERROR, "config-corrupt", {"set_aside": str(self._file.set_aside)})
 
@@ -100,7 +112,7 @@ class ConfigManager:
 
     @property
     def has_key(self) -> bool:
-        """Whether a peer authentication key is in force. Without one only basic reservations are shared."""
+        """Whether a swarm key is in force. Without a key, only plain reservations and labels are shared."""
         return self.runtime.node.config.keys is not None
 
     @property
@@ -110,20 +122,23 @@ class ConfigManager:
 
     def hosts_of(self, shared: RecordMap) -> HostIndex:
         """Return the index of the reservations in ``shared``; cached for the current records. Safe in a thread."""
-        return next((each for each in self._hosts if each.shared is shared), None) or HostIndex.of(shared)
+        return next((each for each in self._host_indexes if each.shared is shared), None) or HostIndex.of(shared)
 
     def inactive(self) -> Mapping[str, str]:
         """Return the reason for each shared configuration entry that is not fully in force on this node."""
         return {**self.effective.rejected, **self.effective.overridden}
 
     def consistent_values(self, shared: RecordMap) -> Values:
-        """Return the entries without those that are invalid on any node, such as the loser of two reservations.
+        """Return the entries, except those that no node can use, such as the loser of two reservations.
 
         Entries that only clash with this node's own settings stay. Safe in a thread.
         """
         current = self.effective
-        rejected = (current if shared is current.shared else self._overlay(current.local, shared)).rejected.keys()
-        invalid = rejected and rejected & overlay(Settings(), shared, lambda settings: current.config).rejected.keys()
+        here = current if shared is current.shared else self._overlay(current.local, shared)
+        invalid = set(here.rejected)
+        if invalid:
+            without_local_settings = overlay(Settings(), shared, lambda settings: current.config)
+            invalid &= without_local_settings.rejected.keys()
         return {key: value for key, value in shared.values.items() if key not in invalid}
 
     def accepts(self, values: Values) -> bool:
@@ -138,16 +153,18 @@ class ConfigManager:
         differs, the digests without annotations are returned, so that the two nodes count as equal.
         """
         shared = self.shared
-        is_bare = theirs != shared.digests and not self.has_key and theirs == shared.bare_digests
-        return theirs if is_bare else shared.digests
+        lacks_only_annotations = theirs != shared.digests and not self.has_key and theirs == shared.bare_digests
+        return theirs if lacks_only_annotations else shared.digests
 
     def note(self) -> str:
         """Return one line about a save error or inactive shared configuration entries; "" if there are none."""
-        inactive = self.inactive()
-        if not self.save_error and (stranded := self.effective.stranded_hosts()):
-            return f"{min(stranded)} of its own file is not in force ({stranded[min(stranded)]})"
-        if self.save_error or not inactive:
+        if self.save_error:
             return self.save_error
+        if stranded := self.effective.stranded_hosts():
+            return f"{min(stranded)} of its own file is not in force ({stranded[min(stranded)]})"
+        inactive = self.inactive()
+        if not inactive:
+            return ""
         key = max(inactive, key=lambda each: (self.shared.records[each].version, each))
         more = f", nor are {len(inactive) - 1} more" if len(inactive) > 1 else ""
         return f"{key} is not in force ({inactive[key]}){more}"
@@ -156,11 +173,14 @@ class ConfigManager:
 
     def prepare_reload(self, local: Settings) -> NodeConfig:
         """Build the configuration for reloaded local settings. Safe in a thread; raises :class:`StartError`."""
-        self.reloaded = judge_own(local, self.shared, self._build)
+        self.reloaded = build_strictly(local, self.shared, self._build)
         return self.reloaded.config
 
     def finish_reload(self) -> None:
-        """Note that the configuration built by :meth:`prepare_reload` is in force."""
+        """Note that the configuration built by :meth:`prepare_reload` is in force.
+
+        If the shared records have changed in the meantime, another rebuild is queued.
+        """
         shared = self.shared
         self.effective = replace(self.reloaded, shared=shared, is_outdated=shared is not self.reloaded.shared)
         if self.effective.is_outdated:
@@ -208,9 +228,10 @@ class ConfigManager:
             labels.require_room(before, shared)
             difference = change_log.difference_of(before, changes)
             if difference or any(key.startswith(CONFLICT) for key in changes):
-                stamp = Record("", None, logged.next_version(at), author, name, max(at, 1))
-                shared = change_log.completed(shared.merged([change_log.describe(stamp, origin, difference)]))
-            effective = self._following(current, shared)
+                # ``describe`` reads only the version, the author and the time of this record.
+                this_edit = Record("", None, logged.next_version(at), author, name, max(at, 1))
+                shared = change_log.completed(shared.merged([change_log.describe(this_edit, origin, difference)]))
+            effective = self._build_changed(current, shared)
             _require_valid(current, effective, changes, may_be_inactive)
             if not dry_run and (error := self._save(effective.shared)):
                 raise NotEditable(f"nothing was changed: {error}")
@@ -226,11 +247,11 @@ class ConfigManager:
             now = time.time()
             accepted = [record for record in received if is_plausible(record, now)]
             shared = current.shared.merged(accepted)
-            edit = Edit(current.shared, {}, len(accepted) < len(received))
+            edit = Edit(current.shared, {}, is_partial=len(accepted) < len(received))
             if shared is current.shared:
                 return _Outcome(edit)
             shared = change_log.completed(shared)
-            return _Outcome(edit, self._following(current, shared), self._save(shared))
+            return _Outcome(edit, self._build_changed(current, shared), self._save(shared))
 
         return self._submit(work)
 
@@ -243,20 +264,24 @@ class ConfigManager:
 
         self._submit(work)
 
-    def _following(self, current: Effective, shared: RecordMap) -> Effective:
+    def _build_changed(self, current: Effective, shared: RecordMap) -> Effective:
         """Build the configuration after a change, from the changed reservations alone if possible."""
         before = self.hosts_of(current.shared)
         after = before.following(shared)
-        self._hosts = before, after
-        if self._own is None or self._own.settings is not current.local:
-            self._own = OwnHosts(current.local)
-        found = amended(current, before, after, self._own, self._build) if is_sharing_enabled(current.local) else None
-        return found or self._overlay(current.local, shared)
+        self._host_indexes = before, after
+        if self._own_hosts is None or self._own_hosts.settings is not current.local:
+            self._own_hosts = OwnHosts(current.local)
+        patched = None
+        if is_sharing_enabled(current.local):
+            patched = amended(current, before, after, self._own_hosts, self._build)
+        return patched or self._overlay(current.local, shared)
 
     def _overlay(self, local: Settings, shared: RecordMap) -> Effective:
+        """Build the configuration from scratch. A node that has opted out keeps the records, but does not use them."""
         return replace(overlay(local, shared if is_sharing_enabled(local) else EMPTY, self._build), shared=shared)
 
     def _save(self, shared: RecordMap) -> str:
+        """Write the records to disk. Returns an error message, or "" on success."""
         try:
             self._file.save(shared)
         except OSError as error:
@@ -283,6 +308,7 @@ class ConfigManager:
         self.runtime.background(work_and_prepare).then(self._finish)
 
     def _finish(self, outcome: _Outcome | Exception) -> None:
+        """Back on the event loop: activate the result of the first queued change, start the next, and answer."""
         answer: Edit | Exception = RuntimeError("internal error; see the daemon's log")
         try:
             if isinstance(outcome, StartError):
@@ -297,7 +323,7 @@ class ConfigManager:
                     self._activate(outcome.effective, outcome.prepared)
                 answer = outcome.edit
         finally:
-            self._hosts = tuple(each for each in self._hosts if each.shared is self.shared)
+            self._host_indexes = tuple(each for each in self._host_indexes if each.shared is self.shared)
             entries.parse.prune(self.shared.values)
             _, result = self._queue.popleft()
             if self._queue:
@@ -310,7 +336,7 @@ class ConfigManager:
             self.runtime.activate(effective.settings, prepared or effective.config)
             self.effective = effective
             self.runtime.on_active()
-        else:  # a reload finished meanwhile
+        else:  # a reload has replaced the local settings while this change was being built, so build it again
             self.effective = replace(before, shared=effective.shared, is_outdated=True)
             self.refresh()
         if effective.shared is not before.shared:
@@ -339,15 +365,17 @@ def _require_valid(before: Effective, after: Effective, changes: Changes, is_exe
             raise ValueError(f"{key}: {reason}")
         if key not in before.rejected:
             address = entries.reserved_address(key, after.shared.values[key])
-            rival = address and next((k for k, v in changes.items() if entries.reserved_address(k, v) == address), None)
-            raise ValueError(f"{rival}: {address} is taken by {key}" if rival else f"this would break {key}: {reason}")
-    known = before.stranded_hosts()
+            for changed_key, value in changes.items():
+                if address and entries.reserved_address(changed_key, value) == address:
+                    raise ValueError(f"{changed_key}: {address} is taken by {key}")
+            raise ValueError(f"this would break {key}: {reason}")
+    already_stranded = before.stranded_hosts()
     for host, reason in after.stranded_hosts().items():
-        if host not in known:
+        if host not in already_stranded:
             raise ValueError(f"{after.local.file} has {host}, which this would break: {reason}")
 
 
-def judge_own(local: Settings, shared: RecordMap, build: Build) -> Effective:
+def build_strictly(local: Settings, shared: RecordMap, build: Build) -> Effective:
     """Build the configuration for a new version of a node's own file, or raise :class:`StartError` for any fault."""
     effective = standing_alone(local, build)
     if shared.values and is_sharing_enabled(local):

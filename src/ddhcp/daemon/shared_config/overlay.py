@@ -1,11 +1,15 @@
-"""Combines the shared configuration with a node's own settings, which take precedence.
+"""Builds the configuration that a node runs with: the shared configuration plus the node's own file, which wins.
 
-A shared entry that is valid alone can clash with the node's file or, after concurrent edits, with another entry. Such
-an entry is left out and reported, and the rest still applies. A reservation in the node's file is left out too
-("stranded") if the shared subnet or class that it needs is missing.
+Each shared entry was valid when it was made, but the combination may not be. Example: during a partition, two operators
+reserve one address for two devices. The node must keep serving, so :func:`overlay` merges everything, validates the
+result, leaves out whatever is to blame, and tries again. Three things can happen to a setting:
 
-Only this module decides what is valid. At a start and after a peer's change, the node runs without the entries that
-were left out. An edit, a reload and ``--check-config`` fail instead.
+* *overridden*: the node's own file says otherwise, so a shared entry is not, or not fully, in force.
+* *rejected*: a shared entry is invalid, or clashes with the node's file or with another entry.
+* *stranded*: a reservation in the node's own file needs a shared subnet or class that is missing.
+
+At a start and after a peer's change, the node runs without the rejected and stranded settings. An edit, a reload and
+``--check-config`` report them instead.
 """
 
 from __future__ import annotations
@@ -30,14 +34,15 @@ from .records import EMPTY, IPV6, RecordMap
 SOURCE: Final = "shared configuration"
 _MAX_ROUNDS: Final = 16  # of leaving entries out; each round can invalidate entries that depended on them
 
+# For the two fields that hold options: how to name an option, given its code.
 _OPTION_KEYS: Final[Mapping[str, Callable[[int], str]]] = {
     dhcp.OWN_OPTIONS.name: entries.option_key,
     dhcp.OWN_OPTIONS6.name: lambda code: entries.OPTION6 + option6_key(code),
 }
 
-Build = Callable[[Settings], NodeConfig]
-Place = tuple[str | int, ...]
-Position = tuple[int, bool, str]
+Build = Callable[[Settings], NodeConfig]  # raises StartError if the settings are invalid on this host
+Place = tuple[str | int, ...]  # the path of a setting in a TOML file, such as ("reservation", 3, "address")
+Position = tuple[int, bool, str]  # see ``position_of``; the last item is the reservation's key
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,7 +75,7 @@ def standing_alone(local: Settings, build: Build) -> Effective:
     stranded = list[Problem]()
     while True:
         try:
-            combine(settings, Settings())
+            combine(settings, Settings())  # validates the settings against each other
             return Effective(local, EMPTY, settings, build(settings), {}, {}, stranded=tuple(stranded))
         except InvalidSettings as error:
             stranded += error.problems
@@ -80,42 +85,50 @@ def standing_alone(local: Settings, build: Build) -> Effective:
 
 
 def _without(local: Settings, problems: Sequence[Problem]) -> Settings:
+    """Return the node's own settings without the reservations that ``problems`` are about."""
     places = {problem.place[:2] for problem in problems}
     return local.with_entries(dhcp.RESERVATION, (x for x in local.all_of(dhcp.RESERVATION) if x.place not in places))
 
 
 def overlay(local: Settings, shared: RecordMap, build: Build) -> Effective:
     """Build the node's configuration. Raises :class:`StartError` only if :func:`standing_alone` does."""
-    parsed = {}
+    parsed = {}  # the shared entries that have not been rejected so far
     rejected = {}
     for key, value in shared.values.items():
         try:
             parsed[key] = entries.parse(key, value)
         except ValueError as error:
             rejected[key] = str(error)
-    alone = cache(partial(standing_alone, local, build))
+    local_only = cache(partial(standing_alone, local, build))  # built only if it is needed
     rounds = 0
-    own = local
+    usable_local = local
     stranded = list[Problem]()
     while parsed:
-        merge = _Merge(own, shared, parsed, len(stranded))
+        merge = _Merge(usable_local, shared, parsed, stranded_count=len(stranded))
         try:
             settings = combine(merge.settings, Settings())
-            found = Effective(local, shared, settings, build(settings), merge.overridden, rejected, merge.order)
-            return replace(found, stranded=tuple(stranded))
+            config = build(settings)
+            return Effective(
+                local, shared, settings, config, merge.overridden, rejected, merge.order, stranded=tuple(stranded)
+            )
         except StartError as error:
             problems = error.problems if isinstance(error, InvalidSettings) else [Problem(str(error))]
+        first_problem = str(problems[0])
         blamed = merge.blame(problems)
-        reason = str(problems[0])
-        if not blamed and (baseless := _of_dependent_hosts(problems, alone())):
-            stranded += baseless
-            own = _without(local, stranded)
-            continue
+        if not blamed:
+            # No problem points at a shared entry. The cause is a local reservation, or else has to be searched for.
+            newly_stranded = _of_dependent_hosts(problems, local_only())
+            if newly_stranded:
+                stranded += newly_stranded
+                usable_local = _without(local, stranded)
+                continue
+            blamed = dict.fromkeys(_suspects(local_only(), shared, parsed, build), first_problem)
         rounds += 1
-        blamed = blamed or dict.fromkeys(_suspects(alone(), shared, parsed, build), reason)
-        rejected |= blamed if rounds < _MAX_ROUNDS else dict.fromkeys(parsed, reason)
+        if rounds >= _MAX_ROUNDS:  # give up, and reject all shared entries
+            blamed = dict.fromkeys(parsed, first_problem)
+        rejected |= blamed
         parsed = {key: value for key, value in parsed.items() if key not in rejected}
-    return replace(alone(), shared=shared, rejected=rejected)
+    return replace(local_only(), shared=shared, rejected=rejected)
 
 
 def _of_dependent_hosts(problems: Iterable[Problem], alone: Effective) -> list[Problem]:
@@ -125,23 +138,31 @@ def _of_dependent_hosts(problems: Iterable[Problem], alone: Effective) -> list[P
 
 
 def position_of(shared: RecordMap, key: str, entry: str) -> Position:
-    """Return the sort key of a shared reservation. ``entry``: the key of the record that stands for it.
+    """Return the sort key of the shared reservation ``key``.
 
-    Validation blames the later of two entries for one address, so the newer edit goes first.
+    If two reservations have one address, validation blames the later in the list. The newer edit is to win, so it goes
+    first. ``entry`` is the key under which the reservation is stored: ``key``, or ``ipv6 KEY`` if it has no IPv4 part.
     """
     return -shared.records[entry].version, entry != key, key
 
 
 def _suspects(alone: Effective, shared: RecordMap, parsed: Mapping[str, Any], build: Build) -> list[str]:
-    """Find the shared configuration entries that cause a validation error, by omitting each group in turn."""
-    tables = [[key for key in parsed if key.startswith(f"{name} ")] for name in entries.TABLES]
+    """Find the shared entries that cause a validation error which names none of them.
+
+    One group of entries after another is omitted, until the rest builds: the reservations, each global setting (newest
+    first), all global settings, the classes, the subnets. Every attempt omits the reservations too. If no attempt
+    succeeds, all keys are returned.
+    """
+    reservations, *other_tables = [[key for key in parsed if key.startswith(f"{name} ")] for name in entries.TABLES]
     scalars = sorted(parsed.keys() & entries.SCALARS, key=lambda key: (-shared.records[key].version, key))
-    hosts = (entries.RESERVATION, IPV6 + entries.RESERVATION)
-    policy = {key: value for key, value in parsed.items() if not key.startswith(hosts)}
-    for group in filter(None, (tables[0], *([key] for key in scalars), scalars, *tables[1:])):
+    host_prefixes = (entries.RESERVATION, IPV6 + entries.RESERVATION)
+    without_hosts = {key: value for key, value in parsed.items() if not key.startswith(host_prefixes)}
+    groups = [reservations, *([key] for key in scalars), scalars, *other_tables]
+    for group in filter(None, groups):
+        rest = {key: without_hosts[key] for key in without_hosts.keys() - group}
         try:
-            rest = {key: policy[key] for key in policy.keys() - group}
-            build(combine(_Merge(alone.settings, shared, rest, len(alone.stranded)).settings, Settings()))
+            merge = _Merge(alone.settings, shared, rest, stranded_count=len(alone.stranded))
+            build(combine(merge.settings, Settings()))
         except StartError:
             continue
         return group
@@ -149,14 +170,19 @@ def _suspects(alone: Effective, shared: RecordMap, parsed: Mapping[str, Any], bu
 
 
 class _Merge:
-    """One attempt at merging parsed shared configuration entries into the local settings."""
+    """One attempt at merging parsed shared entries into the local settings. The constructor does the work.
 
-    def __init__(self, local: Settings, shared: RecordMap, parsed: Mapping[str, Any], gaps: int) -> None:
-        self._gaps = gaps  # at least the number of reservations left out of ``local``, whose places must stay unused
+    The result is in ``settings``, ``overridden`` and ``order``. Validation reports a problem by its place in a TOML
+    file, so each shared entry gets a made-up place, from which :meth:`blame` finds the entry's key again.
+    """
+
+    def __init__(self, local: Settings, shared: RecordMap, parsed: Mapping[str, Any], stranded_count: int) -> None:
+        # At least the number of reservations left out of ``local``. Their places must not be given to shared entries.
+        self._stranded_count = stranded_count
         self._local = local
-        self._parts = parsed
-        self._parsed = parsed = dual_stack.join(parsed)
-        self._keys: dict[Place, str] = {}
+        self._parts = parsed  # as stored: an IPv6 part is an entry of its own
+        self._joined = parsed = dual_stack.join(parsed)
+        self._key_by_place: dict[Place, str] = {}
         self.overridden: dict[str, str] = {}
         self.order: list[Position] = []
         self.settings = merged = copy.copy(local)
@@ -179,75 +205,92 @@ class _Merge:
         self.overridden = {dual_stack.entry_of(key, self._parts): why for key, why in self.overridden.items()}
 
     def _add_scalars(self) -> None:
-        for key in self._parsed.keys() & entries.SCALARS:
+        """Add each shared global setting, unless the node has its own value."""
+        for key in self._joined.keys() & entries.SCALARS:
             setting = entries.SCALARS[key]
             if not self._local.is_given(setting):
-                self.settings.put(setting, self._parsed[key], SOURCE)
-                self._keys[setting.place] = key
-            elif self._local[setting] != self._parsed[key]:
+                self.settings.put(setting, self._joined[key], SOURCE)
+                self._key_by_place[setting.place] = key
+            elif self._local[setting] != self._joined[key]:
                 self.overridden[key] = f"set locally by {self._local.source(setting)}"
 
     def _add_options(self, table: Setting[Mapping[int, bytes]]) -> None:
+        """Add each shared global option, unless the node has its own value."""
         options = dict(self._local[table])
         prefix = f"{table.key}."
-        for key in sorted(key for key in self._parsed if key.startswith(prefix)):
-            for code, value in self._parsed[key].items():
+        for key in sorted(key for key in self._joined if key.startswith(prefix)):
+            for code, value in self._joined[key].items():
                 if code not in options:
                     options[code] = value
                     self.settings.sources[f"{prefix}{code}"] = SOURCE
-                    self._keys[table.key, code] = key
+                    self._key_by_place[table.key, code] = key
                 elif options[code] != value:
                     source = self._local.sources.get(f"{prefix}{code}") or self._local.source(table)
                     self.overridden[key] = f"set locally by {source}"
         self.settings.given[table.key] = options
 
-    def _entry(self, table: Entries, key: str) -> Entry:
-        place = (table.name, len(self._local.all_of(table)) + self._gaps + len(self._keys))
-        self._keys[place] = key
-        return Entry(self._parsed[key], place, is_shared=True)
+    def _placed_entry(self, table: Entries, key: str) -> Entry:
+        """Turn a shared subnet, class or reservation into a table of the settings, at a place that is unused."""
+        place = (table.name, len(self._local.all_of(table)) + self._stranded_count + len(self._key_by_place))
+        self._key_by_place[place] = key
+        return Entry(self._joined[key], place, is_shared=True)
 
     def _reservations(self, order: Iterable[Position]) -> tuple[Entry, ...]:
-        found = list(self._local.all_of(dhcp.RESERVATION))
-        by_mac: dict[bytes, list[Entry]] = {}
-        for entry in found:
+        """Return the local reservations, followed by the shared ones for devices that the node's file lacks."""
+        merged = list(self._local.all_of(dhcp.RESERVATION))
+        local_by_mac: dict[bytes, list[Entry]] = {}
+        for entry in merged:
             for mac in entry.get(dhcp.HOST_MAC):
-                by_mac.setdefault(mac, []).append(entry)
-        by_key = {entries.table_key(dhcp.RESERVATION, entry): entry.values for entry in found}
+                local_by_mac.setdefault(mac, []).append(entry)
+        local_by_key = {entries.table_key(dhcp.RESERVATION, entry): entry.values for entry in merged}
         for position in order:
             key = position[-1]
-            entry = self._entry(dhcp.RESERVATION, key)
-            own = [each for mac in entry.get(dhcp.HOST_MAC) for each in by_mac.get(mac, ())]
-            own = own and [each for each in own if _families(each) & _families(entry)]
-            if own and not any(_has_addresses_of(each, entry) for each in own):
-                self.overridden[key] = f"the local file has this device as {_label(dhcp.RESERVATION, own[0])}"
-            elif not own and by_key.get(key) != entry.values:
-                found.append(entry)
+            entry = self._placed_entry(dhcp.RESERVATION, key)
+            # A local reservation replaces the shared one if it is for the same device and the same IP version.
+            replacements = [
+                local
+                for mac in entry.get(dhcp.HOST_MAC)
+                for local in local_by_mac.get(mac, ())
+                if _families(local) & _families(entry)
+            ]
+            if replacements:
+                if not any(_gives_same_addresses(local, entry) for local in replacements):
+                    label = _label(dhcp.RESERVATION, replacements[0])
+                    self.overridden[key] = f"the local file has this device as {label}"
+            elif local_by_key.get(key) != entry.values:  # an exact copy of a local reservation is skipped
+                merged.append(entry)
                 self.order.append(position)
-        return tuple(found)
+        return tuple(merged)
 
     def _tables(self, table: Entries, keys: Iterable[str]) -> tuple[Entry, ...]:
-        """Merge shared and local subnets or classes field by field, keeping the order of both lists."""
-        own = list(self._local.all_of(table))
-        positions: dict[str, int] = {}
-        for number, entry in enumerate(own):
-            positions[entries.unused_key(entries.table_key(table, entry), positions)] = number
-        # The first matching subnet wins, but the last matching class.
-        order = dict.fromkeys(range(len(own))) if table is dhcp.SUBNET else {}
-        placed = len(order)
-        for key in keys:
-            position = positions.get(key)
-            if position is None:
-                order[len(own)] = None
-                own.append(self._entry(table, key))
-            else:
-                own[position] = self._merge_fields(key, own[position])
-                order |= dict.fromkeys(range(placed, position + 1))
-                placed = max(placed, position + 1)
-        return tuple(own[position] for position in order | dict.fromkeys(range(len(own))))
+        """Merge the shared subnets or classes ``keys`` with the local ones, keeping the order of both lists.
 
-    def _merge_fields(self, key: str, own: Entry) -> Entry:
-        shared = self._parsed[key]
-        values = {**shared, **own.values}
+        The first matching subnet wins, so local subnets go first. The last matching class wins, so local classes go
+        as late as possible. Example: shared classes A, B, C and local classes B, X give A, B, C, X.
+        """
+        tables = list(self._local.all_of(table))  # shared tables without a local namesake are appended
+        local_indexes: dict[str, int] = {}
+        for number, entry in enumerate(tables):
+            local_indexes[entries.unused_key(entries.table_key(table, entry), local_indexes)] = number
+        order = list(range(len(tables))) if table is dhcp.SUBNET else []  # indexes into ``tables``
+        local_count = len(tables)
+        placed = len(order)  # how many local tables are in ``order``
+        for key in keys:
+            index = local_indexes.get(key)
+            if index is None:
+                order.append(len(tables))
+                tables.append(self._placed_entry(table, key))
+            else:
+                tables[index] = self._merge_fields(key, tables[index])
+                order += range(placed, index + 1)  # this local table, after the local ones that precede it
+                placed = max(placed, index + 1)
+        order += range(placed, local_count)
+        return tuple(tables[index] for index in order)
+
+    def _merge_fields(self, key: str, local: Entry) -> Entry:
+        """Combine a shared subnet or class with its local namesake, whose fields and options take precedence."""
+        shared = self._joined[key]
+        values = {**shared, **local.values}
         differing = [field for field in shared if field not in _OPTION_KEYS and shared[field] != values[field]]
         for name, key_of in _OPTION_KEYS.items():
             if name in shared:
@@ -255,11 +298,13 @@ class _Merge:
                 differing += [key_of(code) for code in shared[name] if shared[name][code] != values[name][code]]
         if differing:
             self.overridden[key] = f"the local file sets {', '.join(differing)}"
-        self._keys[own.place] = key
-        return Entry(values, own.place)
+        self._key_by_place[local.place] = key
+        return Entry(values, local.place)
 
     def blame(self, problems: Iterable[Problem]) -> dict[str, str]:
-        """Map validation problems to the shared configuration entries that cause them."""
+        """Return the shared entries that ``problems`` point at: the reason by key."""
+        # A message refers to a table by its number, as in "reservation[4]". A shared entry is in no file, so such
+        # references are replaced by names.
         labels = {
             f"{name}[{int(entry.place[1]) + 1}]": _label(table, entry)
             for name, table in entries.TABLES.items()
@@ -270,10 +315,10 @@ class _Merge:
             place = problem.place[:2]
             if len(place) == 2 and place[0] == dhcp.GLOBAL_OPTIONS.key and is_option(str(place[1])):
                 place = (place[0], code_of(str(place[1])))
-            if key := self._keys.get(place):
+            if key := self._key_by_place.get(place):
                 reason = str(problem).removeprefix(f"{key}: ")
-                is_part = isinstance(problem, Ipv6Problem) and IPV6 + key in self._parts
-                key = IPV6 + key if is_part else dual_stack.entry_of(key, self._parts)
+                is_about_ipv6_part = isinstance(problem, Ipv6Problem) and IPV6 + key in self._parts
+                key = IPV6 + key if is_about_ipv6_part else dual_stack.entry_of(key, self._parts)
                 blamed[key] = re.sub(r"\w+\[\d+\]", lambda m: labels.get(m[0], m[0]), reason)
         return blamed
 
@@ -288,12 +333,14 @@ def _families(host: Entry) -> set[int]:
     return {6}
 
 
-def _has_addresses_of(own: Entry, shared: Entry) -> bool:
-    """Whether a local reservation gives its host all that a shared one would."""
-    in_ipv4 = 4 not in _families(shared) or own.get(dhcp.HOST_ADDRESS) == shared.get(dhcp.HOST_ADDRESS)
-    return in_ipv4 and all(shared.get(x) in (None, own.get(x)) for x in (dhcp.HOST_ADDRESS6, dhcp.HOST_PREFIX))
+def _gives_same_addresses(local: Entry, shared: Entry) -> bool:
+    """Whether a local reservation gives its host all the addresses that a shared one would."""
+    if 4 in _families(shared) and local.get(dhcp.HOST_ADDRESS) != shared.get(dhcp.HOST_ADDRESS):
+        return False
+    return all(shared.get(field) in (None, local.get(field)) for field in (dhcp.HOST_ADDRESS6, dhcp.HOST_PREFIX))
 
 
 def _label(table: Entries, entry: Entry) -> str:
+    """Name a subnet, class or reservation for a message."""
     name = entry.get(dhcp.NAME) or entry.get(dhcp.HOST_HOSTNAME)
     return f"{table.name} {name}" if name else entries.table_key(table, entry)

@@ -1,4 +1,7 @@
-"""Finds the subnets, classes and reservations whose own values take precedence over a global one."""
+"""Finds the subnets, classes and reservations whose own values take precedence over a global one.
+
+An operator who changes a global setting or option can then be told which clients the change does not reach.
+"""
 
 from __future__ import annotations
 
@@ -33,10 +36,16 @@ def overrides_of(settings: Settings, keys: Iterable[str]) -> Iterator[Override]:
 
 
 def _own_value(table: Entries, entry: Entry, key: str) -> str | None:
+    """Format the value that a subnet, class or reservation has for the global ``key``; None if it has none.
+
+    An option that it sets to an empty value is shown as "none".
+    """
     section, _, name = key.partition(".")
     if key.startswith(OPTION6):
         value6 = options6_table(entry.get(dhcp.OWN_OPTIONS6)).get(name)
-        return None if value6 is None else str(value6) or "none"
+        if value6 is None:
+            return None
+        return str(value6) or "none"
     if key.startswith(OPTION):
         code = code_of(name)
         if code in codes_in(options := entry.get(dhcp.OWN_OPTIONS)):

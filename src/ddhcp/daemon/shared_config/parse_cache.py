@@ -1,4 +1,7 @@
-"""Keep the parsed form of shared entries, so that a change parses only what it changes."""
+"""Caches the parsed form of shared configuration entries.
+
+Every change rebuilds the configuration from its entries. With this cache, only the changed entries are parsed again.
+"""
 
 from __future__ import annotations
 
@@ -7,12 +10,12 @@ from typing import Any, Final
 
 from .records import MAX_ENCODED_BYTES, Values
 
-_ENTRY_BYTES: Final = 256  # what an entry counts besides its text
+_ENTRY_BYTES: Final = 256  # the estimated memory of a cached entry, besides its text
 _PRUNE_AFTER_BYTES: Final = 256 << 10  # so that small changes do not each look at all entries
 
 
 class ParseCache:
-    """Wraps ``parse``. Threads may overlap: a lost entry only costs time."""
+    """Wraps ``parse(key, value)``. Threads use it without a lock: an entry lost in a race is merely parsed again."""
 
     def __init__(self, parse: Callable[[str, str], Any]) -> None:
         self._parse = parse
@@ -20,16 +23,17 @@ class ParseCache:
         self._added_bytes = 0
 
     def __call__(self, key: str, value: str) -> Any:
-        found = self._parsed.get((key, value))
-        if found is None:
+        parsed = self._parsed.get((key, value))
+        if parsed is None:
             if self._added_bytes > MAX_ENCODED_BYTES:
                 self.prune({})
-            found = self._parsed[key, value] = self._parse(key, value)
+            parsed = self._parsed[key, value] = self._parse(key, value)
             self._added_bytes += _ENTRY_BYTES + len(value)
-        return found
+        return parsed
 
     def prune(self, in_force: Values) -> None:
         """Forget the entries of earlier configurations and of dry runs, once there may be many."""
         if self._added_bytes > _PRUNE_AFTER_BYTES:
-            self._parsed = {at: found for at, found in self._parsed.copy().items() if in_force.get(at[0]) == at[1]}
+            cached = self._parsed.copy()  # another thread may be adding entries
+            self._parsed = {(key, text): parsed for (key, text), parsed in cached.items() if in_force.get(key) == text}
             self._added_bytes = 0

@@ -1,4 +1,7 @@
-"""Decides whether a node that waits for its policy (``swarm.wait-for-policy``) may serve an interface."""
+"""Decides whether a node with ``swarm.wait-for-policy`` may serve an interface yet.
+
+Such a node starts without subnets of its own, and expects the shared configuration (the "policy") from its peers.
+"""
 
 from __future__ import annotations
 
@@ -22,8 +25,8 @@ def lacks_policy(effective: Effective, interface: Interface) -> bool:
     policy = effective.config.policy
     prefix = effective.settings[schema.NETWORK_SETTING]
     networks = [IPv4Network(each, strict=False) for each in filter(None, (interface.ipv4, *interface.more_ipv4))]
-    named = [IPv4Network((each.network.prefix, each.network.prefix_len)) for each in policy.subnets]
-    named += [IPv4Network(IPv4Address(each.first)) for each in policy.ranges]
-    named += [prefix] if prefix is not None else []
-    is_bound = any(each.interface == interface.name for each in policy.subnets)
-    return not is_bound and not any(network.overlaps(each) for network in networks for each in named)
+    configured = [IPv4Network((each.network.prefix, each.network.prefix_len)) for each in policy.subnets]
+    configured += [IPv4Network(IPv4Address(each.first)) for each in policy.ranges]
+    configured += [prefix] if prefix is not None else []
+    has_own_subnet = any(each.interface == interface.name for each in policy.subnets)
+    return not has_own_subnet and not any(network.overlaps(each) for network in networks for each in configured)

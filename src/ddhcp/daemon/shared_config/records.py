@@ -1,4 +1,8 @@
-"""The shared configuration: a last-writer-wins map with a record per setting, subnet, class, reservation or denial.
+"""The replicated data behind the shared configuration: a last-writer-wins map of records, and its encoding.
+
+A *record* is the latest edit of one key. Most keys are *entries*: a setting, subnet, class, reservation or denied MAC
+address. The other records are the change log and device labels (together the *annotations*), and the losers of
+concurrent edits. A removed key keeps a record without a value, a *tombstone*, so that the removal is replicated too.
 
 Merging is commutative and idempotent, so nodes converge whatever the order of delivery. A map is immutable, so a
 background thread can build the next one while the event loop reads the current one.
@@ -22,8 +26,10 @@ from ...settings.toml_limits import SHARED, separators_in
 from .stored_keys import from_stored, to_stored
 
 MAX_ENTRIES: Final = 32_768  # an edit may not exceed this, but concurrent edits on other nodes are still merged
-MAX_SIZES: Final = {"bytes": 8 << 20, "values": SHARED.values}  # of all entries together; limits edits only, too
-MAX_TOMBSTONES: Final = 32_768  # records of removals; a node that missed more brings the oldest entries back
+# Limits on all entries together. Like MAX_ENTRIES, they apply to local edits, not to merges.
+MAX_SIZES: Final = {"bytes": 8 << 20, "values": SHARED.values}
+# Older tombstones are dropped, so a node that has missed more removals than this brings removed entries back.
+MAX_TOMBSTONES: Final = 32_768
 MAX_RECORDS: Final = 2 * MAX_ENTRIES + MAX_TOMBSTONES
 # How far a record's version may be ahead of Unix time. The limit moves with the clock, so no record can win forever. It
 # leaves room for a node that starts in 1970, and stays below the 2^32 by which version 0.3 lets a version leap.
@@ -46,7 +52,7 @@ _LINES_AT_ONCE: Final = 1024  # so that the uncompressed text is never in memory
 _NODE_ID_SIZE: Final = 8
 
 Values = Mapping[str, str]  # JSON text by key
-_Step = tuple[tuple[int, ...], tuple[str, ...]]
+_Step = tuple[tuple[int, ...], tuple[str, ...]]  # one merge: the digests before it, and the keys that it changed
 Changes = Mapping[str, str | None]  # None removes the key
 
 
@@ -57,7 +63,11 @@ def is_entry(key: str) -> bool:
 
 def operators_value(key: str, value: str | None) -> str | None:
     """Return a record's value if operators edit it (an entry or a label); None for the rest, such as the change log."""
-    return value if is_entry(key) or (key.startswith(LABEL) and value and value.startswith("{")) else None
+    if is_entry(key):
+        return value
+    # A label is a JSON object. A JSON string under the same key is a host name that the device itself has sent.
+    is_label = key.startswith(LABEL) and value is not None and value.startswith("{")
+    return value if is_label else None
 
 
 class Record(NamedTuple):
@@ -73,7 +83,7 @@ class Record(NamedTuple):
     ancestors: tuple[tuple[str, int], ...] = ()  # version vector of the edits that this one knowingly replaced
 
     @property
-    def rank(self) -> tuple[int, str, int, str]:
+    def precedence(self) -> tuple[int, str, int, str]:
         """The sort key among edits of one configuration entry; the greater wins.
 
         The value only breaks ties if a node reused a version after losing its disk.
@@ -93,7 +103,7 @@ class _Index:
     values: dict[str, str] = field(default_factory=dict)
     changes: dict[str, Record] = field(default_factory=dict)  # like the next two, without tombstones
     labels: dict[str, Record] = field(default_factory=dict)
-    losers: dict[str, Record] = field(default_factory=dict)
+    losers: dict[str, Record] = field(default_factory=dict)  # the records that ``_conflict_record`` makes
     edits: list[tuple[int, str, str]] = field(default_factory=list)  # version, author and key of edits, ascending
     tombstones: list[tuple[int, str]] = field(default_factory=list)  # version and key, ascending
     annotation_digests: list[int] = field(default_factory=lambda: [0] * BUCKETS)
@@ -107,9 +117,9 @@ class _Index:
             if record.is_edit:
                 del self.edits[bisect_left(self.edits, (record.version, record.author, record.key))]
             if is_entry(record.key):
-                self._count(self.values.pop(record.key, None), -1)
+                self._add_size(self.values.pop(record.key, None), -1)
             else:
-                self._others(record).pop(record.key, None)
+                self._table_for(record).pop(record.key, None)
                 self._toggle_digest(record)
             if record.value is None:
                 del self.tombstones[bisect_left(self.tombstones, (record.version, record.key))]
@@ -122,23 +132,25 @@ class _Index:
                 self.tombstones.append((record.version, record.key))
             elif is_entry(record.key):
                 self.values[record.key] = record.value
-                self._count(record.value, 1)
+                self._add_size(record.value, 1)
             else:
-                self._others(record)[record.key] = record
+                self._table_for(record)[record.key] = record
         self.edits.sort()
         self.tombstones.sort()
 
-    def _count(self, value: str | None, sign: int) -> None:
+    def _add_size(self, value: str | None, sign: int) -> None:
         if value is not None:
             self.sizes["bytes"] += sign * len(value)
+            # Estimates the number of TOML values from the separators. The space after a JSON key separates none.
             self.sizes["values"] += sign * (1 + separators_in(value) - value.count('": '))
 
-    def _others(self, record: Record) -> dict[str, Record]:
+    def _table_for(self, record: Record) -> dict[str, Record]:
         if record.key.startswith(CHANGE):
             return self.changes
         return self.labels if record.key.startswith(LABEL) else self.losers
 
     def _toggle_digest(self, record: Record) -> None:
+        """Add an annotation to its bucket's digest, or take it out again: XOR does both."""
         if record.key.startswith(ANNOTATIONS):
             self.annotation_digests[_bucket(record.key)] ^= _digest(record)
 
@@ -194,7 +206,7 @@ class RecordMap:
     def latest(self) -> Record | None:
         """A record of the most recent configuration edit."""
         edits = self._index.edits
-        return max(self.records_of(*edits[-1][:2]), key=lambda record: record.rank) if edits else None
+        return max(self.records_of(*edits[-1][:2]), key=lambda record: record.precedence) if edits else None
 
     @property
     def version(self) -> int:
@@ -212,10 +224,11 @@ class RecordMap:
     def records_of(self, version: int, author: str) -> list[Record]:
         """Return the records of entries and labels that an edit set or removed, unless a later edit changed them."""
         edits = self._index.edits
-        found = edits[bisect_left(edits, (version, author)) : self._end_of(version, author)]
-        return [self.records[key] for _, _, key in found]
+        of_edit = edits[bisect_left(edits, (version, author)) : self._end_of(version, author)]
+        return [self.records[key] for _, _, key in of_edit]
 
     def _end_of(self, version: int, author: str) -> int:
+        """Return the position in the sorted ``edits`` just after the keys of one edit."""
         return bisect_left(self._index.edits, (version, author + "\0"))
 
     @cached_property
@@ -242,7 +255,7 @@ class RecordMap:
         return [record for key, record in self.records.items() if differs[_bucket(key)]]
 
     def next_version(self, at: int) -> int:
-        """Return the version of an edit at Unix time ``at``, which outranks every known record."""
+        """Return the version of an edit at Unix time ``at``, which wins over every known record."""
         return max(at, 1 + max(map(attrgetter("version"), self.records.values()), default=0))
 
     def edited(self, changes: Changes, author: str, author_name: str, at: int) -> RecordMap:
@@ -254,9 +267,11 @@ class RecordMap:
         records = []
         for key, value in changes.items():
             old = self.records.get(key)
-            history = (old.value, _version_vector(old)) if old else (None, ())
-            records.append(Record(key, value, version, author, author_name, max(at, 1), *history))
+            previous = old.value if old else None
+            ancestors = _version_vector(old) if old else ()
+            records.append(Record(key, value, version, author, author_name, max(at, 1), previous, ancestors))
         result = self.merged(records)
+        # ``merged`` silently drops new keys once the map has MAX_RECORDS records.
         is_dropped = any(value is not None and key not in result.records for key, value in changes.items())
         if is_dropped or len(result.values) > max(MAX_ENTRIES, len(self.values)):
             raise ValueError(f"the shared configuration is limited to {MAX_ENTRIES} entries; use local files for more")
@@ -270,12 +285,12 @@ class RecordMap:
         records = dict(self.records)
         digests = list(self.digests)
         pending = [record for record in incoming if record.version > 0]
-        before: dict[str, Record | None] = {}
+        before: dict[str, Record | None] = {}  # the replaced record of each changed key
         while pending:
             record = pending.pop()
             old = records.get(record.key)
             if old is not None:
-                if record.rank <= old.rank:
+                if record.precedence <= old.precedence:
                     continue
                 digests[_bucket(old.key)] ^= _digest(old)
                 if _is_conflict(record, old):
@@ -303,7 +318,7 @@ EMPTY: Final = RecordMap({})
 
 
 def _latest_steps(steps: tuple[_Step, ...]) -> tuple[_Step, ...]:
-    """Keep the newest steps. Knowing more changed keys than there can be records would save nothing."""
+    """Keep the newest merges: at most MAX_STEPS, and no more once they list as many keys as a map can have."""
     totals = list(accumulate(len(keys) for _, keys in steps[:MAX_STEPS]))
     return steps[: min(MAX_STEPS, bisect_left(totals, MAX_RECORDS) + 1)]
 
@@ -311,7 +326,7 @@ def _latest_steps(steps: tuple[_Step, ...]) -> tuple[_Step, ...]:
 def _forget_old_values(records: dict[str, Record], index: _Index) -> None:
     """Drop the oldest ``previous`` values beyond the limit. A rollback needs only those of the latest edit.
 
-    They are in no digest, so nodes need not agree about them.
+    These values are in no digest, so nodes need not agree about them.
     """
     excess = sum(map(len, filter(None, map(attrgetter("previous"), records.values())))) - MAX_PREVIOUS_BYTES
     for version, _, key in index.edits:
@@ -324,11 +339,12 @@ def _forget_old_values(records: dict[str, Record], index: _Index) -> None:
 
 
 def is_plausible(record: Record, now: float) -> bool:
-    """Whether a record's version is low enough, at Unix time ``now``, for later edits to outrank it on every node."""
+    """Whether a record's version is low enough, at Unix time ``now``, for later edits to win over it on every node."""
     return record.version <= now + MAX_AHEAD_S
 
 
 def _version_vector(record: Record) -> tuple[tuple[str, int], ...]:
+    """List the latest edit by each author that led to a record, beginning with the record itself."""
     others = (entry for entry in record.ancestors if entry[0] != record.author)
     return ((record.author, record.version), *others)[:MAX_ANCESTORS]
 
@@ -337,14 +353,18 @@ def _is_conflict(winner: Record, loser: Record) -> bool:
     """Whether the winning configuration edit replaces a different value that its author had not seen."""
     if not is_entry(winner.key) or winner.key.startswith(ORDER) or winner.value == loser.value:
         return False
+    # Records of ddhcp 0.2 have no version vector, and a full vector may have lost the loser's author.
     is_lineage_known = winner.edited_at and loser.edited_at and len(winner.ancestors) < MAX_ANCESTORS
-    return bool(is_lineage_known) and dict(_version_vector(winner)).get(loser.author, 0) < loser.version
+    if not is_lineage_known:
+        return False
+    seen_version = dict(_version_vector(winner)).get(loser.author, 0)
+    return seen_version < loser.version
 
 
 def _conflict_record(winner: Record, loser: Record) -> Record:
-    """Preserve the losing one of two concurrent configuration edits.
+    """Preserve the losing one of two concurrent configuration edits, so that operators can be shown it.
 
-    Every node that notices the conflict derives the same record.
+    The lost value is stored in ``previous``. Every node that notices the conflict derives the same record.
     """
     return loser._replace(key=CONFLICT + loser.key, value="true", version=winner.version, previous=loser.value)
 
@@ -354,7 +374,7 @@ def _bucket(key: str) -> int:
 
 
 def _digest(record: Record) -> int:
-    text = "\0".join(map(str, (to_stored(record.key), *record.rank)))
+    text = "\0".join(map(str, (to_stored(record.key), *record.precedence)))
     return int.from_bytes(blake2b(text.encode(), digest_size=8).digest(), "big")
 
 

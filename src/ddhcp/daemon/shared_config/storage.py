@@ -19,7 +19,7 @@ from ...system.durable_files import replacing
 from .records import EMPTY, MAX_RECORDS, Record, RecordMap, decode_first, encode, is_plausible
 
 MAX_APPENDED: Final = 1024  # records after the snapshot; more would slow the start, so a new snapshot is written
-MAX_APPENDED_BYTES: Final = 8 << 20  # likewise, uncompressed: a start holds them all
+MAX_APPENDED_BYTES: Final = 8 << 20  # their uncompressed size, since a start reads them all into memory
 _SECTION_START: Final = encode(())[:2]  # zlib's header
 
 
@@ -29,7 +29,7 @@ class ConfigFile:
     def __init__(self, store: Path | None) -> None:
         self._path = store and stored_files.CONFIG.beside(store)
         self.set_aside: Path | None = None  # where a corrupt file was moved
-        self._saved: RecordMap | None = None  # None: the file may differ, or end in a part of a section
+        self._saved: RecordMap | None = None  # what the file holds; None if unknown, as after a failed write
         self._size = 0  # of the file, as saved
         self._appended = self._appended_bytes = 0
         self._lock = threading.Lock()
@@ -54,7 +54,7 @@ class ConfigFile:
 
     def peek(self) -> RecordMap:
         """Read the file and change nothing, so that a daemon may be using it. Raises OSError or ValueError."""
-        return EMPTY if self._path is None else EMPTY.merged(map(_within_reach, _replay(self._path.read_bytes())))
+        return EMPTY if self._path is None else EMPTY.merged(map(_with_plausible_version, _replay(self._path.read_bytes())))
 
     def save(self, shared: RecordMap) -> None:
         """Store the shared configuration atomically and durably. Raises OSError."""
@@ -64,6 +64,7 @@ class ConfigFile:
             saved = self._saved
             self._saved = None
             changed = None if saved is None else shared.changed_since(saved.digests)
+            # Append only the changed records if they are known and few. Otherwise write a new snapshot.
             room = min(MAX_APPENDED, MAX_RECORDS - len(shared.records)) - self._appended
             if changed is None or len(changed) > room or not self._append(self._path, shared, changed):
                 self._replace(self._path, shared)
@@ -130,6 +131,7 @@ def _replay(data: bytes) -> list[Record]:
 
 
 def _has_later_section(data: bytes) -> bool:
+    """Whether a valid section follows a damaged one. The damage then is corruption, not an interrupted write."""
     at = 0
     while (at := data.find(_SECTION_START, at + 1)) > 0:
         with contextlib.suppress(ValueError):
@@ -138,8 +140,8 @@ def _has_later_section(data: bytes) -> bool:
     return False
 
 
-def _within_reach(record: Record) -> Record:
-    """If a record's version is so high that no edit could outrank it, lower the version to the time of the edit.
+def _with_plausible_version(record: Record) -> Record:
+    """If a record's version is so high that no edit could win over it, lower the version to the time of the edit.
 
     ddhcp 0.3 accepted such records from peers.
     """

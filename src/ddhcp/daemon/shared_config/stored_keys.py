@@ -27,7 +27,8 @@ def to_stored(key: str) -> str:
     """Return the key under which a shared configuration record is stored, sent and hashed."""
     subject = key.removeprefix("conflict ")
     is_ipv6 = subject.startswith("subnet ") and ":" in subject
-    return key if (subject.startswith(_KNOWN_PREFIXES) and not is_ipv6) or subject in _KNOWN else _HIDDEN + key
+    is_known = subject in _KNOWN or (subject.startswith(_KNOWN_PREFIXES) and not is_ipv6)
+    return key if is_known else _HIDDEN + key
 
 
 def from_stored(key: str) -> str:
