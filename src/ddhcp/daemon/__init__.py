@@ -1,15 +1,17 @@
 """The daemon, which runs the core on real sockets, timers and a lease store.
 
+The core (``ddhcp.core``) makes all DHCP decisions, but does no I/O. The daemon passes it *events*, such as a received
+packet, and executes the *effects* that it returns, such as a reply to send or a lease to store.
 The layers, from the highest to the lowest:
 
 * ``main.py``, ``start.py``, ``loop.py``, ``reload.py``: startup, event loop, configuration reload
-* ``wiring.py``, ``optional_parts.py``: building and connecting the parts; each with a timer joins ``TimedParts``
+* ``wiring.py``, ``optional_parts.py``: building and connecting the daemon's parts
 * ``control_socket/``, ``http/``: transports for the management API; metrics, dashboard and Kea's API
 * ``names/``: DNS answers, hosts file and dynamic DNS
-* ``alerts/``: findings that begin or end, and their delivery
+* ``alerts/``: notifying operators when a finding begins or ends
 * ``history/``: recording and querying the lease history
 * ``api/``: management commands
-* ``health/``: findings, the status and ``check``
+* ``health/``: findings (faults that the status reports), the status and ``check``
 * ``rows.py``: leases, blocks and peers as the API shows them
 * ``cluster/``: management traffic between daemons
 * ``config_review.py``, ``core_config.py``: warnings about a valid configuration; building the core's configuration

@@ -109,7 +109,7 @@ class Parser(argparse.ArgumentParser):
 
 
 class _Show(argparse.Action):
-    """Prints help or the version, also for a flag that follows others."""
+    """Prints help or the version. ``main.py`` handles these flags itself only if they come first."""
 
     def __call__(
         self, parser: argparse.ArgumentParser, namespace: object, values: object, option_string: str | None = None
@@ -217,16 +217,22 @@ def parse(arguments: Sequence[str] | None) -> Invocation:
     for setting in schema.SETTINGS:
         if setting.key in given:
             value = given[setting.key]
-            flags.put(setting, tuple(dict.fromkeys(value)) if isinstance(value, list) else value, setting.flags[0])
+            if isinstance(value, list):  # a repeatable flag
+                value = tuple(dict.fromkeys(value))  # without duplicates
+            flags.put(setting, value, setting.flags[0])
     _apply_special_flags(given, flags)
-    check = given["check_config"]
+    check = given["check_config"]  # None without the flag, and "" for the flag without a path
     config = given["config"]
     if check is not None and given["print_config"]:
         raise StartError("--check-config and --print-config exclude each other; give one of them")
     if check and config:
         raise StartError("--check-config PATH and -F PATH name a file each; give one of them")
-    action = "print-config" if given["print_config"] else "run" if check is None else "check-config"
-    path = check or config or (str(DEFAULT_PATH) if check is not None else None)
+    if check is not None:
+        action = "check-config"
+        path = check or config or str(DEFAULT_PATH)
+    else:
+        action = "print-config" if given["print_config"] else "run"
+        path = config
     return Invocation(action, flags, Path(path) if path else None, given["verbose"])
 
 

@@ -1,4 +1,9 @@
-"""Check the configuration against this host, without side effects (``--check-config``)."""
+"""Check the configuration against this host, without side effects (``--check-config``).
+
+The steps of a real start that can fail are tried one by one, so that all errors are reported at once. If the file
+belongs to a systemd service, the secrets are read with the rights of that service's user. A reload uses the same steps
+to make sure that the daemon could start again.
+"""
 
 from __future__ import annotations
 
@@ -40,16 +45,17 @@ def check(local: Settings) -> list[str]:
     """
     service = service_of(local.file)
     shared, warnings = _stored_shared(local, service)
-    judged = cache(partial(build_strictly, local, shared, _build))
-    errors = _errors_of([judged, *_startup_steps(local)])
-    access_errors = _errors_of(_access_steps(local))  # also loads the modules that the service's user may not read
+    build_effective = cache(partial(build_strictly, local, shared, _build))
+    errors = _errors_of([build_effective, *_startup_steps(local)])
+    # This first attempt also imports the modules that the steps need, which the service's user may be unable to read.
+    access_errors = _errors_of(_access_steps(local))
     if service is not None and service.identity is not None:
         with acting_as(service.identity):
             access_errors = _errors_of([partial(load, Path(local.file)), *_access_steps(local)])
         access_errors = [f"as user {service.identity.user}: {line}" for line in access_errors]
     if errors or access_errors:
         raise SettingsError([*access_errors, *errors, *map(str, warnings)])
-    effective = judged()
+    effective = build_effective()
     settings = effective.settings
     inactive = sorted({**effective.rejected, **effective.overridden}.items())
     warnings += [Problem(f"the shared {key} would not be in force: {why}") for key, why in inactive]
@@ -161,14 +167,14 @@ def _unwritable_paths(settings: Settings) -> Iterable[Problem]:
                 f"the directory {path.parent} does not exist; the file is not written until it does", setting.place
             )
             continue
-        nearest = next(each for each in (path, *path.parents) if each.exists())
-        if not os.access(nearest, os.W_OK):
-            yield Problem(f"you may not write to {nearest}; the daemon needs write access", setting.place)
+        nearest_existing = next(each for each in (path, *path.parents) if each.exists())
+        if not os.access(nearest_existing, os.W_OK):
+            yield Problem(f"you may not write to {nearest_existing}; the daemon needs write access", setting.place)
 
 
 def _check_interfaces(settings: Settings) -> tuple[list[Interface], list[Problem]]:
     """Return the client interfaces that are ready for DHCPv4, and a warning for each that should be but is not."""
-    found = []
+    ready = []
     warnings = []
     has_ipv6 = bool(networks6(settings))
     for name in settings[schema.CLIENT_INTERFACES]:
@@ -178,9 +184,9 @@ def _check_interfaces(settings: Settings) -> tuple[list[Interface], list[Problem
         elif is_ipv6_only(settings, name, interface.ipv4 is not None):
             continue
         elif interface.ipv4 is not None:
-            found.append(interface)
+            ready.append(interface)
             continue
-        elif as_served(settings, interface) is not interface:
+        elif as_served(settings, interface) is not interface:  # it borrows the server identifier as its address
             continue
         elif awaits_ipv6_subnet(settings, interface):
             reason = "has no IPv4 address, so it gets DHCPv6 only, once the shared configuration has its subnet"
@@ -189,7 +195,7 @@ def _check_interfaces(settings: Settings) -> tuple[list[Interface], list[Problem
         else:
             reason = "has no IPv4 address; it is served once it is ready"
         warnings.append(Problem(f"{name} {reason}", schema.CLIENT_INTERFACES.place))
-    return found, warnings
+    return ready, warnings
 
 
 def _http_access_warnings(settings: Settings) -> Iterable[Problem]:

@@ -1,7 +1,8 @@
-"""Warn about a configuration that is valid but harms clients: for ``--check-config``, reloads and previews of edits.
+"""Warn about a configuration that is valid but harms clients, such as a subnet whose clients get no router.
 
-A temporary node, which never gets sockets, says what clients would be told. So the warnings agree with the findings of
-``ddhcpctl check``.
+``--check-config`` shows all such warnings. A reload, and an edit of the shared configuration, show only the warnings
+that the change adds. To learn which options clients would get, a temporary node is built, which never has sockets. So
+the warnings agree with the findings of ``ddhcpctl check``.
 """
 
 from __future__ import annotations
@@ -37,6 +38,7 @@ from .shared_config.readiness import lacks_policy
 from .shared_config.records import IPV6, is_entry
 
 MAX_WARNINGS: Final = 20  # about one change; further ones are counted
+# Only a reservation with one of these fields is reviewed after an edit.
 _REVIEWED_IN_HOSTS: Final = frozenset(each.name for each in (dhcp.OWN_OPTIONS, dhcp.OWN_OPTIONS6, *dhcp.PROFILE))
 
 
@@ -59,12 +61,14 @@ def site_of(settings: Settings, clients: Sequence[Interface]) -> Site:
     if settings[schema.AUTO_INTERFACES]:
         subnets = AddressSet([(int(each[0]), int(each[-1])) for each in networks4(settings)])
         with contextlib.suppress(OSError):  # netlink is unavailable
-            inside = {name for name, own in host_addresses() if own.version == 4 and int(own.ip) in subnets}
-            named = {*settings[schema.CLIENT_INTERFACES], *settings[schema.IPV6_ONLY_INTERFACES]}
-            served += [each for each in interfaces_with_ipv4(sorted(inside - named)) if any(each.mac)]
+            in_subnets = {name for name, own in host_addresses() if own.version == 4 and int(own.ip) in subnets}
+            listed = {*settings[schema.CLIENT_INTERFACES], *settings[schema.IPV6_ONLY_INTERFACES]}
+            served += [each for each in interfaces_with_ipv4(sorted(in_subnets - listed)) if any(each.mac)]
     detect = detect_network_defaults if settings.file else lambda interface: None
+    # Default routers and DNS servers are detected only with a configuration file, as in the daemon.
     links = [replace(client_link(each), surroundings=detect(each)) for each in served]
     with contextlib.suppress(OSError):
+        # DHCPv6 is also served on the listed interfaces that have no IPv4 address.
         others = {*settings[schema.CLIENT_INTERFACES], *settings[schema.IPV6_ONLY_INTERFACES]}
         served += filter(None, map(get_interface, sorted(others - {each.name for each in served})))
     return Site(clients, links, [ClientLink6(each.name, each.mac or bytes(6), 0, each.ipv6) for each in served])
@@ -107,11 +111,15 @@ def _about_subnets(settings: Settings, config: NodeConfig, site: Site) -> Iterat
     yield from map(Problem, prefix_pool_faults(node.config.policy))
     reach = node.subnets.reach
     tables = {str(each.get(dhcp.SUBNET_NETWORK)): each for each in settings.all_of(dhcp.SUBNET)}
-    addresses = {name: AddressSet([(x, x) for x in _ip_addresses(each)]) for name, each in site.servers.items()}
+    addresses = {
+        name: AddressSet([(address, address) for address in _ip_addresses(texts)])
+        for name, texts in site.servers.items()
+    }
     subnets = reach.subnets()
     yield from _about_new_devices(settings, subnets, site)
     for subnet in subnets:
-        if subnet.key is None or not (site.links6 if subnet.is_ipv6 else site.links):
+        links_of_family = site.links6 if subnet.is_ipv6 else site.links
+        if subnet.key is None or not links_of_family:
             continue
         if subnet.is_served:
             yield from _about_options(subnet, reach.told(subnet), site.servers)
@@ -120,22 +128,32 @@ def _about_subnets(settings: Settings, config: NodeConfig, site: Site) -> Iterat
 
 
 def _about_new_devices(settings: Settings, subnets: Sequence[SubnetReach], site: Site) -> Iterator[Problem]:
+    """Warn about networks that are watched for new devices, but contain no subnet."""
     for network in settings[schema.NEW_DEVICE_SUBNETS]:
-        knows_links = site.links if network.version == 4 else site.links6  # a link can imply a subnet
+        # A link can imply a subnet, so the list of subnets is complete only if the links are known.
+        knows_links = site.links if network.version == 4 else site.links6
         if knows_links and not any(ip_network(each.network).overlaps(network) for each in subnets):
             reason = f"{network} contains no subnet, and so no new device; choose from `ddhcpctl subnets`"
             yield Problem(reason, schema.NEW_DEVICE_SUBNETS.place)
 
 
-def _about_options(subnet: SubnetReach, told: Told, servers: Servers) -> Iterator[Problem]:
+def _about_options(subnet: SubnetReach, options: Told, servers: Servers) -> Iterator[Problem]:
+    """Warn if a subnet's clients get no router or DNS server, or if all their DNS servers are on one DHCP server."""
     place = dhcp.GLOBAL_OPTIONS.place
     link = next(iter(subnet.links), None)
     clients = f"clients on {link}, in {subnet.network}," if link else f"clients in {subnet.network}"
-    if lacking := [name for name, lacks in (("routers", told.lacks_router), ("dns-servers", told.lacks_dns)) if lacks]:
+    lacking = []
+    if options.lacks_router:
+        lacking.append("routers")
+    if options.lacks_dns:
+        lacking.append("dns-servers")
+    if lacking:
         reason = f"{clients} get no {' and no '.join(lacking)}"
         yield Problem(f'{reason}; set them, or set them to "" if this is intended', place)
-    for name, addresses in servers.items() if len(servers) > 1 and told.dns_servers else ():
-        if all(each in addresses for each in told.dns_servers):
+    if len(servers) <= 1 or not options.dns_servers:
+        return
+    for name, addresses in servers.items():
+        if all(each in addresses for each in options.dns_servers):
             yield Problem(f"{clients} resolve no name while {name} is down; add a second DNS server", place)
 
 
@@ -174,24 +192,27 @@ def edit_warnings(before: Effective, after: Effective, keys: Iterable[str], serv
         tables = [whole(key, effective.shared.values) or {} for key in hosts]
         return [Entry(each, ()) for each in tables if not _REVIEWED_IN_HOSTS.isdisjoint(each)]
 
-    if len(hosts) == len(changed) and not hosts_in(after):
+    changes_only_reservations = len(hosts) == len(changed)
+    if changes_only_reservations and not hosts_in(after):
         return []
-    return _added((before, hosts_in(before)), (after, hosts_in(after)), servers)
+    return _added_warnings((before, hosts_in(before)), (after, hosts_in(after)), servers)
 
 
 def reload_warnings(before: Effective, after: Effective) -> list[str]:
     """Return the warnings that a new version of the server's own file adds. Safe in a thread."""
-    return _added((before, before.local.all_of(dhcp.RESERVATION)), (after, after.local.all_of(dhcp.RESERVATION)), {})
+    old_hosts = before.local.all_of(dhcp.RESERVATION)
+    new_hosts = after.local.all_of(dhcp.RESERVATION)
+    return _added_warnings((before, old_hosts), (after, new_hosts), servers={})
 
 
-def _added(
+def _added_warnings(
     before: tuple[Effective, Sequence[Entry]], after: tuple[Effective, Sequence[Entry]], servers: Servers
 ) -> list[str]:
-    """Compare two configurations, each with the reservations that matter."""
-    found = _lines(*after, servers)
-    known = set(_lines(*before, servers)) if found else set()
+    """Return the warnings that only ``after`` has. Each configuration comes with the reservations to review."""
+    new_lines = _warning_lines(*after, servers)
+    old_lines = set(_warning_lines(*before, servers)) if new_lines else set()
     opened = _opened_subnets(before[0].config.policy, after[0].config.policy)
-    return [*opened, *(line for line in found if line not in known)]
+    return [*opened, *(line for line in new_lines if line not in old_lines)]
 
 
 def _opened_subnets(before: Policy, after: Policy) -> Iterator[str]:
@@ -203,7 +224,7 @@ def _opened_subnets(before: Policy, after: Policy) -> Iterator[str]:
             yield f"subnet {subnet.network}: all its addresses will be leased, also those of static hosts; set ranges"
 
 
-def _lines(effective: Effective, hosts: Sequence[Entry], servers: Servers) -> list[str]:
+def _warning_lines(effective: Effective, hosts: Sequence[Entry], servers: Servers) -> list[str]:
     """Return a configuration's warnings as text. Entries are cited by name, since an edit shifts their positions."""
     placed = (Entry(each.values, (dhcp.RESERVATION.name, at)) for at, each in enumerate(hosts))
     settings = effective.settings.with_entries(dhcp.RESERVATION, placed)
@@ -214,20 +235,25 @@ def _lines(effective: Effective, hosts: Sequence[Entry], servers: Servers) -> li
     except OSError:  # netlink is unavailable, or an interface has just gone
         site = Site((), ())
     problems = review(settings, replace(config, policy=replace(config.policy, reservations=())), site)
-    named = _named(settings, problems, lambda entry: True)
+    named = _with_entry_names(settings, problems, lambda entry: True)
     return [f"{name_of(each.place)}: {each}" if each.place else str(each) for each in named]
 
 
 def by_name(settings: Settings, problems: Iterable[Problem]) -> Iterator[Problem]:
     """Prefix each problem about a shared entry with the entry's name, since it has no line in the server's own file."""
-    return _named(settings, problems, lambda entry: entry.is_shared)
+    return _with_entry_names(settings, problems, lambda entry: entry.is_shared)
 
 
-def _named(settings: Settings, problems: Iterable[Problem], wanted: Callable[[Entry], bool]) -> Iterator[Problem]:
-    entries = {x.place: (table, x) for table in TABLES.values() for x in settings.all_of(table) if wanted(x)}
+def _with_entry_names(settings: Settings, problems: Iterable[Problem], wanted: Callable[[Entry], bool]) -> Iterator[Problem]:
+    """Prefix each problem about a ``wanted`` subnet, class or reservation with that entry's name."""
+    by_place = {
+        entry.place: (table, entry) for table in TABLES.values() for entry in settings.all_of(table) if wanted(entry)
+    }
     for problem in problems:
-        if entry := entries.get(problem.place[:2]):
-            yield Problem(": ".join(filter(None, (table_key(*entry), name_of(problem.place[2:]), str(problem)))))
+        entry_place, field_place = problem.place[:2], problem.place[2:]  # such as ("subnet", 0) and ("ranges",)
+        if entry_place in by_place:
+            parts = table_key(*by_place[entry_place]), name_of(field_place), str(problem)
+            yield Problem(": ".join(filter(None, parts)))
         else:
             yield problem
 

@@ -1,11 +1,16 @@
-"""Build the core's ``NodeConfig`` from the parsed settings and the client interfaces."""
+"""Build the core's ``NodeConfig`` from the parsed settings and the client interfaces, and warn where they disagree.
+
+The *pool* is all addresses that the servers share. It begins with one network, the *home prefix*: the setting
+``network``, or else the network of a client interface. Subnets, ranges and reservations outside that prefix extend the
+pool. The *policy* is the part of the configuration that says what clients get.
+"""
 
 from __future__ import annotations
 
 import ipaddress
 import re
 import socket
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
@@ -62,13 +67,13 @@ def node_name(settings: Settings) -> str:
 
 
 def pool_network(settings: Settings, clients: Sequence[Interface]) -> ipaddress.IPv4Network:
-    """Choose the pool's primary prefix: ``network``, else a client interface's network, else ddhcpd's default."""
+    """Choose the pool's home prefix: ``network``, else a client interface's network, else ddhcpd's default."""
     network = settings[schema.NETWORK_SETTING]
     if network is not None:
         return network
-    for found in _link_networks(clients):
-        if MIN_PREFIX_LEN <= found.prefixlen < UNNUMBERED:
-            return found.supernet(new_prefix=min(found.prefixlen, 32 - settings[schema.BLOCK_BITS]))
+    for candidate in _link_networks(clients):
+        if MIN_PREFIX_LEN <= candidate.prefixlen < UNNUMBERED:
+            return candidate.supernet(new_prefix=min(candidate.prefixlen, 32 - settings[schema.BLOCK_BITS]))
     if schema.expects_ipv4(settings) and not networks4(settings) and clients and clients[0].ipv4 is not None:
         return ipaddress.IPv4Network(clients[0].ipv4, strict=False)  # make_pool explains why it cannot be served
     return ipaddress.IPv4Network((defaults.DEFAULT_PREFIX, defaults.DEFAULT_PREFIX_LEN))
@@ -85,18 +90,27 @@ def _link_networks(clients: Sequence[Interface]) -> list[ipaddress.IPv4Network]:
 def _with_implied_networks(
     policy: Policy, settings: Settings, home: ipaddress.IPv4Network, clients: Sequence[Interface] | None
 ) -> Policy:
-    """Extend the DHCP policy to networks without a [[subnet]]: ``network``, else those of the client interfaces."""
+    """Decide which networks are leased although they have no [[subnet]].
+
+    ``serves_prefix`` leases the rest of the home prefix, and ``serves_links`` the network of any other client
+    interface. If ``network`` is set, the defaults apply: the home prefix only.
+    """
     if settings[schema.NETWORK_SETTING] is not None:
         return policy
     prefix = Network(Address(int(home.network_address)), home.prefixlen)
-    inside = [each.network.prefix in prefix and each.network.last in prefix for each in policy.subnets]
+    networks = [subnet.network for subnet in policy.subnets]
+    are_in_home = [network.prefix in prefix and network.last in prefix for network in networks]
     if clients is None or not settings[schema.CLIENT_INTERFACES]:
-        return replace(policy, serves_prefix=all(inside))
-    is_enclosed = any(prefix.prefix in x.network and x.network.prefix_len < home.prefixlen for x in policy.subnets)
-    first = next((each for each in clients if home in _link_networks([each])), None)
-    serves_prefix = first is not None and not is_enclosed and (any(inside) or not _has_subnet(first, policy))
+        return replace(policy, serves_prefix=all(are_in_home))
+    is_in_wider_subnet = any(prefix.prefix in network and network.prefix_len < home.prefixlen for network in networks)
+    home_interface = next((each for each in clients if home in _link_networks([each])), None)
+    if home_interface is None or is_in_wider_subnet:
+        serves_prefix = False
+    else:
+        serves_prefix = any(are_in_home) or not _has_subnet(home_interface, policy)
     # Version 0.2 accepted relays for one prefix, and listened for them on other interfaces without leasing there.
-    is_one_relayed_prefix = _has_relays(policy) and serves_prefix and all(inside)
+    # Such a configuration must not begin to lease the networks of those interfaces.
+    is_one_relayed_prefix = _has_relays(policy) and serves_prefix and all(are_in_home)
     return replace(policy, serves_prefix=serves_prefix, serves_links=not is_one_relayed_prefix)
 
 
@@ -106,11 +120,16 @@ def _has_relays(policy: Policy) -> bool:
 
 
 def _has_subnet(interface: Interface, policy: Policy) -> bool:
-    own = [address for address, _ in filter(None, (interface.ipv4, *interface.more_ipv4))]
-    return any(x.interface == interface.name or any(address in x.network for address in own) for x in policy.subnets)
+    """Return whether a [[subnet]] names the interface or contains one of its IPv4 addresses."""
+    addresses = [address for address, _ in filter(None, (interface.ipv4, *interface.more_ipv4))]
+    return any(
+        subnet.interface == interface.name or any(address in subnet.network for address in addresses)
+        for subnet in policy.subnets
+    )
 
 
 def _are_all_ready(settings: Settings, clients: Sequence[Interface]) -> bool:
+    """Return whether every client interface that is meant for DHCPv4 exists and has an address."""
     return sum(each.ipv4 is not None for each in clients) >= len(schema.ipv4_interfaces(settings))
 
 
@@ -118,28 +137,37 @@ def network_warnings(settings: Settings, config: NodeConfig, clients: Sequence[I
     """Warn about routers and reservations outside all client networks, and about networks leased by oversight."""
     policy = config.policy
     home = ipaddress.IPv4Network((config.pool.prefix, config.pool.prefix_len))
-    found = router_problems(settings, _client_networks(settings, home, clients))
-    if not _are_all_ready(settings, clients):
-        found = [problem for problem in found if problem.place[0] == dhcp.SUBNET.name]
-    if settings[schema.NETWORK_SETTING] is not None and not (clients and _are_all_ready(settings, clients)):
-        found += pool_problems(
-            settings, policy, config.pool, _link_networks(clients)
-        )  # an interface that comes up later may resolve these
+    are_all_ready = _are_all_ready(settings, clients)
+    warnings = router_problems(settings, _client_networks(settings, home, clients))
+    if not are_all_ready:  # any router but a subnet's own may be in the network of a missing interface
+        warnings = [problem for problem in warnings if problem.place[0] == dhcp.SUBNET.name]
+    if settings[schema.NETWORK_SETTING] is not None and not (clients and are_all_ready):
+        # These are only warnings, because an interface that comes up later may resolve them.
+        warnings += pool_problems(settings, policy, config.pool, _link_networks(clients))
     if policy.serves_links and _has_relays(policy) and not policy.ranges:
-        for interface in clients:
-            if interface.ipv4 is not None and interface.ipv4[1] < UNNUMBERED and not _has_subnet(interface, policy):
-                reason = f"{interface.name} has no [[subnet]], so all of {_link_networks([interface])[0]} is leased; "
-                reason += "if only relays are there, add one with reservations-only = true"
-                found.append(Problem(reason, schema.CLIENT_INTERFACES.place))
+        warnings += _about_links_beside_relays(policy, clients)
     if _has_only_ipv6(settings, config) and not settings[schema.WAIT_FOR_POLICY]:
-        for interface in clients:
-            for network in [each for each in _link_networks([interface]) if each.prefixlen < UNNUMBERED][:1]:
-                reason = f"all subnets are IPv6, but DHCPv4 also leases {network} on {interface.name}; "
-                reason += (
-                    f"for DHCPv6 alone, list {interface.name} in ipv6-only-interfaces, else add an IPv4 [[subnet]]"
-                )
-                found.append(Problem(reason, schema.CLIENT_INTERFACES.place))
-    return found
+        warnings += _about_ipv4_beside_ipv6(clients)
+    return warnings
+
+
+def _about_links_beside_relays(policy: Policy, clients: Sequence[Interface]) -> Iterator[Problem]:
+    """Warn about interfaces whose whole network is leased, although they may be meant only for relay agents."""
+    for interface in clients:
+        if interface.ipv4 is not None and interface.ipv4[1] < UNNUMBERED and not _has_subnet(interface, policy):
+            reason = f"{interface.name} has no [[subnet]], so all of {_link_networks([interface])[0]} is leased; "
+            reason += "if only relays are there, add one with reservations-only = true"
+            yield Problem(reason, schema.CLIENT_INTERFACES.place)
+
+
+def _about_ipv4_beside_ipv6(clients: Sequence[Interface]) -> Iterator[Problem]:
+    """Warn about interfaces that get DHCPv4, although the configuration is only about IPv6."""
+    for interface in clients:
+        networks = [network for network in _link_networks([interface]) if network.prefixlen < UNNUMBERED]
+        if networks:
+            reason = f"all subnets are IPv6, but DHCPv4 also leases {networks[0]} on {interface.name}; "
+            reason += f"for DHCPv6 alone, list {interface.name} in ipv6-only-interfaces, else add an IPv4 [[subnet]]"
+            yield Problem(reason, schema.CLIENT_INTERFACES.place)
 
 
 def _has_only_ipv6(settings: Settings, config: NodeConfig) -> bool:
@@ -154,16 +182,16 @@ def _client_networks(
     settings: Settings, pool: ipaddress.IPv4Network, clients: Sequence[Interface]
 ) -> list[ipaddress.IPv4Network]:
     """Return all client networks: interface networks, subnets, and the pool if relays serve all of it."""
-    found = _link_networks(clients) + networks4(settings)
+    networks = _link_networks(clients) + networks4(settings)
     has_relays = any(relay.version == 4 for relay in settings[dhcp.RELAYS])
-    is_numbered = all(network.prefixlen < UNNUMBERED for network in found)
-    return [*found, pool] if has_relays or not clients or not is_numbered else found
+    is_numbered = all(network.prefixlen < UNNUMBERED for network in networks)
+    return [*networks, pool] if has_relays or not clients or not is_numbered else networks
 
 
 def node_config(
     settings: Settings, network: ipaddress.IPv4Network, clients: Sequence[Interface] | None = None
 ) -> NodeConfig:
-    """Build the core's configuration for a pool with the primary prefix ``network``. Raises :class:`StartError`.
+    """Build the core's configuration for a pool with the home prefix ``network``. Raises :class:`StartError`.
 
     ``clients``: the client interfaces that exist; None to go by the settings alone.
     """
@@ -173,10 +201,11 @@ def node_config(
         policy = _with_implied_networks(make_policy(settings), settings, network, clients)
     except ConfigError as error:
         raise StartError(str(error)) from None
+    # Reservations and ranges are checked against the networks of the client interfaces. None: some are unknown.
     links = _link_networks(clients) if clients and _are_all_ready(settings, clients) else None
     if clients is None and not policy.ranges:
         links = []
-    elif links is not None and not policy.serves_links:
+    elif links is not None and not policy.serves_links:  # keep only the networks in which something is leased
         ranges = [ipaddress.IPv4Address(each.first) for each in policy.ranges]
         links = [each for each in links if each.overlaps(network) or any(first in each for first in ranges)]
     raise_problems(settings, pool_problems(settings, policy, pool, links))
@@ -228,7 +257,7 @@ class NetworkMismatch:
 def network_mismatches(config: NodeConfig, clients: Sequence[Interface], interface_count: int) -> list[NetworkMismatch]:
     """Return the client interfaces whose clients would get no address from the interface's own network."""
     policy = config.policy
-    found = []
+    mismatches = []
     pool = ipaddress.IPv4Network((config.pool.prefix, config.pool.prefix_len))
     for interface in clients:
         if interface.ipv4 is None or interface.is_borrowed or policy.serves_links or _has_subnet(interface, policy):
@@ -237,12 +266,14 @@ def network_mismatches(config: NodeConfig, clients: Sequence[Interface], interfa
         network = next(filter(pool.overlaps, networks), networks[0])
         fields: dict[str, object] = {"interface": interface.name, "network": str(network)}
         is_small = network.prefixlen < UNNUMBERED and network.num_addresses < config.pool.block_size
-        has_range = any(ipaddress.IPv4Address(x.first) in each for x in policy.ranges for each in networks)
+        range_starts = [ipaddress.IPv4Address(span.first) for span in policy.ranges]
+        has_range = any(start in each for start in range_starts for each in networks)
         if not network.overlaps(pool) and not _has_relays(policy) and not has_range:
             text = f"{interface.name} is in {network}, which has no address of the pool {pool}; add a [[subnet]] for it"
-            found.append(NetworkMismatch("pool-elsewhere", fields | {"pool": str(pool)}, text))
+            mismatches.append(NetworkMismatch("pool-elsewhere", fields | {"pool": str(pool)}, text))
         elif network.overlaps(pool) and is_small and interface_count == 1:
             text = f"{interface.name} is in {network}, smaller than a block, so its clients get addresses of {pool}; "
             text += "add a [[subnet]] for it"
-            found.append(NetworkMismatch("network-too-small", fields | {"block_size": config.pool.block_size}, text))
-    return found
+            fields["block_size"] = config.pool.block_size
+            mismatches.append(NetworkMismatch("network-too-small", fields, text))
+    return mismatches

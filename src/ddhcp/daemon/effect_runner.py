@@ -1,6 +1,9 @@
 """Feed events to the core and execute its effects, persisting each lease before its ACK is sent.
 
-The core does no I/O. It returns effects instead: requests to send a datagram, store a row, log or call the hook.
+The core does no I/O. It returns *effects* instead: requests to send a datagram, store a row, log or call the hook. The
+base class ``Outbox`` decides which effects must wait for a commit, and calls the methods here to do the I/O. The rows
+of one loop iteration go to the ``Committer`` as one batch. When the batch is on disk, the replies that waited for it
+are sent; if the commit fails, they are dropped.
 """
 
 from __future__ import annotations
@@ -39,12 +42,15 @@ class CoreNode(Protocol):
 
 
 class EffectRunner(Outbox):
-    """Passes events to one node and executes its effects (I/O actions). Rows accumulate until :meth:`flush`.
+    """Passes events to one node and executes its effects. Rows accumulate until :meth:`flush`.
 
-    ``send`` transmits a datagram, and may be replaced as ``transmit``. ``report`` logs an exception from the node.
-    ``listeners`` see every hook call, even without a hook command. ``on_memo`` receives management messages.
-    ``on_rows`` may add to a batch of store rows. ``row_listeners`` see each row, even without a store.
-    ``handling``: DHCP processing time without the commit. ``store_error``: why the latest commit failed, or None.
+    * ``send`` transmits a datagram; it is stored as ``transmit``, which may be replaced later.
+    * ``report`` logs an exception from the node.
+    * ``listeners`` see every hook call, even without a hook command.
+    * ``on_memo`` receives the management messages ("memos") of peers.
+    * ``on_rows`` may add to a batch of store rows, and ``row_listeners`` see each row, even without a store.
+    * ``handling`` measures the time to process a DHCP message, without the commit.
+    * ``store_error`` says why the latest commit failed, or is None.
     """
 
     def __init__(
@@ -69,7 +75,7 @@ class EffectRunner(Outbox):
         self._failing_since: float | None = None
         self._logged_at = 0.0
         self._logged_error: str | None = None
-        self._withheld = 0  # replies since the failure was last logged
+        self._withheld = 0  # replies dropped since the failure was last logged
         self.listeners: list[Callable[[tuple[str, ...]], None]] = []
         self.on_memo: Callable[[f.HeardMemo, float], None] = lambda effect, now: None
         self.on_rows: Callable[[list[f.StoreEffect]], None] = lambda rows: None
@@ -95,6 +101,8 @@ class EffectRunner(Outbox):
             self.feed(event, now)
         except Exception as error:
             self._report(error)
+
+    # --- the I/O methods that ``Outbox`` calls ----------------------------------------------------
 
     def send(self, effect: f.Effect, now: float) -> None:
         self.transmit(effect, now)
@@ -127,6 +135,8 @@ class EffectRunner(Outbox):
     def stopped(self) -> None:
         self.has_stopped = True
 
+    # --- commits ----------------------------------------------------------------------------------
+
     def flush(self) -> None:
         """Submit this loop iteration's lease database writes, with the replies that must wait for their commit."""
         if self.store_error is None and self._committer.is_stalled:
@@ -135,8 +145,9 @@ class EffectRunner(Outbox):
             self._set_store_error(_STALLED, now)
         batch = self.take_batch()
         if batch is not None:
-            self.on_rows(batch[0])
-            self._committer.put(*batch)
+            rows, waiting = batch
+            self.on_rows(rows)
+            self._committer.put(rows, waiting)
 
     def on_committed(self, now: float) -> None:
         """Handle finished database commits: send the replies that waited, or drop them if the commit failed."""

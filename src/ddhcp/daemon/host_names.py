@@ -1,4 +1,8 @@
-"""Look up a client's host name, preferring its reservation to the name it sent."""
+"""Look up a client's host name for display and for DNS, preferring its reservation to the name that it sent.
+
+A lease does not record its reservation, so the reservation is matched again from what the lease knows of the client. A
+lease whose ``address`` is ``FIRST_SLOT`` or more is a DHCPv6 lease; its real address is in ``binding6``.
+"""
 
 from __future__ import annotations
 
@@ -14,23 +18,25 @@ from ..core.records import StoredLease
 from ..dhcp import Message
 from ..primitives.identifiers import ScopeNumber
 
-_FIRST_IPV6 = 1 << 32
-_NO_SUBNET = ScopeNumber(-2)
+_FIRST_IPV6 = 1 << 32  # addresses of both families are integers here; all from this one on are IPv6
+_NO_SUBNET = ScopeNumber(-2)  # a number that no subnet has
 
 
 class _Subnets:
-    """Maps an address to the number of its subnet in a policy.
+    """Maps an address to the number of its subnet in a policy (its "scope").
 
     This is a class of its own because a method of ``HostFinder`` would make a reference cycle, which would keep former
     policies in memory.
     """
 
     def __init__(self, policy: Policy) -> None:
-        self._slots = policy.slots
+        self._slots = policy.slots  # knows the IPv6 subnets; None without DHCPv6
         self._subnet_at = finder([each.network for each in policy.subnets])
         self._subnet_count = len(policy.subnets)
+        # A reservation may be limited to the network of an interface, which has no [[subnet]]. Such networks are
+        # numbered after the subnets.
         named = dict.fromkeys(network for host in policy.hosts.special for network in host.subnets)
-        self._other_networks = [each for each in named if self._subnet_at(each.prefix) is None]  # those of interfaces
+        self._other_networks = [each for each in named if self._subnet_at(each.prefix) is None]
 
     def scope_at(self, address: int) -> ScopeNumber:
         if address >= _FIRST_IPV6:
@@ -53,8 +59,12 @@ class HostFinder:
             self._ipv6 = reservation_index(policy)
 
     def of(self, sent: Message, address: int, port: Mapping[int, bytes] | None = None) -> Reservation | None:
-        """Return the reservation of the client that has ``address``. ``sent``: a message with its identifiers."""
-        return (self._ipv4 if address < _FIRST_IPV6 else self._ipv6).of(sent, self._scope_at(address), port)
+        """Return the reservation of the client that has ``address``.
+
+        ``sent``: a message with the client's identifiers. ``port``: the sub-options of its relay agent (option 82).
+        """
+        index = self._ipv4 if address < _FIRST_IPV6 else self._ipv6
+        return index.of(sent, self._scope_at(address), port)
 
     def of_lease(self, lease: StoredLease) -> Reservation | None:
         """Return the reservation of a lease's client."""
@@ -62,7 +72,9 @@ class HostFinder:
         if lease.address < FIRST_SLOT:
             return self.of(request, lease.address, port)
         binding = lease.binding6
-        return self.of(request, (binding.is_prefix and binding.network) or binding.address, port)
+        # A delegated prefix is not inside its subnet, so the network of the client's link counts, if it is known.
+        address = binding.network if binding.is_prefix and binding.network else binding.address
+        return self.of(request, address, port)
 
 
 class HostNames:
@@ -93,9 +105,11 @@ class HostNames:
 
     def _configured6(self, hosts: HostFinder, lease: StoredLease) -> bytes:
         binding = lease.binding6
-        if (host := self._by_address6.get(binding.address)) is not None and not binding.is_prefix:
+        host = self._by_address6.get(binding.address)
+        if host is not None and not binding.is_prefix:
             is_listed = binding.duid in host.duids or binding.mac in host.hardware_addresses
-            # otherwise the lease is another client's, from before the reservation
+            # The lease of a reserved address may be another client's, from before the reservation was made. That is
+            # certain only if the client's MAC address is known, and the reservation matches by MAC or DUID alone.
             if is_listed or not binding.mac or host.ports or host.hostnames:
                 return host.hostname
         host = hosts.of_lease(lease)

@@ -1,4 +1,10 @@
-"""The event loop: dispatch ready descriptors and timers, then flush the resulting effects in one batch."""
+"""The daemon's event loop, which runs the node and all other parts in one thread.
+
+One iteration waits for descriptors or the timer, and calls their callbacks, which pass events to the node. It then
+submits all resulting store rows as one commit, and sends the queued datagrams as one batch. Callbacks run under an
+exception guard, so that a bug in one does not stop the daemon. If an exception has left the node's tables inconsistent,
+the node is rebuilt from the store.
+"""
 
 from __future__ import annotations
 
@@ -47,8 +53,8 @@ class Loop:
         self._links = parts.links
         self._hooks = parts.hooks
         self._timer = BootTimer()
-        self._backoff_until = 0.0
-        self._rebuild_at = 0.0
+        self._backoff_until = 0.0  # after an exception in its timers, the node is not woken before this time
+        self._rebuild_at = 0.0  # the earliest time for another attempt at a rebuild
         self._wall_minus_boot = wall_minus_boot()
         self._signals, self._signal_writer = socket.socketpair()
         for sock in (self._signals, self._signal_writer):
@@ -107,7 +113,7 @@ class Loop:
 
     def _start(self, now: float) -> None:
         stored = self._parts.stored
-        self._parts.stored = StoreContents()  # free the memory afterwards
+        self._parts.stored = StoreContents()  # so that the contents are freed when this method returns
         if stored.set_aside is not None:
             self._log.write(logging.ERROR, "store-corrupt", {"set_aside": stored.set_aside})
         if stored.skipped:
@@ -159,17 +165,18 @@ class Loop:
     def _iterate(self) -> None:
         watched = self._parts.selector.get_map()
         has_backlog = self._links.has_backlog
-        ready = self._wait(has_backlog)
+        ready = self._select(has_backlog)
         if self._optional.request_queue is not None:
             self._optional.request_queue.is_loop_idle = len(ready) == 1
         self._guard.run(self._detect_clock_jump, boot_time())
         for position, (key, _) in enumerate(ready):
             # An earlier callback may have closed the descriptor, and its number may have been reused.
-            if not position or watched.get(key.fd) == key:
+            if position == 0 or watched.get(key.fd) == key:
                 self._guard.run(key.data, boot_time())
         if has_backlog:
             self._guard.run(self._links.process_backlog, boot_time())
-        self._guard.run(self._wake, boot_time())  # replication is due at once, and shares this commit
+        # Replicating a new lease is a timer that is due at once. Running it here lets it share this commit.
+        self._guard.run(self._wake, boot_time())
         self._effect_runner.flush()
         if self._guarded.is_broken:
             self._guard.run(self._rebuild, boot_time())
@@ -179,18 +186,23 @@ class Loop:
             self._guard.run(self._start_hooks, boot_time())
         self._parts.service.alive(boot_time())
 
-    def _wait(self, has_work: bool) -> list[tuple[selectors.SelectorKey, int]]:
+    def _select(self, has_work: bool) -> list[tuple[selectors.SelectorKey, int]]:
         """Return the ready descriptors, sleeping if there is nothing to do."""
         now = boot_time()
+        # A survey asks all parts for their deadlines. If the last one is too recent for another, a new deadline may be
+        # unknown to the timer, so the sleep ends when the next survey is due.
         timeout_s: float | None = self._timed.survey_at - now
         if now >= self._timed.survey_at:
             timeout_s = None
             self._guard.run(self._timed.survey, now)
-        self._guard.run(self._arm, now)
+        self._guard.run(self._arm_timer, now)
         return self._parts.selector.select(0 if has_work else timeout_s)
 
     def _detect_clock_jump(self, now: float) -> None:
-        """Report a forward jump of the wall clock to the node, since a VM pause also stops the boot clock."""
+        """Report a forward jump of the wall clock to the node.
+
+        While a VM is paused, the boot clock stops too, so such a jump is the only sign that time has passed.
+        """
         before = self._wall_minus_boot
         self._wall_minus_boot = wall_minus_boot()
         ahead_s = self._wall_minus_boot - before
@@ -199,7 +211,7 @@ class Loop:
 
     # --- time -----------------------------------------------------------------------------------
 
-    def _arm(self, now: float) -> None:
+    def _arm_timer(self, now: float) -> None:
         at = min(self._wake_at(now), self._guarded.check_at, self._timed.due_at)
         self._timer.arm(at if at < math.inf else None)
 

@@ -1,4 +1,8 @@
-"""The parts that a daemon imports and builds only if its settings ask for them."""
+"""The parts that a daemon imports and builds only if its settings ask for them, which saves memory and start time.
+
+The ``open_`` methods are called once during the start. The ``configure_`` methods are called again after changes of the
+settings, and build a part if it has become necessary.
+"""
 
 from __future__ import annotations
 
@@ -103,6 +107,7 @@ class OptionalParts:
         self._effect_runner.row_listeners.append(routes.on_row)
         self._effect_runner.listeners.append(routes.on_hook)
 
+        # While the node awaits its rebuild after an internal error, its leases must not decide about routes.
         def deadline() -> float | None:
             return None if self._guarded.is_broken else routes.deadline()
 
@@ -117,10 +122,10 @@ class OptionalParts:
         from .http.own_names import OwnNames
         from .http.service import HttpServer
 
-        own = OwnNames(names, lambda: self._config.effective.settings, access.certificate_names)
+        own_names = OwnNames(names, lambda: self._config.effective.settings, access.certificate_names)
         request_queue = self._open_request_queue()
         histograms = {"handling": self._effect_runner.handling, "commit": self._committer.durations}
-        http = self._http = HttpServer(listen, request_queue, self._log, histograms, names=own, access=access)
+        http = self._http = HttpServer(listen, request_queue, self._log, histograms, names=own_names, access=access)
         self._api.cluster.evidence.dashboard = lambda: http.url(self._links.client_names)
         self.access = access
         self._api.health.tokens = access.tokens
@@ -186,9 +191,11 @@ class OptionalParts:
             self._new_devices.configure(settings)
         elif path is not None and not is_wanted:
             with contextlib.suppress(OSError):
-                path.unlink()  # with notices off, nothing would expire the devices in the file
+                # With the notices off, nothing would ever expire the devices in this file.
+                path.unlink()
 
     def _open_request_queue(self) -> RequestQueue:
+        """Return the queue through which other threads have work done in the event loop; create it on first use."""
         if self.request_queue is None:
             self.request_queue = RequestQueue(self._api)
             self._watch(self.request_queue.fileno(), self.request_queue.run)

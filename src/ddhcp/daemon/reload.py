@@ -1,4 +1,8 @@
-"""Reload the configuration, and apply the settings that need no restart."""
+"""Reload the configuration file, on SIGHUP or ``ddhcpctl reload``, and apply the settings that need no restart.
+
+``Reloader`` reads and validates the file in a thread, and yields a ``Change``. ``ReloadRunner`` then applies that
+change in the event loop. An invalid file changes nothing.
+"""
 
 from __future__ import annotations
 
@@ -80,26 +84,24 @@ class Reloader:
         """Read and validate the configuration without applying it. Raises StartError."""
         old = self._settings
         new = self._read()
-        changed = [setting for setting in schema.SETTINGS if old[setting] != new[setting]]
-        tables = [entries for entries in schema.ENTRIES if _values(old, entries) != _values(new, entries)]
-        applied = [setting.key for setting in changed if setting.reloadable]
-        applied_tables = [entries.name for entries in tables if entries.reloadable]
-        settings = old.with_values_from(new, [s.key for s in schema.SETTINGS if s.reloadable], applied_tables)
+        applied = _changed_keys(old, new, reloadable=True)
+        applied_tables = _changed_tables(old, new, reloadable=True)
+        needs_restart = _changed_keys(old, new, reloadable=False) + _changed_tables(old, new, reloadable=False)
+        reloadable_keys = [setting.key for setting in schema.SETTINGS if setting.reloadable]
+        settings = old.with_values_from(new, reloadable_keys, applied_tables)
         settings.file = new.file
         settings.lines = new.lines
-        has_other_log = any(key in _LOG_KEYS and key != schema.LOG_LEVEL.key for key in applied)
-        needs_restart = [setting.key for setting in changed if not setting.reloadable]
-        needs_restart += [entries.name for entries in tables if not entries.reloadable]
+        needs_new_handler = any(key in _LOG_KEYS and key != schema.LOG_LEVEL.key for key in applied)
         if needs_restart:  # otherwise an error would show only at the next start, perhaps after a power cut
             self._require_startable(new)
         return Change(
-            settings,
-            self._make_config(settings),
-            self._make_hook(settings),
-            self._make_handler(settings) if has_other_log else None,
-            (*applied, *applied_tables),
-            tuple(needs_restart),
-            self._warnings() if applied or applied_tables else [],
+            settings=settings,
+            config=self._make_config(settings),
+            hook=self._make_hook(settings),
+            handler=self._make_handler(settings) if needs_new_handler else None,
+            applied=(*applied, *applied_tables),
+            needs_restart=tuple(needs_restart),
+            warnings=self._warnings() if applied or applied_tables else [],
         )
 
     def accept(self, change: Change) -> None:
@@ -188,6 +190,16 @@ class ReloadRunner:
         self._reloader.accept(change)
         fields = {"applied": ",".join(change.applied), "needs_restart": ",".join(change.needs_restart)}
         self._log.write(logging.INFO, "reloaded", {name: keys or "none" for name, keys in fields.items()})
+
+
+def _changed_keys(old: Settings, new: Settings, *, reloadable: bool) -> list[str]:
+    settings = (setting for setting in schema.SETTINGS if setting.reloadable == reloadable)
+    return [setting.key for setting in settings if old[setting] != new[setting]]
+
+
+def _changed_tables(old: Settings, new: Settings, *, reloadable: bool) -> list[str]:
+    tables = (entries for entries in schema.ENTRIES if entries.reloadable == reloadable)
+    return [entries.name for entries in tables if _values(old, entries) != _values(new, entries)]
 
 
 def _values(settings: Settings, entries: Entries) -> list[dict[str, object]]:

@@ -1,4 +1,8 @@
-"""Convert address blocks, leases and peers to the JSON rows of the management API."""
+"""Convert address blocks, leases, reservations and peers to the JSON rows of the management API.
+
+The core keeps leases of both families in one table. A lease whose ``address`` is ``FIRST_SLOT`` or more is a DHCPv6
+lease: that number is a *slot*, which stands for an IPv6 address or prefix.
+"""
 
 from __future__ import annotations
 
@@ -43,7 +47,7 @@ def address_text(address: bytes) -> str | None:
 
 
 def leased_text(inspect: Inspection, address: Address) -> str:
-    """Format a leased address. A number from ``FIRST_SLOT`` on is a slot: it stands for an IPv6 address or prefix."""
+    """Format a leased IPv4 address, or the IPv6 address or prefix that a slot stands for."""
     return dotted(address) if address < FIRST_SLOT else str(inspect.slots.prefix_at(address))
 
 
@@ -81,11 +85,9 @@ def holder_text(lease: StoredLease) -> str:
         return mac_text(lease.binding6.mac) or lease.binding6.duid.hex(":")
     hardware = keys.hardware(lease.identity, lease.chaddr)[1]
     client_id = keys.client_id(lease.identity)
-    return (
-        client_ids.id_text(client_id)
-        if client_id and not hardware
-        else hardware.hex(":").upper() or mac_text(lease.chaddr)
-    )
+    if client_id and not hardware:
+        return client_ids.id_text(client_id)
+    return hardware.hex(":").upper() or mac_text(lease.chaddr)
 
 
 def block_row(block: BlockView, pool: Pool) -> replies.Block:
@@ -121,25 +123,30 @@ def lease_row(
 ) -> replies.AnyLease:
     """Convert a lease to an API row; ``expires_in_s`` is negative once it has ended.
 
-    ``at``: the peer where the client last renewed, None if here or unknown. ``lessor``: the block's owner, None for
-    this node. ``node``: name or address of the node that has served the client for ``there_s`` seconds.
+    ``seen`` says at which node the client was last heard, and ``owner`` is the peer that owns the lease's block.
+
+    In the row, ``at``: the peer where the client last renewed, None if here or unknown. ``lessor``: the block's
+    owner, None for this node. ``node``: name or address of the node that has served the client for ``there_s``
+    seconds.
     """
-    place = seen.node if seen is not None and seen.node != inspect.address else NO_PEER
+    serving_peer = seen.node if seen is not None and seen.node != inspect.address else NO_PEER
     name_of = inspect.name_of
-    where = (seen.node or inspect.address) if seen is not None else NO_PEER
+    serving_node = (seen.node or inspect.address) if seen is not None else NO_PEER
     fields: replies.LeaseFields = {
         "hostname": hostname_text(name),
         "state": lease.state,
         "expires_in_s": math.ceil(lease.expires_at - now),
-        "at": address_text(place),
-        "at_name": name_of(place) or None,
+        "at": address_text(serving_peer),
+        "at_name": name_of(serving_peer) or None,
         "lessor": address_text(owner),
         "lessor_name": name_of(owner) or None,
-        "node": name_of(where) or address_text(where),
+        "node": name_of(serving_node) or address_text(serving_node),
         "there_s": _ago(seen.since, now) if seen is not None else None,
         "heard_ago_s": _ago(seen.heard_at, now) if seen is not None else None,
         "reserved": inspect.is_for_a_host(lease.address),
     }
+    # A "kept" address was left by its device, but a missing partner may still renew it. If that device is a former
+    # reserved host, its identifier in the record is made up, and is not shown.
     if lease.address >= FIRST_SLOT:
         binding = inspect.slots.binding(lease)
         row6: replies.Lease6 = {**binding_fields(binding), **fields}
@@ -224,19 +231,25 @@ def reservation_row(reservation: Reservation, label: str | None, subnets: list[s
 
 
 def peer_row(peer: PeerView, locator: bytes) -> replies.Peer:
-    """Convert a peer to an API row. ``kind``: "ddhcp", "classic", or "unknown" until it is identified."""
-    heard = peer.refreshes + peer.refreshes_lost
+    """Convert a peer to an API row. ``locator``: the IP address at which the peer is reached.
+
+    The row's ``kind`` is "ddhcp", "classic" for the C daemon ddhcpd, or "unknown" until the peer is identified.
+    """
+    expected = peer.refreshes + peer.refreshes_lost  # periodic announcements of the peer's claims
+    kind = "unknown"
+    if peer.is_ours is not None:
+        kind = "ddhcp" if peer.is_ours else "classic"
     return {
         "address": address_text(peer.address),
         "reached_at": address_text(locator),
         "name": peer.name or None,
         "node_id": peer.node_id.hex(),
         "state": peer.state,
-        "kind": "unknown" if peer.is_ours is None else "ddhcp" if peer.is_ours else "classic",
+        "kind": kind,
         "software": peer.software or None,
         "heard_ago_s": None if peer.heard_ago_s == math.inf else round(peer.heard_ago_s, 1),
         "refresh_s": None if peer.refresh_s is None else round(peer.refresh_s, 1),
         "refreshes": peer.refreshes,
-        "loss": round(peer.refreshes_lost / heard, 3) if heard else None,
+        "loss": round(peer.refreshes_lost / expected, 3) if expected else None,
         "has_key": peer.is_trusted,
     }

@@ -1,4 +1,9 @@
-"""Start the daemon: parse the settings, open resources and run the event loop."""
+"""Start the daemon: parse the settings, open resources and run the event loop.
+
+The order matters. The node's own settings are validated first, while errors can still reach the terminal. Then the
+process forks, reads what only root may read, and drops its privileges, all before any thread exists. Only then are the
+lease store and the sockets opened.
+"""
 
 from __future__ import annotations
 
@@ -60,13 +65,13 @@ def start(arguments: Sequence[str]) -> int:
     Raises one of ``START_FAILURES`` if the start fails in the foreground. After forking, the error is handed to the
     parent process instead.
     """
-    background: Daemonizer | None = None
+    daemonizer: Daemonizer | None = None
     try:
         invocation = parse(arguments)
         settings = invocation.settings()
         if invocation.action != "run":
             return _show(invocation, settings)
-        command = hook_command(settings)
+        hook = hook_command(settings)
         identity = find_identity(settings[schema.USER], settings[schema.GROUP])
         if settings[schema.ROUTE_PREFIXES]:
             require_net_admin()
@@ -74,15 +79,15 @@ def start(arguments: Sequence[str]) -> int:
         _require_addresses(settings, clients)
         server = get_interface(_server_interface(settings)) if not settings[schema.REGISTRY_ENDPOINTS] else None
         home = _home_prefix(settings, clients)
-        alone = standing_alone(settings, lambda own: _config(own, home, clients))
-        alone = replace(alone, config=_with_keys(settings, alone.config))
+        local_only = standing_alone(settings, lambda local: _config(local, home, clients))
+        local_only = replace(local_only, config=_with_keys(settings, local_only.config))
         if settings[schema.DAEMONIZE]:
-            background = Daemonizer()
-        return _run(alone, command, server, clients, background, invocation, identity)
+            daemonizer = Daemonizer()
+        return _run(local_only, hook, server, clients, daemonizer, invocation, identity)
     except START_FAILURES as error:
-        if background is None:
+        if daemonizer is None:
             raise
-        background.fail(failure_text(error))
+        daemonizer.fail(failure_text(error))
         return 2
     finally:
         gc.enable()
@@ -104,16 +109,17 @@ def _show(invocation: Invocation, settings: Settings) -> int:
 
 
 def _run(
-    alone: Effective,
+    local_only: Effective,
     hook: list[str] | None,
     server: Interface | None,
     clients: list[Interface],
-    background: Daemonizer | None,
+    daemonizer: Daemonizer | None,
     invocation: Invocation,
     identity: Identity | None,
 ) -> int:
-    settings = alone.local
-    config = alone.config
+    """Build the daemon and serve until it stops. ``local_only``: the configuration without the shared entries."""
+    settings = local_only.local
+    config = local_only.config
     raise_open_file_limit()
     gc.disable()  # loading the stored leases creates no garbage
     log = EventLog(_log_handler(settings), level_number(settings))
@@ -124,7 +130,7 @@ def _run(
     control = _control_path(settings)
     store = _store_path(settings, config.pool)
     shared_file = ConfigFile(store)
-    shared = ConfigManager(settings, shared_file, _config_builder(alone.settings, config))
+    shared = ConfigManager(settings, shared_file, _config_builder(local_only.settings, config))
     config = replace(shared.effective.config, keys=config.keys)
     registry = _registry(settings, config.pool, store)
     with contextlib.ExitStack() as stack:
@@ -150,17 +156,12 @@ def _run(
         if server is not None:
             check_at_start(server)
         elif registry is None and not settings[schema.PEERS]:
-            name = settings[schema.SERVER_INTERFACE]
-            advice = f"waiting for it to appear; {_existing_interfaces_hint()}"
-            log.write(logging.WARNING, "server-interface-missing", {"interface": name, "advice": advice})
-            if background is not None:  # also warn on the terminal, in case the name is a typo
-                print(f"ddhcp: warning: there is no server interface {name!r} yet; {advice}", file=sys.stderr)
+            _warn_of_missing_server_interface(settings, log, on_terminal=daemonizer is not None)
         parts.peers.open_port()
-        for name in _missed_client_interfaces(shared.effective.settings, clients) if background is not None else ():
-            print(
-                f"ddhcp: warning: client interface {name!r} is not ready yet; {_existing_interfaces_hint()}",
-                file=sys.stderr,
-            )
+        if daemonizer is not None:
+            for name in _missed_client_interfaces(shared.effective.settings, clients):
+                hint = _existing_interfaces_hint()
+                print(f"ddhcp: warning: client interface {name!r} is not ready yet; {hint}", file=sys.stderr)
         for interface in clients:
             parts.links.adopt_client(open_at_start(interface))
         parts.links.open_dhcp6()
@@ -177,17 +178,27 @@ def _run(
                 "block_size": config.pool.block_size,
             },
         )
-        is_clean_exit = loop.run(lambda: _on_ready(background, service))
+        is_clean_exit = loop.run(lambda: _on_ready(daemonizer, service))
     if parts.stop_reason == "drain" and settings[schema.STAY_DRAINED]:
         wait_for_termination()
     return 0 if is_clean_exit else 1
 
 
+def _warn_of_missing_server_interface(settings: Settings, log: EventLog, *, on_terminal: bool) -> None:
+    """Log the warning. A daemon that goes to the background also prints it, in case the name is a typo."""
+    name = settings[schema.SERVER_INTERFACE]
+    remedy = f"waiting for it to appear; {_existing_interfaces_hint()}"
+    log.write(logging.WARNING, "server-interface-missing", {"interface": name, "advice": remedy})
+    if on_terminal:
+        print(f"ddhcp: warning: there is no server interface {name!r} yet; {remedy}", file=sys.stderr)
+
+
 def _pool_text(settings: Settings, config: NodeConfig, clients: list[Interface]) -> str:
     """Name the IPv4 pool or, on an IPv6-only server, the first subnet once there is one."""
     subnets6 = config.policy.subnets6 or config.policy.followed6
-    names = settings[schema.CLIENT_INTERFACES]
-    if clients or schema.has_ipv4_pool(settings) or not (subnets6 or names):
+    has_ipv4 = bool(clients) or schema.has_ipv4_pool(settings)
+    serves_nothing = not subnets6 and not settings[schema.CLIENT_INTERFACES]
+    if has_ipv4 or serves_nothing:
         return str(config.pool)
     return str(subnets6[0].network) if subnets6 else "none"
 
@@ -206,9 +217,9 @@ def _preload_modules(settings: Settings, identity: Identity) -> None:
         from .http import uvicorn_runner  # noqa: F401
 
 
-def _on_ready(background: Daemonizer | None, service: ServiceManager) -> None:
-    if background is not None:
-        background.ready()
+def _on_ready(daemonizer: Daemonizer | None, service: ServiceManager) -> None:
+    if daemonizer is not None:
+        daemonizer.ready()
     service.ready()
     settle_heap()
 
@@ -262,13 +273,14 @@ def _with_keys(settings: Settings, config: NodeConfig) -> NodeConfig:
 def _config_builder(settings: Settings, config: NodeConfig) -> Build:
     """Return a function that builds a ``NodeConfig`` from settings, reusing ``config`` for unchanged ``settings``."""
     pool = config.pool
-    derived = None if settings[schema.NETWORK_SETTING] else ipaddress.IPv4Network((pool.prefix, pool.prefix_len))
+    # A home prefix that was derived from an interface at the start stays, even if that interface changes.
+    home_at_start = None if settings[schema.NETWORK_SETTING] else ipaddress.IPv4Network((pool.prefix, pool.prefix_len))
 
     def make_config(new: Settings) -> NodeConfig:
         if new is settings:
             return config
         clients = _ready_client_interfaces(new)
-        return _config(new, new[schema.NETWORK_SETTING] or derived or pool_network(new, clients), clients)
+        return _config(new, new[schema.NETWORK_SETTING] or home_at_start or pool_network(new, clients), clients)
 
     return make_config
 
@@ -310,7 +322,8 @@ def _make_parts(
 ) -> Parts:
     settings = shared.effective.local
     node = Node(config, random.Random(os.urandom(16)))
-    writer = make_writer(node.subnets.pool.address_count) if store is not None else None  # before the leases are read
+    # The writer may be a forked process. It is started before the leases are read, so that it has no copy of them.
+    writer = make_writer(node.subnets.pool.address_count) if store is not None else None
     return Parts(
         node,
         log,
@@ -324,7 +337,8 @@ def _make_parts(
         registry=registry,
         shares_clients=settings[schema.SHARE_CLIENTS],
         config=shared,
-        detect_defaults=detect_network_defaults if settings.file else None,  # flags alone keep classic behaviour
+        # Without a configuration file, clients get only the options that flags give, as with the C daemon ddhcpd.
+        detect_defaults=detect_network_defaults if settings.file else None,
         routed_port=settings[schema.ROUTED_PORT] if settings[schema.KEY_FILE] is not None and registry is None else 0,
     )
 
@@ -337,8 +351,8 @@ def _server_interface(settings: Settings) -> str:
     """
     name = settings[schema.SERVER_INTERFACE]
     clients = settings[schema.CLIENT_INTERFACES]
-    is_open = settings[schema.PEERS] and not settings.is_given(schema.SERVER_INTERFACE)
-    return clients[0] if is_open and clients and get_interface(name) is None else name
+    is_unspecified = settings[schema.PEERS] and not settings.is_given(schema.SERVER_INTERFACE)
+    return clients[0] if is_unspecified and clients and get_interface(name) is None else name
 
 
 def _registry(settings: Settings, pool: Pool, store: Path | None) -> RegistryClient | None:
@@ -361,9 +375,14 @@ def _unready_client_interfaces(settings: Settings, clients: list[Interface]) -> 
 
 def _missed_client_interfaces(settings: Settings, clients: list[Interface]) -> list[str]:
     """Return the client interfaces that do not exist, or lack an IPv4 address that they need."""
-    unready = [x for x in _unready_client_interfaces(settings, clients) if not is_ipv6_only(settings, x, False)]
-    unready = [name for name in unready if not awaits_ipv6_subnet(settings, get_interface(name))]
-    unready = [name for name in unready if not ((x := as_served(settings, get_interface(name))) and x.is_borrowed)]
+
+    def needs_ipv4(name: str) -> bool:
+        if is_ipv6_only(settings, name, has_ipv4=False) or awaits_ipv6_subnet(settings, get_interface(name)):
+            return False
+        served = as_served(settings, get_interface(name))
+        return served is None or not served.is_borrowed  # it may borrow the server identifier as its address
+
+    unready = list(filter(needs_ipv4, _unready_client_interfaces(settings, clients)))
     return [name for name in settings[schema.CLIENT_INTERFACES] if name in unready or get_interface(name) is None]
 
 
@@ -371,7 +390,9 @@ def _require_addresses(settings: Settings, clients: list[Interface]) -> None:
     """Refuse to start if neither an interface nor a setting says which addresses to serve."""
     names = schema.ipv4_interfaces(settings)
     is_configured = settings[schema.NETWORK_SETTING] or settings[dhcp.RANGES] or settings.all_of(dhcp.SUBNET)
-    if clients or not names or is_configured or any(awaits_ipv6_subnet(settings, get_interface(x)) for x in names):
+    if clients or not names or is_configured:
+        return
+    if any(awaits_ipv6_subnet(settings, get_interface(name)) for name in names):
         return
     if get_interface(names[0]) is None and not settings.is_given(schema.CLIENT_INTERFACES):
         raise StartError(
@@ -388,9 +409,14 @@ def _require_addresses(settings: Settings, clients: list[Interface]) -> None:
 
 
 def _home_prefix(settings: Settings, clients: list[Interface]) -> ipaddress.IPv4Network:
-    """Choose the pool's primary prefix; keep the previous run's while the first client interface is not ready."""
+    """Choose the home prefix: the network with which the address pool begins.
+
+    Without the setting ``network``, it comes from the first client interface. While that interface is not ready, the
+    prefix of the previous run is used, which the store records.
+    """
     late = _unready_client_interfaces(settings, clients)
-    if settings[schema.NETWORK_SETTING] is None and late and late[0] == schema.ipv4_interfaces(settings)[0]:
+    is_first_late = bool(late) and late[0] == schema.ipv4_interfaces(settings)[0]
+    if settings[schema.NETWORK_SETTING] is None and is_first_late:
         store = _store_path(settings, None)
         pool = stored_pool(store) if store is not None else None
         if pool is not None and pool.block_size == 1 << settings[schema.BLOCK_BITS]:

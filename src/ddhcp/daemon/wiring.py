@@ -1,4 +1,9 @@
-"""Build the daemon's parts and connect them: store and links, then cluster, health and API, then the transports."""
+"""Build the daemon's parts and connect them. ``start.py`` creates one ``Parts``, and ``loop.py`` drives it.
+
+The order is: the store and the effect runner, which executes the core's I/O; the links, which own the sockets; the
+management side (messages to peers, health, API, history); and the optional parts, such as HTTP. ``Parts`` also passes
+changed settings on to each part, and gives the API its view of the running daemon.
+"""
 
 from __future__ import annotations
 
@@ -82,6 +87,7 @@ _COUNTERS = tuple(
 
 
 def _examine(wanted: Examination) -> Results:
+    """Run the network tests of ``ddhcpctl check``. This blocks, so it runs in a thread."""
     from .links.trial import examine  # lazy, for less memory
 
     return examine(wanted)
@@ -139,7 +145,7 @@ class Parts:
         self.hooks = hooks
         self.selector = selectors.DefaultSelector()
         self.timed = TimedParts(self.guard)
-        self._warned: set[str] = set()
+        self._warned: set[str] = set()  # the configuration warnings that have been logged
         # The runner sends through the links, which in turn feed it events, and so do not exist yet.
         self.effect_runner = EffectRunner(
             self.guarded, store, self.committer, log, hooks, self._counters,
@@ -150,6 +156,7 @@ class Parts:
         self.peers = PeerLinks(
             self.selector, log, self._counters, feed, interface=server_interface, registry=registry,
             routed_port=routed_port, run_in_thread=tasks.run,
+            # A server interface on batman-adv makes the node listen longer for peers at its start.
             on_mesh=lambda now: feed(e.Reconfigure(for_mesh(node.config)), now),
         )  # fmt: skip
         self.peers.name_peers(config.effective.settings[schema.PEERS], boot_time())
@@ -201,7 +208,7 @@ class Parts:
         self.timed.add(self.links.deadline, self._rescan_if_due)
         if hooks is not None:
             self.timed.add(hooks.deadline, hooks.kill_overdue)
-        self.stop_by: float | None = None
+        self.stop_by: float | None = None  # once a shutdown has begun: when the loop ends at the latest
         self.stop_reason = ""
 
     def open_control(self, path: Path) -> None:
@@ -227,7 +234,8 @@ class Parts:
         self.selector.unregister(descriptor)
 
     def _on_memo(self, memo: f.HeardMemo, now: float) -> None:
-        self.timed.survey_soon()  # a memo (a management message) may change a part's deadline, so check them soon
+        """Pass a peer's management message (a "memo") to the first part that accepts it."""
+        self.timed.survey_soon()  # the message may change a part's deadline
         if not self.name_exchange.receive(memo, now) and not self._groups.receive(memo, now):
             self.cluster.receive(memo, now)
 
@@ -338,12 +346,14 @@ class Parts:
             self.log.write(logging.WARNING, mismatch.event, mismatch.fields)
 
     def _activate_shared(self, settings: Settings, config: NodeConfig) -> None:
+        """Put a changed shared configuration in force. It carries no swarm keys, so the current keys stay."""
         self._reconfigure(settings, replace(config, keys=self.node.config.keys), boot_time())
 
     def _on_shared_active(self) -> None:
         self.guard.run(self.links.rescan, boot_time())  # an interface may have waited for the configuration
 
     def _reconfigure(self, settings: Settings, config: NodeConfig, now: float) -> None:
+        """Pass new settings to the node, and to the parts that follow both local and shared settings."""
         if config.options != self.node.config.options:
             self.report_option_sources(settings)
         self.effect_runner.feed(e.Reconfigure(for_mesh(config) if self.peers.is_mesh else config), now)
@@ -371,6 +381,7 @@ class Parts:
         self.links.serve(change.settings[schema.CLIENT_INTERFACES], now)  # also detects the default options again
 
     def _configure_interfaces(self, settings: Settings) -> None:
+        """Turn ``auto-interfaces``, the search for further client interfaces, on or off."""
         if not (settings[schema.AUTO_INTERFACES] and settings[schema.CLIENT_INTERFACES]):
             self.links.auto = None
         elif self.links.auto is None:

@@ -1,4 +1,8 @@
-"""Pass the URLs for alerts to a server that joins. Peer messages are only authenticated, so the URLs are encrypted."""
+"""Pass the URLs to which alerts are sent to a server that joins, so that it alerts the same people.
+
+Such a URL often contains a secret token. Peer messages are authenticated but not encrypted, so the URLs are encrypted
+here, with a key derived from the swarm key.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +21,7 @@ from . import messages as m
 from .requests import END, Requests, RoundTrips
 
 MAX_ENCRYPTED_BYTES: Final = 1 << 17  # more than the largest URL file takes
-TIMEOUTS_S: Final = (1.0,) * 5  # a slow peer first loads the library
+TIMEOUTS_S: Final = (1.0,) * 5  # a slow peer must first import the cryptography library
 
 
 def encrypt(urls: Sequence[str], key: Key) -> bytes:
@@ -59,7 +63,7 @@ class AlertUrlExchange:
         self.urls: Callable[[], list[str]] = list
         self.requests: Requests[m.AlertUrlsReply] = Requests(round_trips, TIMEOUTS_S, measures=False)
         # Each encryption gives different bytes, so all pages and repeated requests use one cached ciphertext.
-        self._source: tuple[list[str], Key] | None = None
+        self._source: tuple[list[str], Key] | None = None  # from which the ciphertext was made
         self._encrypted: bytes | None = b""  # None while it is being made
 
     def fetch(self, peers: Sequence[NodeIdentity], now: float) -> Deferred[dict[NodeIdentity, bytes]]:
@@ -71,8 +75,9 @@ class AlertUrlExchange:
 
         def accept(peer: NodeIdentity, reply: m.AlertUrlsReply, offset: int, at: float) -> int:
             received[peer] += reply.data
-            size = len(received[peer])
-            return size if len(reply.data) == m.CHUNK_BYTES and size < MAX_ENCRYPTED_BYTES else END
+            offset_reached = len(received[peer])
+            has_more = len(reply.data) == m.CHUNK_BYTES and offset_reached < MAX_ENCRYPTED_BYTES
+            return offset_reached if has_more else END  # the offset of the next page
 
         return self.requests.fetch_all(peers, request, accept, now).map(lambda silent: received)
 
@@ -82,7 +87,7 @@ class AlertUrlExchange:
         def reply(data: bytes) -> None:
             self._send(peer, m.AlertUrlsReply(request.number, data[request.offset :][: m.CHUNK_BYTES]))
 
-        def keep(encrypted: bytes | Exception) -> None:
+        def on_encrypted(encrypted: bytes | Exception) -> None:
             self._encrypted = b"" if isinstance(encrypted, Exception) else encrypted
             reply(self._encrypted)
 
@@ -96,4 +101,4 @@ class AlertUrlExchange:
             running = self._config.runtime.background(partial(encrypt, urls, keys.signing))
             self._source = (urls, keys.signing)
             self._encrypted = None
-            running.then(keep)
+            running.then(on_encrypted)

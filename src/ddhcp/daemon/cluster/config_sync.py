@@ -1,4 +1,10 @@
-"""Replicates the shared configuration by gossip and anti-entropy: nodes compare digests and pull what differs."""
+"""Replicates the shared configuration: nodes compare digests, and each downloads the records in which it differs.
+
+To *compare*, a node sends a peer a *summary* with the digests of its records, and gets the peer's summary back. After a
+change, a node compares with a few peers, which pass the change on in the same way (gossip). Since messages get lost, a
+periodic *check* also compares with the peers that are likely to differ, and rarely with a random one (anti-entropy). In
+a large swarm a check picks at most one peer, to keep the traffic low.
+"""
 
 from __future__ import annotations
 
@@ -48,10 +54,11 @@ class ConfigSync:
         self._server = SnapshotServer(manager, send)
         self._client = SnapshotClient(manager, send, round_trips)
         self.legacy = LegacyReservations(manager, send, rng)
-        self._reported: dict[NodeIdentity, int | None] = {}  # hash of each peer's digests; None if it cannot catch up
-        self._merged = deque([manager.shared.digests], maxlen=MAX_MERGED)
-        self._pending: dict[NodeIdentity, Digests] = {}
-        self._known = frozenset[bytes]()
+        # A hash of the digests that each peer last reported; None if the peer has opted out of the configuration.
+        self._reported: dict[NodeIdentity, int | None] = {}
+        self._merged_states = deque([manager.shared.digests], maxlen=MAX_MERGED)
+        self._to_fetch: dict[NodeIdentity, Digests] = {}
+        self._known_peers = frozenset[bytes]()  # those that were reachable at the last check
         self._has_changed = False
         self._started_at = math.inf
         self._check_at = 0.0
@@ -61,8 +68,12 @@ class ConfigSync:
     def summary(self, *, wants_reply: bool = False) -> ConfigSummary:
         """Build the message that gives peers the digests and state of this node's shared configuration."""
         manager = self._manager
-        state = ConfigState.FAILED if manager.save_error else ConfigState.ACTIVE
-        state = state if manager.is_enabled else ConfigState.OPTED_OUT
+        if not manager.is_enabled:
+            state = ConfigState.OPTED_OUT
+        elif manager.save_error:
+            state = ConfigState.FAILED
+        else:
+            state = ConfigState.ACTIVE
         return ConfigSummary(manager.shared.digests, wants_reply, state, manager.note())
 
     def compare(self, peer: NodeIdentity) -> None:
@@ -86,38 +97,39 @@ class ConfigSync:
 
     def _handle_summary(self, source: NodeIdentity, summary: ConfigSummary, now: float) -> None:
         takes_part = summary.state is not ConfigState.OPTED_OUT
-        self.legacy.peers.discard(source)
+        self.legacy.peers.discard(source)  # a node of version 0.2 sends no summary
         ours = self._manager.matching_digests(summary.digests)
         is_equal = ours == summary.digests
-        self._reported[source] = (
-            hash(self._manager.shared.digests if is_equal else summary.digests) if takes_part else None
-        )
+        # Digests that differ only in records which the peer drops count as equal; see ``matching_digests``.
+        theirs = self._manager.shared.digests if is_equal else summary.digests
+        self._reported[source] = hash(theirs) if takes_part else None
         if summary.wants_reply:
             self._send(source, replace(self.summary(), digests=ours))
-        if takes_part and not is_equal and self._manager.is_enabled and len(self._pending) < MAX_PENDING:
-            self._pending[source] = summary.digests
+        if takes_part and not is_equal and self._manager.is_enabled and len(self._to_fetch) < MAX_PENDING:
+            self._to_fetch[source] = summary.digests
             self._fetch_next(now)
 
     def _fetch_next(self, now: float) -> None:
-        while self._pending and not self._client.is_busy:
-            source, digests = self._pending.popitem()
-            if any(digests) and digests != self._manager.shared.digests and digests not in self._merged:
+        while self._to_fetch and not self._client.is_busy:
+            source, digests = self._to_fetch.popitem()
+            has_records = any(digests)
+            if has_records and digests != self._manager.shared.digests and digests not in self._merged_states:
                 self._fetch(source, digests, now)
 
     def _fetch(self, source: NodeIdentity, digests: Digests, now: float) -> None:
         def on_merged() -> None:
-            self._merged.append(digests)
+            self._merged_states.append(digests)
             self._send(source, self.summary())
 
         self._client.fetch(source, on_merged, now)
 
     def _on_change(self) -> None:
-        self._merged.append(self._manager.shared.digests)
+        self._merged_states.append(self._manager.shared.digests)
         self._has_changed = True
 
     def deadline(self) -> float:
         """Return when :meth:`run` is due to synchronise the shared configuration."""
-        if self._has_changed or (self._pending and not self._client.is_busy):
+        if self._has_changed or (self._to_fetch and not self._client.is_busy):
             return 0.0
         return min(self._check_at, self._client.deadline())
 
@@ -135,6 +147,7 @@ class ConfigSync:
             self._check(now)
 
     def _outdated_peers(self, peers: Sequence[NodeIdentity]) -> list[NodeIdentity]:
+        """Return the peers that have reported other digests than this node's, or none yet."""
         current = (hash(self._manager.shared.digests), None)
         return [peer for peer in peers if self._reported.get(peer, 0) not in current]
 
@@ -143,7 +156,8 @@ class ConfigSync:
     ) -> list[NodeIdentity]:
         """Return the peers to compare the configuration with now; in a large swarm, one at most.
 
-        ``is_urgent``: this node has just started, or its configuration has just changed.
+        ``returned``: the peers that have become reachable since the last check. ``is_urgent``: this node has just
+        started, or its configuration has just changed.
         """
         behind = self._outdated_peers(peers)
         if len(peers) <= SMALL_SWARM:
@@ -153,11 +167,12 @@ class ConfigSync:
         return []
 
     def _check(self, now: float) -> None:
+        """Do the periodic work: note which peers have returned, retry a failed save, and compare with some peers."""
         peers = self._peers(now)
-        returned = [peer for peer in peers if peer not in self._known]
-        self._known = frozenset(peers)
-        self._reported = {peer: state for peer, state in self._reported.items() if peer in self._known}
-        self.legacy.peers &= self._known
+        returned = [peer for peer in peers if peer not in self._known_peers]
+        self._known_peers = frozenset(peers)
+        self._reported = {peer: state for peer, state in self._reported.items() if peer in self._known_peers}
+        self.legacy.peers &= self._known_peers
         self._started_at = min(self._started_at, now)
         has_compared = bool(self.legacy.peers) or any(state is not None for state in self._reported.values())
         is_starting = not has_compared and now < self._started_at + STARTUP_S

@@ -1,6 +1,9 @@
-"""Transfers the shared configuration records in which two nodes differ as one compressed snapshot.
+"""Transfers the shared configuration records in which two nodes differ, as one compressed *snapshot*.
 
-The receiver requests windows of chunks and merges only a complete snapshot, so it never runs with half of an edit.
+The receiver sends the digests of its own records, from which the sender selects what to include. The snapshot travels
+in chunks of one datagram each, and each request fetches a window of several chunks. The receiver merges only a complete
+snapshot, so it never runs with half of an edit. Without a swarm key, only plain reservations and labels are sent or
+accepted.
 """
 
 from __future__ import annotations
@@ -12,7 +15,7 @@ from zlib import crc32
 
 from ...primitives.identifiers import NodeIdentity
 from ..shared_config.entries import is_basic_record
-from ..shared_config.manager import ConfigManager
+from ..shared_config.manager import ConfigManager, Edit
 from ..shared_config.records import decode, encode
 from .messages import CHUNK_BYTES, ConfigChunk, ConfigRequest, Send
 from .requests import END, Outcome, Requests, RoundTrips
@@ -32,7 +35,8 @@ class SnapshotServer:
         self._manager = manager
         self._send = send
         self._snapshots: dict[tuple[Digests, Digests], bytes] = {}  # by our digests and the receiver's
-        self._encoding: dict[tuple[Digests, Digests], dict[NodeIdentity, int]] = {}  # offsets that receivers wait for
+        # The snapshot that a thread is encoding, if any, with the offset for which each receiver waits.
+        self._encoding: dict[tuple[Digests, Digests], dict[NodeIdentity, int]] = {}
 
     def handle_request(self, source: NodeIdentity, request: ConfigRequest) -> None:
         """Send a peer the next chunks of the configuration snapshot, encoding it first if necessary."""
@@ -74,7 +78,7 @@ class _Download:
     source: NodeIdentity
     digests: Digests
     number: int = 0  # of the open request; chunks do not carry it
-    checksum: int | None = None
+    checksum: int | None = None  # of the whole snapshot
     data: bytearray = field(default_factory=bytearray)
     early: dict[int, bytes] = field(default_factory=dict)  # chunks of the window that follow a gap, by offset
     window_end: int = 0
@@ -116,11 +120,13 @@ class SnapshotClient:
             self._requests.handle_reply(source, self._download.number, chunk, now)
 
     def _accept(self, download: _Download, chunk: ConfigChunk) -> int | None:
+        """Store a chunk. Returns END when all has arrived, the next offset once the window is full, or else None."""
         if chunk.checksum != download.checksum:  # the first chunk, or the sender's records changed
             download.checksum = chunk.checksum
             download.data = bytearray()
             download.early = {}
-        if 0 <= chunk.offset - len(download.data) < WINDOW_BYTES and chunk.offset % CHUNK_BYTES == 0:
+        is_in_window = 0 <= chunk.offset - len(download.data) < WINDOW_BYTES
+        if is_in_window and chunk.offset % CHUNK_BYTES == 0:
             download.early[chunk.offset] = chunk.data
         while data := download.early.pop(len(download.data), b""):
             download.data += data
@@ -131,7 +137,12 @@ class SnapshotClient:
     def _merge(self, snapshot: bytes, on_merged: Callable[[], None]) -> None:
         has_key = self._manager.has_key
         merged = self._manager.merge(lambda: [each for each in decode(snapshot) if has_key or is_basic_record(each)])
-        merged.then(lambda result: None if isinstance(result, Exception) or result.is_partial else on_merged())
+
+        def finish(result: Edit | Exception) -> None:
+            if not isinstance(result, Exception) and not result.is_partial:
+                on_merged()
+
+        merged.then(finish)
 
     def deadline(self) -> float:
         """Return when :meth:`run` is due to retry a configuration download."""

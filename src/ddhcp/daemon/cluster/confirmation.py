@@ -1,4 +1,8 @@
-"""Poll the peers to confirm that they have saved and activated the current shared configuration."""
+"""Poll the peers to confirm that they have saved and activated the current shared configuration.
+
+After an edit, the operator is told on which servers it is in force. A *round* is one such poll. It sends each peer this
+node's digests again and again, which also makes the peer fetch the edit, until the peer reports the same.
+"""
 
 from __future__ import annotations
 
@@ -27,13 +31,14 @@ CONFIRMED: Final = "confirmed"
 class PeerResult:
     """Whether a peer has activated the shared configuration.
 
-    ``state`` is "confirmed", "unreachable", "pending", "opted-out", "older", "no-key" or "failed".
+    ``state`` is "confirmed", "unreachable", "pending" (it replies, but lacks the edit), "opted-out", "older" (its
+    version cannot confirm), "no-key" (it lacks the swarm key) or "failed" (it could not save the edit).
     """
 
     peer: PeerView
     state: str = "unreachable"
     note: str = ""
-    give_up_at: float = math.inf
+    give_up_at: float = math.inf  # if the peer has not replied by then; infinite until it is first asked
 
 
 @dataclass(slots=True)
@@ -77,20 +82,20 @@ class Confirmations:
 
     def handle_summary(self, source: NodeIdentity, summary: ConfigSummary, now: float) -> None:
         """Record the state of a peer's shared configuration."""
-        for each in self._rounds:
-            if source not in each.waiting:
+        for poll in self._rounds:
+            if source not in poll.waiting:
                 continue
-            each.accepted |= {self._manager.shared.digests, self._manager.matching_digests(summary.digests)}
-            result = each.results[source]
+            poll.accepted |= {self._manager.shared.digests, self._manager.matching_digests(summary.digests)}
+            result = poll.results[source]
             if summary.state is ConfigState.OPTED_OUT:
                 result.state = "opted-out"
-            elif summary.digests in each.accepted:
+            elif summary.digests in poll.accepted:
                 result.state = CONFIRMED if summary.state is ConfigState.ACTIVE else "failed"
                 result.note = summary.note
             else:
                 result.state = "pending"
                 continue
-            each.waiting.remove(source)
+            poll.waiting.remove(source)
         self._finish(now)
 
     def deadline(self) -> float:
@@ -103,22 +108,23 @@ class Confirmations:
             return
         self._tick_at = now + TICK_S
         targets = set()
-        for each in self._rounds:
-            for _ in range(min(PEERS_PER_TICK, len(each.waiting))):
-                address = each.waiting.popleft()
-                result = each.results[address]
-                if result.give_up_at < math.inf and address in self._sync.legacy.peers:
+        for poll in self._rounds:
+            for _ in range(min(PEERS_PER_TICK, len(poll.waiting))):
+                address = poll.waiting.popleft()
+                result = poll.results[address]
+                was_asked = result.give_up_at < math.inf
+                if was_asked and address in self._sync.legacy.peers:  # it has answered in the format of version 0.2
                     result.state = "older"
                 elif result.state == "pending" or now < result.give_up_at:
                     result.give_up_at = min(result.give_up_at, now + SILENCE_S)
-                    each.waiting.append(address)
+                    poll.waiting.append(address)
                     targets.add(address)
         for address in targets:
             self._sync.compare(address)
         self._finish(now)
 
     def _finish(self, now: float) -> None:
-        finished = [each for each in self._rounds if not each.waiting or now >= each.ends_at]
-        self._rounds = [each for each in self._rounds if each.waiting and now < each.ends_at]
-        for each in finished:
-            each.done.settle(list(each.results.values()))
+        finished = [poll for poll in self._rounds if not poll.waiting or now >= poll.ends_at]
+        self._rounds = [poll for poll in self._rounds if poll.waiting and now < poll.ends_at]
+        for poll in finished:
+            poll.done.settle(list(poll.results.values()))

@@ -1,4 +1,10 @@
-"""Dispatch the management messages of peers, after checking authentication and the rate limit."""
+"""The hub of the management traffic between daemons: it owns the parts of this package and routes messages to them.
+
+The core delivers each such message as a *memo*, and says whether its sender is trusted. Requests are rate-limited, and
+only those of trusted peers are served. This module also finds and releases a single lease that another node holds, for
+the API. In its results, the node identity ``NO_PEER`` (empty) means this node. A *replica* is this node's copy of
+another node's lease, and ``Client`` is a lease as the messages describe it.
+"""
 
 from __future__ import annotations
 
@@ -30,6 +36,8 @@ WAIT_S: Final = 1.5  # for slow nodes in a lease query; the caller then asks aga
 REPLIES_PER_S: Final = 200  # each costs about 0.1 ms and at most 1.1 kB
 BURST: Final = 200
 GONE_AFTER_S: Final = 3600.0  # of silence, after which a node is no longer queried
+
+_Polled = tuple[dict[NodeIdentity, m.LeaseReply], set[NodeIdentity]]  # the replies, and the peers that sent none
 
 # Rate-limit tokens per request: more for those that read the store or take many datagrams to answer.
 _COSTS: Final = {
@@ -69,7 +77,7 @@ class ClusterDispatcher:
         )  # fmt: skip
         self._bucket = TokenBucket(REPLIES_PER_S, BURST)
         self._now = 0.0  # when the last message arrived, for the requests that follow from it
-        # callers that wait for the end of a query, with their deadlines
+        # The callers that wait for the end of a query of all leases: their deadline, the query, and their result.
         self._waiting: list[tuple[float, LeaseQuery, Deferred[float]]] = []
 
     def deadline(self) -> float:
@@ -80,7 +88,7 @@ class ClusterDispatcher:
         """Run the due timers of configuration sync and of queries to peers."""
         for part in self._timed:
             part.run(now)
-        self._settle(now)
+        self._end_waits(now)
 
     def receive(self, effect: HeardMemo, now: float) -> None:
         """Handle a management message from another daemon."""
@@ -99,7 +107,7 @@ class ClusterDispatcher:
     def _admit(self, message: m.Message, now: float) -> bool:
         """Rate-limit the management requests of all peers with one token bucket."""
         is_reply = isinstance(message, m.ConfigSummary) and not message.wants_reply
-        is_ignored = isinstance(message, m.ReservationsDigest) and message.is_fallback
+        is_ignored = isinstance(message, m.ReservationsDigest) and message.is_fallback  # meant for version 0.2
         return self._bucket.take(now, 0 if is_reply or is_ignored else _COSTS.get(type(message), 0))
 
     def _dispatch(self, source: NodeIdentity, message: m.Message, now: float) -> None:
@@ -109,10 +117,10 @@ class ClusterDispatcher:
             case m.ClientsReply():
                 self.lease_query.handle_reply(source, message, now)
                 self.lease_query6.handle_reply(source, message, now)
-                self._settle(now)
-            case m.LeaseRequest(release=b""):
+                self._end_waits(now)
+            case m.LeaseRequest(release=b""):  # only a lookup
                 self._send(source, self._reply_lease(message, now))
-            case m.LeaseRequest() as release:
+            case m.LeaseRequest() as release:  # a repeated request gets the first reply again
                 self._send(source, self._releases.once(source, release, lambda: self._reply_lease(release, now), now))
             case m.LeaseReply():
                 self._lease_polls.handle_reply(source, message.number, message, now)
@@ -152,10 +160,10 @@ class ClusterDispatcher:
         self._waiting.append((now + WAIT_S, query, result))
         return result
 
-    def _settle(self, now: float) -> None:
+    def _end_waits(self, now: float) -> None:
         if self._waiting:
             due = [result for until, query, result in self._waiting if until <= now or not query.waiting]
-            self._waiting = [each for each in self._waiting if each[2] not in due]
+            self._waiting = [(until, query, result) for until, query, result in self._waiting if result not in due]
             for result in due:
                 result.settle(now)
 
@@ -170,18 +178,16 @@ class ClusterDispatcher:
             client = self._responder.active(address, now)
             return settled((NO_PEER, client) if client else None)
         peers = self.reachable(now)
-        if len(peers) > SMALL_SWARM:
+        if len(peers) > SMALL_SWARM:  # too many to ask them all
             peers = self._remote_owner(address, now)
         poll = self._lease_polls.poll(peers, lambda peer, n: self._send(peer, m.LeaseRequest(n, address)), now)
 
-        def choose(
-            found: tuple[dict[NodeIdentity, m.LeaseReply], set[NodeIdentity]],
-        ) -> tuple[NodeIdentity, m.Client] | None:
-            replies, _ = found
+        def choose(polled: _Polled) -> tuple[NodeIdentity, m.Client] | None:
+            replies, _ = polled
             is_owner_silent = replies.keys().isdisjoint(self._remote_owner(address, now))
             replica = self._responder.replica(address, now) if is_owner_silent else None
-            holders = ((peer, lease) for peer, reply in replies.items() for lease in reply.clients if lease.holder)
-            return next(holders, (NO_PEER, replica) if replica else None)
+            reported = ((peer, lease) for peer, reply in replies.items() for lease in reply.clients if lease.holder)
+            return next(reported, (NO_PEER, replica) if replica else None)
 
         return poll.map(choose)
 
@@ -205,17 +211,23 @@ class ClusterDispatcher:
         replica = self._responder.replica(address, now)
         if replica is not None and set(owner).isdisjoint(self.reachable(now)):
             return settled(replica.holder != holder)
-        return self._is_gone(owner, address, holder, now)
+        return self._ask_if_ended(owner, address, holder, now)
 
-    def _is_gone(self, peers: list[NodeIdentity], address: Address, holder: bytes, now: float) -> Deferred[bool]:
+    def _ask_if_ended(self, peers: list[NodeIdentity], address: Address, holder: bytes, now: float) -> Deferred[bool]:
+        """Return whether all ``peers`` reply that the client ``holder`` has no lease of ``address``."""
         poll = self._lease_polls.poll(peers, lambda peer, n: self._send(peer, m.LeaseRequest(n, address)), now)
 
         def is_over(reply: m.LeaseReply) -> bool:
             return not reply.is_private and all(lease.holder != holder for lease in reply.clients)
 
-        return poll.map(lambda found: not found[1] and all(map(is_over, found[0].values())))
+        def conclude(polled: _Polled) -> bool:
+            replies, silent = polled
+            return not silent and all(map(is_over, replies.values()))
+
+        return poll.map(conclude)
 
     def _remote_owner(self, address: Address, now: float) -> list[NodeIdentity]:
+        """Return the peer that owns an address's block, as a list of one; an empty list if no peer does."""
         inspect = self._node.inspect
         block = inspect.block_at(address, now)
         return [block.owner_address] if block is not None and block.owner_address != inspect.address else []
@@ -232,16 +244,21 @@ class ClusterDispatcher:
             sent += 1
             self._send(peer, m.LeaseRequest(number, client.address, client.mac))
 
-        def confirm(found: tuple[dict[NodeIdentity, m.LeaseReply], set[NodeIdentity]]) -> Deferred[bool]:
-            reply = found[0].get(holder)
-            if reply is None or reply.clients or sent == 1:
-                return settled(reply is not None and bool(reply.clients))
-            # Version 0.3 does not repeat a lost confirmation: it finds no lease the second time.
-            return self._is_gone([holder], client.address, client.holder, self._now)
+        def confirm(polled: _Polled) -> Deferred[bool]:
+            replies, _ = polled
+            reply = replies.get(holder)
+            if reply is None:
+                return settled(False)
+            if reply.clients or sent == 1:
+                return settled(bool(reply.clients))
+            # The request was repeated, and found no lease. If the peer is of version 0.3, it may have released the
+            # lease at the first attempt, whose reply was lost.
+            return self._ask_if_ended([holder], client.address, client.holder, self._now)
 
         return self._lease_polls.poll([holder], request, now).chain(confirm)
 
     def _reply_lease(self, request: m.LeaseRequest, now: float) -> m.LeaseReply:
+        """Answer a peer's request for one lease, and release that lease if the request names its MAC address."""
         if not self.shares_leases:
             return m.LeaseReply(request.number, is_private=True)
         client = self._responder.active(self._node.inspect.slots.widened(request.address), now)
@@ -267,6 +284,7 @@ class ClusterDispatcher:
 
     def _send(self, address: NodeIdentity, message: m.Message) -> None:
         if isinstance(message, m.LeaseRequest):
+            # An older peer knows only the low 32 bits of the number that stands for an IPv6 address.
             message = replace(message, address=self._node.inspect.slots.as_known_to(address, message.address))
         self._feed(e.SendMemo(m.write(message), address))
 
@@ -275,13 +293,14 @@ class ClusterDispatcher:
         return [peer.address for peer in self._node.inspect.peers(now) if peer.reads_memos and peer.state == "up"]
 
     def _targets(self, now: float) -> Iterator[Target]:
+        """Yield the nodes for a query of all leases, with a reason for those that cannot answer it."""
         for peer in self._node.inspect.peers(now):
             if peer.state == "stopped" or peer.heard_ago_s > GONE_AFTER_S:
                 continue
             if peer.reads_memos:
                 reason = ""
             elif peer.is_ours is False:
-                reason = "classic"
+                reason = "classic"  # the C daemon ddhcpd
             else:
                 reason = "older"
             yield Target(peer.address, reason, was_unreachable=peer.state == "silent")

@@ -1,7 +1,11 @@
-"""Exchange reports with the failover partners, and run the trials of ``ddhcpctl check``.
+"""Gather the evidence from which the health checks conclude whether each server really reaches the clients.
 
-A report says over which links and relay agents the clients' messages reach a server. In a trial, a server sends
-requests on its links as a client would.
+A server cannot tell by itself that it misses clients' messages. So *partners*, the servers that serve the same clients,
+regularly fetch each other's *report*: when clients' messages last arrived, on each link and through each relay agent.
+Example: A's report shows recent DISCOVERs through a relay agent and B's shows none, so that agent forwards only to A.
+
+For ``ddhcpctl check``, each server also runs a *trial*: it sends requests on its links as a client would, and tries the
+routers and DNS servers that it gives to clients.
 
 Only partners are asked regularly, by unicast, so a mesh has no such traffic. Older versions do not reply.
 """
@@ -11,9 +15,9 @@ from __future__ import annotations
 import math
 import re
 from collections import OrderedDict
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
-from typing import Final, TypeVar
+from typing import Final, NamedTuple, TypeVar
 
 from ...core import Node
 from ...core.inspection.reach import MAX_SERVERS, SubnetReach
@@ -46,7 +50,9 @@ from .requests import END, REPLAY_S, Requests, RoundTrips
 
 ASK_EVERY_S: Final = 10.0
 SETTLE_S: Final = 15.0  # a server that has just started, or got a subnet, is normally ready within this time
-ASK_SOON_S: Final = 2.0  # between rounds while some server has been unready for less than ``SETTLE_S``
+# A server is "unready" in a subnet that it could not serve alone. While that has lasted for less than SETTLE_S, reports
+# are fetched at this shorter interval.
+ASK_SOON_S: Final = 2.0
 SUBNETS_PER_S: Final = 50  # with more than 500 subnets, partners are asked less often
 TRIAL_S: Final = 3.0  # from a trial's first request to its last reply, at most
 TRIAL_TIMEOUTS_S: Final = (1.0,) * 8  # a peer replies when its trial is over
@@ -86,12 +92,21 @@ class _Sending:
         return behind < _LATE_NUMBERS and now < self.at + REPLAY_S and len(self.data) > m.CHUNK_BYTES
 
 
+class _RequestedTrial(NamedTuple):
+    """A trial that a peer has asked for, with the number and time of its request."""
+
+    number: int
+    at: float
+    result: Deferred[Trial]
+
+
 def _dated(report: Report, at: float) -> Dated:
     return Dated(report, at, {each.network: each for each in report.subnets})
 
 
 def _waits_end_at(dated: Dated) -> dict[str, float]:
-    return {x.network: dated.at + x.withheld_ms / 1000 for x in dated.report.subnets if x.withheld_ms}
+    """Return, by network, until when a report's sender withholds addresses after the loss of a server."""
+    return {each.network: dated.at + each.withheld_ms / 1000 for each in dated.report.subnets if each.withheld_ms}
 
 
 class Evidence:
@@ -101,8 +116,8 @@ class Evidence:
     the last ``ddhcpctl check``, which also asks servers that are not partners. ``latest``: each peer's last report.
     After a peer has gone, its report still shows which messages this node has missed.
 
-    The daemon sets three functions: ``addresses`` returns this machine's IP addresses, ``examine`` sends a trial's
-    packets, and ``problems`` returns this node's health findings.
+    The daemon sets the attributes that are functions. Of these, ``addresses`` returns this machine's IP addresses,
+    ``examine`` sends a trial's packets, and ``problems`` returns this node's health findings.
     """
 
     def __init__(self, node: Node, send: m.Send, round_trips: RoundTrips) -> None:
@@ -125,13 +140,13 @@ class Evidence:
         self._collected_at = -math.inf  # when the latest round began
         self._served_since: dict[object, float] = {}  # by network, interfaces and their IPv4 addresses
         self._unready_since: dict[str, float] = {}  # by network
-        self._tried: dict[Link, tuple[float, list[Answer]]] = {}
+        self._trial_answers: dict[Link, tuple[float, list[Answer]]] = {}  # of the last trial, with its start
         self._with_router: set[str] = set()  # the interfaces on which a router answered in the last trial
-        self._trial: Deferred[Trial] | None = None  # while it runs
-        self._trials: OrderedDict[NodeIdentity, tuple[int, float, Deferred[Trial]]] = OrderedDict()  # by who asked
+        self._running_trial: Deferred[Trial] | None = None  # while it runs
+        self._trials_by_peer: OrderedDict[NodeIdentity, _RequestedTrial] = OrderedDict()
         # the peers that asked for a trial, but not yet for the report after it
-        self._checking: set[NodeIdentity] = set()
-        self._sending: OrderedDict[tuple[NodeIdentity, bool], _Sending] = OrderedDict()
+        self._awaiting_report: set[NodeIdentity] = set()
+        self._sending: OrderedDict[tuple[NodeIdentity, bool], _Sending] = OrderedDict()  # by peer and "is trial"
 
     def deadline(self) -> float:
         """Return when :meth:`run` is due; infinity on a node without partners."""
@@ -167,35 +182,43 @@ class Evidence:
         self._collected_at = now
         self._due_at = now + max(ASK_EVERY_S, len(own.subnets) / SUBNETS_PER_S)
 
-        def keep(found: dict[NodeIdentity, tuple[Report, float]]) -> dict[NodeIdentity, Dated]:
-            reports = {NO_PEER: own} | {peer: _dated(*each) for peer, each in found.items()}
-            was_cut_short = now < self._collected_at and len(found) < len(peers)  # rounds may overlap
-            if now >= self.reports.get(NO_PEER, own).at and not was_cut_short:
+        def on_fetched(fetched: dict[NodeIdentity, tuple[Report, float]]) -> dict[NodeIdentity, Dated]:
+            reports = {NO_PEER: own} | {peer: _dated(report, at) for peer, (report, at) in fetched.items()}
+            # Rounds may overlap. A later round may have finished first, or have made peers discard this round's pages.
+            is_newest = now >= self.reports.get(NO_PEER, own).at
+            was_cut_short = now < self._collected_at and len(fetched) < len(peers)
+            if is_newest and not was_cut_short:
                 self.reports = reports
-                for peer in found:
+                for peer in fetched:
                     remember(self.latest, peer, reports[peer], MAX_SERVERS)
                     self.on_device_news(peer, reports[peer].report.device_news)
-                self._node.inspect.waits.note_told({peer: _waits_end_at(reports[peer]) for peer in found})
+                self._node.inspect.waits.note_told({peer: _waits_end_at(reports[peer]) for peer in fetched})
             for identity, absentee in self.absentees().items():
                 self._node.inspect.introduce(identity, absentee.name)
-            if any(x.unready_age < 1000 * SETTLE_S for each in reports.values() for x in each.report.subnets):
+            subnets = (subnet for dated in reports.values() for subnet in dated.report.subnets)
+            if any(subnet.unready_age < 1000 * SETTLE_S for subnet in subnets):
                 self._due_at = min(self._due_at, now + max(ASK_SOON_S, len(own.subnets) / SUBNETS_PER_S))
             return reports
 
-        return self._fetch(Report, self._report_requests, peers, now).map(keep)
+        return self._fetch(Report, self._report_requests, peers, now).map(on_fetched)
 
     def absentees(self) -> dict[NodeIdentity, Absentee]:
         """Return the servers that peers report as missing, by identity. This node may have joined after they left."""
-        told = [
-            x for peer, each in self.reports.items() if peer != NO_PEER for x in each.report.absentees[:MAX_SERVERS]
-        ]
-        return {NodeIdentity(bytes.fromhex(x.identity)): x for x in told if _IDENTITY.fullmatch(x.identity)}
+        of_peers = (dated.report for peer, dated in self.reports.items() if peer != NO_PEER)
+        return {
+            NodeIdentity(bytes.fromhex(absentee.identity)): absentee
+            for report in of_peers
+            for absentee in report.absentees[:MAX_SERVERS]
+            if _IDENTITY.fullmatch(absentee.identity)
+        }
 
     def dashboard_of(self, peer: NodeIdentity) -> str:
         """Return the URL of a peer's dashboard, or "". The URL becomes a link, so it must be at the peer's address."""
-        report = self.latest[peer].report if peer in self.latest else None
-        found = _DASHBOARD.fullmatch(report.dashboard) if report else None
-        return found[0] if report and found and found[1].strip("[]") in report.identifiers else ""
+        if peer not in self.latest:
+            return ""
+        report = self.latest[peer].report
+        url = _DASHBOARD.fullmatch(report.dashboard)
+        return report.dashboard if url and url[1].strip("[]") in report.identifiers else ""
 
     def current(self, now: float) -> dict[NodeIdentity, Dated]:
         """Return the reports of the last round. A node without partners gets only a fresh report of its own."""
@@ -205,13 +228,13 @@ class Evidence:
         """Run a trial on this node and on ``peers``, and return the results of those that replied."""
         self._due_at = now + TRIAL_S  # the next request for a report tells the peers that all trials are over
         theirs = self._fetch(Trial, self._trial_requests, peers, now)
-        return self._run_trial(now).chain(
-            lambda own: theirs.map(lambda found: {NO_PEER: own} | {peer: each[0] for peer, each in found.items()})
-        )
+        by_peer = theirs.map(lambda fetched: {peer: trial for peer, (trial, _) in fetched.items()})
+        return self._run_trial(now).chain(lambda own: by_peer.map(lambda others: {NO_PEER: own} | others))
 
     def _fetch(
         self, kind: type[T], requests: Requests[m.ReportReply], peers: Sequence[NodeIdentity], now: float
     ) -> Deferred[dict[NodeIdentity, tuple[T, float]]]:
+        """Fetch a report or trial from each peer, page by page. Each comes with the estimated time of its making."""
         received: dict[NodeIdentity, tuple[bytearray, float]] = {}
 
         def request(peer: NodeIdentity, number: int, offset: int) -> None:
@@ -224,8 +247,8 @@ class Evidence:
             return len(data) if reply.has_more and reply.data and len(data) < MAX_PACKED_BYTES else END
 
         def decode(silent: set[NodeIdentity]) -> dict[NodeIdentity, tuple[T, float]]:
-            found = {peer: (unpack(kind, bytes(data)), at) for peer, (data, at) in received.items()}
-            return {peer: (record, at) for peer, (record, at) in found.items() if record is not None}
+            decoded = {peer: (unpack(kind, bytes(data)), at) for peer, (data, at) in received.items()}
+            return {peer: (record, at) for peer, (record, at) in decoded.items() if record is not None}
 
         return requests.fetch_all(peers, request, accept, now).map(decode)
 
@@ -242,114 +265,148 @@ class Evidence:
         end = request.offset + m.CHUNK_BYTES
 
         def reply(record: Report | Trial | Exception | None) -> None:
+            """Send the requested page of a new ``record`` or, for None, of the one that the peer is fetching."""
             if isinstance(record, Report | Trial):
                 remember(self._sending, key, _Sending(pack(record), request.number, now), MAX_SERVERS)
             if not isinstance(record, Exception):
                 data = self._sending[key].data if key in self._sending else b""
-                self._send(source, m.ReportReply(request.number, key[1], end < len(data), data[request.offset : end]))
+                has_more = end < len(data)
+                page = data[request.offset : end]
+                self._send(source, m.ReportReply(request.number, request.is_trial, has_more, page))
 
         if request.offset or (key in self._sending and self._sending[key].must_stay(request, now)):
             reply(None)
         elif not request.is_trial:
-            if source in self._checking:  # ask before replying, so that both have the outcome when the check ends
-                self._checking.remove(source)
+            # This request shows that the peer's check has finished its trials. This node fetches new reports before it
+            # replies, so that it too has the outcome when the check ends.
+            if source in self._awaiting_report:
+                self._awaiting_report.remove(source)
                 self._ask_partners(now)
             reply(self._report(now)._replace(device_news=self._device_news_for(source, now)))
         else:
-            before = self._trials.get(source)
-            if before is None or before[0] != request.number or now > before[1] + TRIAL_REPLAY_S:
-                remember(self._trials, source, (request.number, now, self._run_trial(now)), MAX_SERVERS)
-                self._checking = self._trials.keys() & {source, *self._checking}
-            self._trials[source][2].then(reply)
+            self._trial_for(source, request, now).then(reply)
+
+    def _trial_for(self, peer: NodeIdentity, request: m.ReportRequest, now: float) -> Deferred[Trial]:
+        """Start a trial at a peer's request. A repeated request gets the trial of the first."""
+        before = self._trials_by_peer.get(peer)
+        if before is None or before.number != request.number or now > before.at + TRIAL_REPLAY_S:
+            trial = _RequestedTrial(request.number, now, self._run_trial(now))
+            remember(self._trials_by_peer, peer, trial, MAX_SERVERS)
+            self._awaiting_report = self._trials_by_peer.keys() & {peer, *self._awaiting_report}
+        return self._trials_by_peer[peer].result
 
     def _device_news_for(self, peer: NodeIdentity, now: float) -> DeviceNews:
-        """Return the device news for a peer. Only a partner gets any, since it hears the same clients anyway."""
-        is_partner = any(x.address == peer and x.is_partner for x in self._node.inspect.known_peers(now))
+        """Return the news of new devices. Only a partner gets any, since it hears the same clients anyway."""
+        is_partner = any(known.address == peer and known.is_partner for known in self._node.inspect.known_peers(now))
         return self.device_news(peer) if is_partner else NO_DEVICE_NEWS
 
-    def _used(self) -> list[SubnetReach]:
+    def _leasing_subnets(self) -> list[SubnetReach]:
+        """Return the subnets that have something to lease."""
         return [subnet for subnet in self._node.subnets.reach.subnets() if subnet.key is not None]
 
-    def _served(self) -> dict[object, SubnetReach]:
-        """Return the subnets to report on. Evidence against this node counts only while a subnet's key stays the same.
+    def _served_subnets(self) -> dict[object, SubnetReach]:
+        """Return the subnets to report on, each under a key made of its network, interfaces and their addresses.
 
-        A DHCPv4 reply to a trial is recognised by its address, so a trial says nothing about a later address.
+        Evidence against this node counts only from the time at which that key last changed. A DHCPv4 reply to a trial
+        is recognised by its source address, so a trial says nothing about an address that this node got later.
         """
         addresses = {link.name: link.addresses for link in self._node.client_links()[0]}
-        found: dict[object, SubnetReach] = {}
-        for subnet in self._used():
+        served: dict[object, SubnetReach] = {}
+        for subnet in self._leasing_subnets():
             if subnet.is_served or subnet.takes_any_relay:
-                own = () if subnet.is_ipv6 else tuple(map(addresses.get, subnet.links))
-                found[subnet.network, tuple(subnet.links), own] = subnet
-        return found
+                own_addresses = () if subnet.is_ipv6 else tuple(map(addresses.get, subnet.links))
+                served[subnet.network, tuple(subnet.links), own_addresses] = subnet
+        return served
 
     def _report(self, now: float) -> Report:
-        served = self._served()
-        self._served_since = {key: self._served_since.get(key, now) for key in served}
+        """Make this node's report."""
         reach = self._node.subnets.reach
-        unready = reach.unready([x for x in served.values() if x.is_served], now) if reach.has_partners else ()
+        served = self._served_subnets()
+        self._served_since = {key: self._served_since.get(key, now) for key in served}
+        unready: Iterable[str] = ()
+        if reach.has_partners:
+            unready = reach.unready([subnet for subnet in served.values() if subnet.is_served], now)
         self._unready_since = {network: self._unready_since.get(network, now) for network in unready}
-        ends_at = self._node.inspect.waits.ends_by_subnet(now)
-        supply = self._node.subnets.supply.waits(now) if reach.has_partners else {}
+        waits_end_at = self._node.inspect.waits.ends_by_subnet(now)
+        pool_waits = self._node.subnets.supply.waits(now) if reach.has_partners else {}
         subnets = [
             self._subnet_report(
-                subnet, self._served_since[key], ends_at.get(subnet.network, now), supply.get(subnet.network, {}), now
+                subnet,
+                served_since=self._served_since[key],
+                waits_end_at=waits_end_at.get(subnet.network, now),
+                pool_waits=pool_waits.get(subnet.network, {}),
+                now=now,
             )
             for key, subnet in served.items()
         ]
+        peers = self._node.inspect.known_peers(now) if reach.has_partners else ()
         absentees = [
-            Absentee(x.address.hex(), x.name, self._node.inspect.client_address(x.address))
-            for x in (self._node.inspect.known_peers(now) if reach.has_partners else ())
-            if x.is_partner and x.state != "up" and not x.is_running
+            Absentee(peer.address.hex(), peer.name, self._node.inspect.client_address(peer.address))
+            for peer in peers
+            if peer.is_partner and peer.state != "up" and not peer.is_running
         ]
         identifiers = [*self.addresses(), *filter(None, [reach.duid()])]
         return Report(identifiers, subnets, absentees, self.dashboard(), self._node.config.lead_time_s, self.settings())
 
     def _subnet_report(
-        self, subnet: SubnetReach, since: float, waits_end_at: float, pool_waits: dict[str, float], now: float
+        self, subnet: SubnetReach, *, served_since: float, waits_end_at: float, pool_waits: dict[str, float], now: float
     ) -> SubnetReport:
-        arrivals = [*(("", each) for each in subnet.links.values()), *subnet.relays.items()]
-        tried = [self._tried[link] for name in subnet.links if (link := Link(name, subnet.is_ipv6)) in self._tried]
+        arrivals = [("", on_link) for on_link in subnet.links.values()] + list(subnet.relays.items())
+        paths = [
+            Path(relay, age(arrival.at, now), age(arrival.thrice_since, now))
+            for relay, arrival in arrivals
+            if arrival.at > -math.inf
+        ]
+        informed_at = max((arrival.informed_at for arrival in subnet.links.values()), default=-math.inf)
+        links = (Link(name, subnet.is_ipv6) for name in subnet.links)
+        trials = [self._trial_answers[link] for link in links if link in self._trial_answers]
+        tried_at = max((at for at, _ in trials), default=-math.inf)
         return SubnetReport(
-            subnet.network, age(since, now), bool(subnet.links),
-            [Path(relay, age(x.at, now), age(x.thrice_since, now)) for relay, x in arrivals if x.at > -math.inf],
-            age(max((each.informed_at for each in subnet.links.values()), default=-math.inf), now),
-            age(max((at for at, _ in tried), default=-math.inf), now), [x for _, answers in tried for x in answers],
-            age(self._unready_since.get(subnet.network, -math.inf), now),
-            not self._with_router.isdisjoint(subnet.links), age(now, waits_end_at),
-            [PoolWait(pool, age(0.0, wait_s)) for pool, wait_s in pool_waits.items()],
-        )  # fmt: skip
+            network=subnet.network,
+            served_age=age(served_since, now),
+            is_on_link=bool(subnet.links),
+            paths=paths,
+            informed_age=age(informed_at, now),
+            trial_age=age(tried_at, now),
+            answers=[answer for _, answers in trials for answer in answers],
+            unready_age=age(self._unready_since.get(subnet.network, -math.inf), now),
+            hears_router=not self._with_router.isdisjoint(subnet.links),
+            withheld_ms=age(now, waits_end_at),  # ``age`` also converts other durations to milliseconds
+            pool_waits=[PoolWait(pool, age(0.0, wait_s)) for pool, wait_s in pool_waits.items()],
+        )
 
     def _run_trial(self, now: float) -> Deferred[Trial]:
         """Ask on each link as a client would, and ask the clients' DNS servers. Concurrent callers share one trial."""
-        if self._trial is not None:
-            return self._trial
-        served = [subnet for subnet in self._used() if subnet.is_served]
+        if self._running_trial is not None:
+            return self._running_trial
+        served = [subnet for subnet in self._leasing_subnets() if subnet.is_served]
         reach = self._node.subnets.reach
-        told = {subnet.network: reach.told(subnet) for subnet in served}
+        options = {subnet.network: reach.told(subnet) for subnet in served}  # the routers and DNS servers of clients
         offered = [
-            Offered(network, x.lacks_router, x.lacks_dns, x.dns_servers, x.stray_routers, x.routers)
-            for network, x in told.items()
+            Offered(network, given.lacks_router, given.lacks_dns, given.dns_servers, given.stray_routers, given.routers)
+            for network, given in options.items()
         ]
         links = dict.fromkeys(Link(name, subnet.is_ipv6) for subnet in served for name in subnet.links)
-        routers = [(name, x) for subnet in served for name in subnet.links for x in told[subnet.network].routers]
+        routers = [(name, router) for subnet in served for name in subnet.links for router in options[subnet.network].routers]
         resolvers = dict.fromkeys(address for each in offered for address in each.dns_servers)
 
         def conclude(results: Results) -> Trial:
-            self._tried = {
-                link: (results.began_at, [Answer(*each) for each in found]) for link, found in results.answers.items()
+            self._trial_answers = {
+                link: (results.began_at, [Answer(*sender) for sender in senders]) for link, senders in results.answers.items()
             }
             self._due_at = min(self._due_at, now + TRIAL_S)  # when the peers' trials are over too
             asked = [Resolver(*each) for each in results.resolvers.items()]
             self._with_router = {name for (name, _), has_answered in results.routers.items() if has_answered}
-            found = [Router(address, has_answered) for (_, address), has_answered in results.routers.items()]
+            tried_routers = [Router(address, has_answered) for (_, address), has_answered in results.routers.items()]
             conflicts = [Conflict(*own, mac) for own, mac in results.conflicts.items()]
-            return Trial(offered, asked, self.problems(), found, conflicts)
+            return Trial(offered, asked, self.problems(), tried_routers, conflicts)
 
         def end(outcome: Trial | Exception) -> None:
-            self._trial = None
+            self._running_trial = None
 
+        # Peers that are no partners mean a mesh, whose nodes may share an address on purpose.
         is_on_lan = reach.has_partners or not self._node.inspect.peers(now)
-        trial = self._trial = self.examine(Examination(list(links), list(resolvers), routers, is_on_lan)).map(conclude)
+        examination = Examination(list(links), list(resolvers), routers, seeks_conflicts=is_on_lan)
+        trial = self._running_trial = self.examine(examination).map(conclude)
         trial.then(end)
         return trial

@@ -15,19 +15,21 @@ from typing import Final
 from ...core import Node
 from ...core import events as e
 from ...core.effects import HeardMemo
+from ...primitives.identifiers import NodeIdentity
 from ...swarm import DDHCP_GROUP, MULTICAST_GROUP
 from ..links.interfaces import LINK_LOCAL
 from ..links.peer_links import PeerLinks
 
 QUIET_S: Final = 3600.0  # a group that was heard within this time is not checked
-MISSES: Final = 6  # multicasts lost in a row until a group counts as filtered; at 20 % loss, 1 in 15,000 errs
+# A group counts as filtered after this many lost multicasts in a row. At 20 % random loss, 1 check in 15,000 errs.
+MISSES: Final = 6
 MAX_REQUESTS: Final = 12  # rounds of requests in one check; older nodes ignore them
 REQUEST_GAP_S: Final = 2.0
 RECHECK_S: Final = 30.0  # between checks while a group is unheard, or no peer can be asked
 MAX_PAUSE_S: Final = 600.0  # otherwise the pause doubles up to this
 ANSWER_GAP_S: Final = 1.0  # between this node's multicasts to one group
 
-# kinds of MEMO; the group's 16 bytes follow
+# The two management messages ("memos") of the check. The group's address follows the type byte.
 _REQUEST = b"\x18"
 _SENT = b"\x19"
 _GROUPS: Final = (MULTICAST_GROUP, DDHCP_GROUP)
@@ -71,22 +73,27 @@ class GroupCheck:
             return
         quiet = self._quiet(now)
         self._misses = {group: count if group in quiet else 0 for group, count in self._misses.items()}
-        inspect = self._node.inspect
-        peers = [
-            peer.address
-            for peer in (inspect.peers(now) if quiet else ())
-            if peer.reads_memos and peer.state == "up" and inspect.locator(peer.address).startswith(LINK_LOCAL)
-        ]
-        for group in quiet if peers else ():
-            self._feed(e.SendMemo(_REQUEST + group, self._rng.choice(peers)), now)
+        peers = self._peers_on_link(now) if quiet else []
+        if peers:
+            for group in quiet:
+                self._feed(e.SendMemo(_REQUEST + group, self._rng.choice(peers)), now)
         unheard = self.unheard(now)
         self._requests += 1
-        if peers and quiet != unheard and self._requests < MAX_REQUESTS:
+        is_undecided = quiet != unheard  # some group has been neither heard nor missed often enough
+        if peers and is_undecided and self._requests < MAX_REQUESTS:
             self._due_at = now + REQUEST_GAP_S
             return
         self._requests = 0
         self._pause_s = RECHECK_S if unheard or (quiet and not peers) else min(2 * self._pause_s, MAX_PAUSE_S)
         self._due_at = now + self._rng.uniform(0.5, 1.0) * self._pause_s
+
+    def _peers_on_link(self, now: float) -> list[NodeIdentity]:
+        inspect = self._node.inspect
+        return [
+            peer.address
+            for peer in inspect.peers(now)
+            if peer.reads_memos and peer.state == "up" and inspect.locator(peer.address).startswith(LINK_LOCAL)
+        ]
 
     def receive(self, memo: HeardMemo, now: float) -> bool:
         """Handle a management message. Returns whether it belongs to the check."""
@@ -98,5 +105,5 @@ class GroupCheck:
                 if self._links.send_empty(group):
                     self._feed(e.SendMemo(_SENT + group, memo.source), now)
             elif kind == _SENT:
-                self._misses[group] += 1  # counts only while the group stays quiet
+                self._misses[group] += 1  # ``run`` resets this count if the multicast has arrived
         return kind in (_REQUEST, _SENT)

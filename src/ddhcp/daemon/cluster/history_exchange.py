@@ -1,4 +1,9 @@
-"""Fetches the lease history of peers, page by page, and answers their requests for this node's."""
+"""Fetches the lease history of peers, page by page, and answers their requests for this node's.
+
+The history says which client had which address when. Each node records only what it has seen, so a query asks all.
+There are two formats: ``PeriodsRequest`` is the current one, and ``HistoryRequest`` that of version 0.3, whose one
+reply has only the newest rows. ``Address`` is a peer's identity here.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +16,7 @@ from . import messages as m
 from .requests import END, Address, Outcome, Requests, RoundTrips
 
 Reply = m.PeriodsReply | m.HistoryReply  # the latter is that of version 0.3
-Histories = tuple[dict[Address, list[HistoryRow]], set[Address]]  # the rows by peer, and the peers that lack some
+Histories = tuple[dict[Address, list[HistoryRow]], set[Address]]  # the rows by peer, and the peers with missing rows
 
 
 class HistoryExchange:
@@ -24,15 +29,17 @@ class HistoryExchange:
 
     def query(self, peers: Sequence[Address], query: HistoryQuery, now: float) -> Deferred[Histories]:
         """Ask peers for their history. Raises ValueError if too many queries are in progress."""
-        found: dict[Address, list[HistoryRow]] = {}
+        in_current_format: dict[Address, list[HistoryRow]] = {}
         in_older_format: dict[Address, list[HistoryRow]] = {}
         asked: set[Address] = set()
 
         def request(peer: Address, number: int, skip: int) -> None:
             self._send(peer, m.PeriodsRequest(number, query, skip))
             # A peer that ignored the first attempt may be of version 0.3, which knows only the older request.
-            if peer in asked and not skip and isinstance(query.subject, int | bytes) and not query.is_of_ipv6:
-                self._send(peer, m.HistoryRequest(number, query.subject, query.since * (query.since == query.until)))
+            is_retry = peer in asked and not skip
+            if is_retry and isinstance(query.subject, int | bytes) and not query.is_of_ipv6:
+                at = query.since if query.since == query.until else 0  # that request has one instant, or 0 for all
+                self._send(peer, m.HistoryRequest(number, query.subject, at))
             asked.add(peer)
 
         def accept(peer: Address, reply: Reply, skip: int, now: float) -> int | None:
@@ -40,13 +47,13 @@ class HistoryExchange:
                 # A current peer answers both requests, and this reply has only the newest rows. So wait for the other.
                 in_older_format[peer] = list(reply.rows)
                 return None
-            rows = found.setdefault(peer, [])
+            rows = in_current_format.setdefault(peer, [])
             rows += reply.rows
             return len(rows) if reply.has_more and reply.rows and len(rows) < MAX_ROWS else END
 
         def conclude(silent: set[Address]) -> Histories:
-            older_peers = in_older_format.keys() - found.keys()
-            return in_older_format | found, silent - older_peers
+            older_peers = in_older_format.keys() - in_current_format.keys()
+            return in_older_format | in_current_format, silent - older_peers
 
         return self.requests.fetch_all(peers, request, accept, now).map(conclude)
 
@@ -87,6 +94,7 @@ class HistoryExchange:
             if isinstance(rows, Exception):
                 return
             if isinstance(request, m.HistoryRequest):
+                # That format has room only for IPv4 addresses.
                 matching = [row for row in rows if query.matches(row) and row.address < FIRST_SLOT]
                 self._send(source, m.HistoryReply(request.number, tuple(matching[: m.HISTORY_PER_MESSAGE])))
             else:

@@ -1,7 +1,8 @@
 """Replace the swarm key on all servers, without a moment in which one server rejects another's messages.
 
-The operator brings the new key to each server; it never crosses the server link. A server then signs with its former
-key, and accepts both. ``ddhcp rotate-key --finish`` takes the remaining steps, each only after all servers have
+The operator brings the new key to each server's key file; it never crosses the network between servers. A server then
+accepts both keys, but still signs with the former one. ``ddhcp rotate-key --finish`` takes the remaining steps: CHECK
+that all have the new key, SIGN with it, and REVOKE the former key. Each step begins only after all servers have
 confirmed the one before. A step is on disk before it is confirmed, and can be repeated.
 """
 
@@ -55,17 +56,18 @@ class KeyRotation:
     def configure(self, keys: KeyRing | None) -> KeyRing | None:
         """Note the keys of a reloaded key file, and return the keys to use."""
         self._configured = keys
-        return self._ring()
+        return self._keys_to_use()
 
-    def _ring(self) -> KeyRing | None:
+    def _keys_to_use(self) -> KeyRing | None:
         keys = self._configured
         former = self._former
         if keys is None or former is None or former in keys.accepted:
             return keys
-        return KeyRing(former if self._former_signs else keys.signing, (former, *keys.accepted), keys.is_mixed)
+        signing = former if self._former_signs else keys.signing
+        return KeyRing(signing, (former, *keys.accepted), keys.is_mixed)
 
     def _apply(self) -> None:
-        if (ring := self._ring()) != self._node.config.keys:
+        if (ring := self._keys_to_use()) != self._node.config.keys:
             self._feed(e.Reconfigure(replace(self._node.config, keys=ring)))
 
     def begin(self) -> None:
@@ -94,7 +96,7 @@ class KeyRotation:
     def ask(self, peers: Sequence[NodeIdentity], step: KeyStep, now: float) -> Deferred[dict[NodeIdentity, KeyReply]]:
         """Have peers take a step. The result lacks those that did not answer."""
         poll = self.requests.poll(peers, lambda peer, n: self._send(peer, KeyRequest(n, self.key_id, step)), now)
-        return poll.map(lambda found: found[0])
+        return poll.map(lambda replies_and_silent: replies_and_silent[0])
 
     def handle_request(self, source: NodeIdentity, request: KeyRequest) -> None:
         """Take a step at a peer's request, if this server's key file has that peer's key and no other."""

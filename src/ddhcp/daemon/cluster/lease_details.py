@@ -1,7 +1,8 @@
-"""Carry the fields of a lease ("details") that do not fit in a ``Client``, the entry in a reply to a lease query.
+"""Encode the rarely needed fields of a lease ("details") for a reply to a peer's query of all leases.
 
-Each detail is a tag (1 byte), a length (2) and a value. A field is sent only if the receiver would otherwise assume
-another value. Receivers skip unknown tags, so a later version can add fields.
+Such a reply lists each lease as a ``Client``, whose fixed fields lack, for example, the relay agent information. Each
+further field is appended as a tag (1 byte), a length (2) and a value. It is sent only if the receiver would otherwise
+assume another value. Receivers skip unknown tags, so a later version can add fields.
 """
 
 from __future__ import annotations
@@ -58,7 +59,7 @@ def lease_of(client: Client, reported_at: float) -> StoredLease:
 
 def _assumed_holder(client: Client) -> tuple[bytes, bytes]:
     """Return the key and chaddr that a client has unless its details tell otherwise."""
-    if client.address >= FIRST_SLOT:
+    if client.address >= FIRST_SLOT:  # a DHCPv6 lease
         binding = client.binding
         key = keys.ia_identity(keys.IA_PD if binding.is_prefix else keys.IA_NA, binding.iaid, binding.duid)
         return key, keys.ia_chaddr(key)

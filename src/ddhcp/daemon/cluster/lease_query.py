@@ -1,6 +1,8 @@
-"""Collects the leases of all nodes, page by page and rate-limited.
+"""Collects the leases of all other nodes, so that an operator can list the clients of the whole swarm.
 
-The result stays valid until the next round ends, and is discarded when it is no longer requested.
+One *round* asks each peer for its leases, page by page and rate-limited. Rounds are run only while someone asks, with a
+pause between them. The result stays valid until the next round ends, and is discarded when it is no longer requested.
+``Address`` is a peer's identity here, and ``Client`` is a lease as a peer reports it.
 """
 
 from __future__ import annotations
@@ -80,12 +82,12 @@ class LeaseQuery:
         self._paused_until = -math.inf
         self._requested_at = -math.inf
         self._requests: Requests[ClientsReply] = Requests(round_trips)
-        self._open: dict[Address, bool] = {}  # whether the node is expected to reply
+        self._open: dict[Address, bool] = {}  # the unfinished nodes, and whether each is expected to reply
         self._has_progressed = False  # a node has finished since the result was last built
         self._clients: dict[int, ReportedLease] = {}  # by address
         self._missing: dict[Address, str] = {}
         self._silent: set[Address] = set()  # in the last round
-        self._is_cut = False
+        self._is_truncated = False
 
     @property
     def waiting(self) -> int:
@@ -109,13 +111,14 @@ class LeaseQuery:
         """
         self._requested_at = now
         is_quick = self.result is None or len(self.result.clients) <= QUICK_CLIENTS
-        if self._open or (now < self._paused_until and not (is_quick and version != self._version)):
+        may_skip_pause = is_quick and version != self._version
+        if self._open or (now < self._paused_until and not may_skip_pause):
             return
         self._began_at = now
         self._version = version
         self._clients = {}
         self._missing = {}
-        self._is_cut = False
+        self._is_truncated = False
         for target in self._targets(now):
             if target.reason or len(self._open) >= MAX_NODES:
                 self._missing[target.address] = target.reason or "too-many-nodes"
@@ -134,8 +137,9 @@ class LeaseQuery:
     def forget(self, address: int) -> None:
         """Remove an ended lease from the result at once. The next round of queries would take seconds."""
         self._clients.pop(address, None)
-        if (found := self.result) is not None:
-            self.result = replace(found, clients=tuple(x for x in found.clients if x.client.address != address))
+        if self.result is not None:
+            others = tuple(lease for lease in self.result.clients if lease.client.address != address)
+            self.result = replace(self.result, clients=others)
 
     def handle_reply(self, source: Address, reply: ClientsReply, now: float) -> None:
         """Store a page of a peer's leases. Unsolicited and out-of-order pages are dropped."""
@@ -150,10 +154,13 @@ class LeaseQuery:
         self._end_if_done(now)
 
     def _request(self, address: Address, number: int, first: int) -> None:
-        self._send(address, ClientsRequest(number, first or FIRST_SLOT * self._ipv6, reads_details=True))
+        start_of_family = FIRST_SLOT if self._ipv6 else 0
+        self._send(address, ClientsRequest(number, first or start_of_family, reads_details=True))
 
     def _accept(self, source: Address, reply: ClientsReply, first: int, now: float) -> int | None:
-        # Version 0.4 orders slots by their low half, so only the cursor shows that its pages advance.
+        """Store a page that was requested from ``first`` on. Returns the next cursor, END, or None for a bad page."""
+        # The addresses must ascend. Version 0.4 orders DHCPv6 leases differently, so for them only the cursor is
+        # checked.
         addresses = [] if self._ipv6 else [client.address for client in reply.clients]
         if addresses != sorted(set(addresses)) or (addresses and addresses[0] < first):
             return None
@@ -164,9 +171,10 @@ class LeaseQuery:
         room = MAX_CLIENTS - len(self._clients)
         for client in filter(self._is_wanted, reply.clients[:room]):
             self._add_lease(ReportedLease(source, now, client))
-        self._is_cut = self._is_cut or len(reply.clients) > room
+        self._is_truncated = self._is_truncated or len(reply.clients) > room
         self._open[source] = True
-        return END if self._is_cut or (reply.following >= FIRST_SLOT) != self._ipv6 else reply.following
+        leaves_family = (reply.following >= FIRST_SLOT) != self._ipv6
+        return END if self._is_truncated or leaves_family else reply.following
 
     def _is_wanted(self, client: Client) -> bool:
         """Return whether a lease is of the queried address family.
@@ -184,6 +192,7 @@ class LeaseQuery:
             self._missing[address] = "endless"
 
     def _end_if_done(self, now: float) -> None:
+        """Publish the result once all expected nodes have finished. A doubtful node may still add to it later."""
         if not self._has_progressed or self.waiting:
             return
         self.result = self._build_result()
@@ -201,7 +210,7 @@ class LeaseQuery:
                 if reply.source in silent:
                     self._add_lease(reply)
         clients = tuple(self._clients[address] for address in sorted(self._clients))
-        return QueryResult(self._began_at, clients, self._missing | dict.fromkeys(silent, "silent"), self._is_cut)
+        return QueryResult(self._began_at, clients, self._missing | dict.fromkeys(silent, "silent"), self._is_truncated)
 
     def _add_lease(self, reply: ReportedLease) -> None:
         """Add a lease reported by a peer to the query result, keeping one lease per address."""
@@ -211,5 +220,5 @@ class LeaseQuery:
 
 
 def _precedence(reply: ReportedLease) -> tuple[bool, float]:
-    """Rank the leases that several nodes report for one address: an active one wins, then the latest."""
+    """Order the leases that several nodes report for one address: an active one wins, then the latest."""
     return reply.client.state == "leased", reply.at

@@ -1,4 +1,7 @@
-"""Answers other nodes' queries about this node's leases."""
+"""Describes this node's leases in the form in which they are reported to other nodes: as ``Client`` entries.
+
+A lease whose ``address`` is ``FIRST_SLOT`` or more is a DHCPv6 lease. Its real address travels in ``client_id``.
+"""
 
 from __future__ import annotations
 
@@ -51,10 +54,16 @@ class LeaseResponder:
     def replica(self, address: Address, now: float) -> Client | None:
         """Return this node's replica of another node's active lease, if it has one."""
         leases, _ = self._node.inspect.leases(address, 1, copies=True, ipv6=address >= FIRST_SLOT)
-        return next((self._client(x, now) for x in leases if x.address == address and x.state == "leased"), None)
+        for lease in leases:
+            if lease.address == address and lease.state == "leased":
+                return self._client(lease, now)
+        return None
 
     def kept(self, address: Address, now: float) -> Client | None:
-        """Return an ended lease whose address this node still keeps for the client, if the operator may release it."""
+        """Return a lease in the state "kept", if the operator may release it.
+
+        Such a lease has ended here, but its address is still withheld because a missing partner may have renewed it.
+        """
         inspect = self._node.inspect
         lease = inspect.record(address) if inspect.forecast.is_releasable(address, now) else None
         return self._client(lease, now) if lease is not None and lease.state == "kept" else None
@@ -64,12 +73,20 @@ class LeaseResponder:
         left_s = math.ceil(max(-_MAX_DURATION_S, min(_MAX_DURATION_S, lease.expires_at - now)))
         client_id = keys.client_id(lease.identity)
         if lease.address >= FIRST_SLOT:
-            x = self._node.inspect.slots.binding(lease)
-            client_id = holder_key(x.mac, x.address, x.length, x.duid) + x.iaid.to_bytes(4, "big")
+            binding = self._node.inspect.slots.binding(lease)
+            holder = holder_key(binding.mac, binding.address, binding.length, binding.duid)
+            client_id = holder + binding.iaid.to_bytes(4, "big")
         return Client(
-            lease.address, lease.chaddr[:6], lease.state, left_s, _age(seen.since, now), _age(seen.heard_at, now),
-            seen.node, client_id, self._names().of(lease)[:255],
-        )  # fmt: skip
+            address=lease.address,
+            mac=lease.chaddr[:6],
+            state=lease.state,
+            left_s=left_s,
+            since_s=_age(seen.since, now),
+            heard_s=_age(seen.heard_at, now),
+            at=seen.node,
+            client_id=client_id,
+            name=self._names().of(lease)[:255],
+        )
 
 
 def _age(at: float | None, now: float) -> int:

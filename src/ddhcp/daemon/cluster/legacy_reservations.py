@@ -1,4 +1,9 @@
-"""Exchanges reservations with nodes of version 0.2, which share only MAC address, IP address and host name."""
+"""Exchanges reservations with nodes of version 0.2, which share only MAC address, IP address and host name.
+
+That protocol hashes the reservations ("hosts") into buckets by MAC address. Two nodes exchange a digest of each bucket,
+and then send each other the hosts in the buckets that differ. Here those hosts are converted to and from the records of
+the shared configuration.
+"""
 
 from __future__ import annotations
 
@@ -45,6 +50,7 @@ def _to_record(host: StoredHost) -> Record:
 
 
 def _to_host(record: Record) -> StoredHost | None:
+    """Convert a record to a reservation of version 0.2; None unless it is a MAC address's first reservation."""
     mac = read_mac(record.key.removeprefix(RESERVATION)) if record.key.startswith(RESERVATION) else None
     if mac is None or record.key != RESERVATION + mac.hex(":"):
         return None
@@ -61,8 +67,8 @@ def _to_host(record: Record) -> StoredHost | None:
 def _digest(hosts: Iterable[StoredHost]) -> int:
     digest = 0
     for host in hosts:
-        rank = (host.version, host.author, host.is_removed, -1 if host.address is None else host.address, host.name)
-        digest ^= crc32(repr(rank).encode(), crc32(host.mac))
+        fields = (host.version, host.author, host.is_removed, -1 if host.address is None else host.address, host.name)
+        digest ^= crc32(repr(fields).encode(), crc32(host.mac))
     return digest
 
 
@@ -81,7 +87,7 @@ class LegacyReservations:
     def compare(self, peer: NodeIdentity) -> None:
         """Ask a peer for its reservation digests and differing reservations. Newer nodes ignore this."""
         if peer in self.peers:  # indexing a long list is not worth it for a peer that is probably newer
-            self._update()
+            self._refresh_index()
         self._send(peer, ReservationsDigest(self._digests, wants_reply=True, is_fallback=True))
 
     def handle(self, source: NodeIdentity, message: ReservationsDigest | ReservationsUpdate) -> None:
@@ -89,10 +95,11 @@ class LegacyReservations:
         if isinstance(message, ReservationsUpdate):
             self._received += message.hosts[: MAX_BUFFERED - len(self._received)]
             self._merge()
-        elif not message.is_fallback:
+        elif not message.is_fallback:  # only a node of version 0.2 sends a digest without that flag
             self.peers.add(source)
-            self._update()
+            self._refresh_index()
             differing = [n for n, digest in enumerate(message.digests) if digest != self._digests[n]]
+            # Not all may fit, so each comparison begins with other buckets.
             self._rng.shuffle(differing)
             hosts = [host for number in differing for host in self._buckets[number]][:MAX_HOSTS_SENT]
             for start in range(0, len(hosts), HOSTS_PER_MESSAGE):
@@ -111,7 +118,7 @@ class LegacyReservations:
             self._is_merging = True
             self._manager.merge(lambda: map(_to_record, hosts)).then(done)
 
-    def _update(self) -> None:
+    def _refresh_index(self) -> None:
         if self._indexed is not self._manager.shared:
             self._index(self._manager.shared)
 

@@ -1,7 +1,11 @@
 """Encode and decode the management messages that daemons exchange as the payload of the peer message MEMO.
 
-The first byte is the message type; receivers drop unknown types. Integers are big-endian. A ``number`` matches a
-reply to its request.
+The first byte is the message type; receivers drop unknown types. Integers are big-endian. A ``number`` matches a reply
+to its request. The file has the layouts, then a dataclass for each message, then their readers and writers, which
+``_CODECS`` ties to the type bytes.
+
+Where a message has the ``address`` of a lease, a DHCPv6 lease has its *slot* instead: the number, from ``FIRST_SLOT``
+on, under which the lease table keeps it. The layouts have room for only the low 32 bits of a slot.
 """
 
 from __future__ import annotations
@@ -52,7 +56,7 @@ _HISTORY_ROW: Final = struct.Struct("!I6sQQQ")  # address, MAC; Unix times of st
 # Number, rows to skip, Unix times from and to, kind of subject; followed by the subject, if any.
 _PERIODS_REQUEST: Final = struct.Struct("!IIQQB")
 _PERIODS_REPLY: Final = struct.Struct("!I?")  # number, has more; followed by history rows, each with its five texts
-_SUBJECT_KINDS: Final = (int, bytes, str, type(None), Prefix)
+_SUBJECT_KINDS: Final = (int, bytes, str, type(None), Prefix)  # what a history query is about, by wire value
 _MAX_TEXT_BYTES: Final = 255  # of a text in a history row, which follows its length
 _SUMMARY: Final = struct.Struct(f"!?B{BUCKETS}Q")  # wants reply, state, digests; followed by the note
 _CONFIG_REQUEST: Final = struct.Struct(f"!I{BUCKETS}Q")  # offset, digests
@@ -230,7 +234,10 @@ class ReservationsUpdate:
 
 @dataclass(slots=True, frozen=True)
 class ReportRequest:
-    """Asks a peer for its report on its subnets from byte ``offset`` on; or to run a trial, and for its result."""
+    """Asks a peer for its report on its subnets, from byte ``offset`` on.
+
+    With ``is_trial``, the peer instead runs the network tests of ``ddhcpctl check``, and returns their result.
+    """
 
     number: int
     offset: int
@@ -313,21 +320,23 @@ def client_size(client: Client) -> int:
 
 
 def _slot_of_holder(address: Address, holder: bytes) -> Address:
-    """Return the full slot of a history row. The row has only the slot's low half, but names the IPv6 address."""
+    """Return the full slot of a DHCPv6 lease or history row, whose ``holder`` key contains the IPv6 address.
+
+    ``address`` has only the slot's low half. An IPv4 address is returned unchanged.
+    """
     binding = read_holder(holder)
     return slot_of(binding.address, binding.length) if address >= FIRST_SLOT and binding.address else address
 
 
 def _write_clients(clients: tuple[Client, ...], *, has_details: bool = False) -> bytes:
     parts = []
-    for x in clients:
-        sizes = (len(x.at), len(x.client_id), len(x.name))
-        parts.append(
-            _CLIENT.pack(x.address & LOW_HALF, x.mac, STATES.index(x.state), x.left_s, x.since_s, x.heard_s, *sizes)
-        )
-        parts += (x.at, x.client_id, x.name)
+    for client in clients:
+        sizes = (len(client.at), len(client.client_id), len(client.name))
+        times = (client.left_s, client.since_s, client.heard_s)
+        parts.append(_CLIENT.pack(client.address & LOW_HALF, client.mac, STATES.index(client.state), *times, *sizes))
+        parts += (client.at, client.client_id, client.name)
         if has_details:
-            parts += (_DETAILS_SIZE.pack(len(x.details)), x.details)
+            parts += (_DETAILS_SIZE.pack(len(client.details)), client.details)
     return b"".join(parts)
 
 
@@ -340,15 +349,17 @@ def _read_clients(data: bytes, position: int, *, has_details: bool = False) -> t
         for size in sizes:
             texts.append(data[position : position + size])
             position += size
+        node, client_id, name = texts
+        details = b""
         if has_details:
             (size,) = _DETAILS_SIZE.unpack_from(data, position)
             position += _DETAILS_SIZE.size + size
-            texts.append(data[position - size : position])
+            details = data[position - size : position]
         if position > len(data) or state >= len(STATES) or sizes[0] not in (0, _NODE_SIZE):
             raise ValueError("invalid lease")
-        address = _slot_of_holder(address, texts[1][:-_IAID_SIZE])
+        address = _slot_of_holder(address, client_id[:-_IAID_SIZE])
         clients.append(
-            Client(address, mac, STATES[state], left_s, since_s, heard_s, NodeIdentity(texts[0]), *texts[1:])
+            Client(address, mac, STATES[state], left_s, since_s, heard_s, NodeIdentity(node), client_id, name, details)
         )
     return tuple(clients)
 
@@ -391,7 +402,8 @@ def _read_hosts(data: bytes) -> ReservationsUpdate:
         is_removed = bool(flags & _IS_REMOVED)
         name = data[position - size : position]
         is_device = any(mac) and not mac[0] & _MULTICAST_BIT
-        if position > len(data) or size > MAX_NAME_BYTES or not is_device or any(not 32 < x < 127 for x in name):
+        is_printable = all(32 < byte < 127 for byte in name)
+        if position > len(data) or size > MAX_NAME_BYTES or not is_device or not is_printable:
             raise ValueError("invalid reservation")
         hosts.append(StoredHost(mac, address if has_address else None, name, version, author, is_removed))
     return ReservationsUpdate(tuple(hosts))
@@ -454,6 +466,7 @@ def _read_subject(kind: type, data: bytes) -> Subject | None:
 
 
 def _write_period(row: HistoryRow) -> bytes:
+    """Encode a history row with its five texts. In DHCPv6, ``mac`` is longer than six bytes; the rest goes first."""
     parts = (row.mac[_MAC_SIZE:], row.hostname, row.circuit_id, row.remote_id, row.node)
     texts = (text[:_MAX_TEXT_BYTES] for text in parts)
     return _write_history_row(row) + b"".join(bytes((len(text),)) + text for text in texts)
@@ -477,7 +490,7 @@ def _read_periods_reply(data: bytes) -> PeriodsReply:
         address, mac, began, heard, ended = _HISTORY_ROW.unpack_from(data, position)
         position += _HISTORY_ROW.size
         texts: list[bytes] = []
-        for _ in range(5):
+        for _ in range(5):  # see ``_write_period``
             (size,) = struct.unpack_from("B", data, position)
             texts += struct.unpack_from(f"{size}s", data, position + 1)
             position += 1 + size
@@ -594,7 +607,8 @@ def write(message: Message) -> bytes:
     """Encode a management message."""
     kind, _, encoder = _CODECS[type(message)]
     name = _SLOT_FIELDS.get(type(message), "")
-    if name and (slot := getattr(message, name)) > LOW_HALF:
+    slot = getattr(message, name) if name else 0
+    if slot > LOW_HALF:
         return _WIDE + _NUMBER.pack(slot >> 32) + write(replace(message, **{name: slot & LOW_HALF}))
     return bytes((kind,)) + encoder(message)
 

@@ -1,7 +1,12 @@
-"""What servers tell each other about their subnets, and its encoding: compressed JSON, with each record as an array.
+"""The records that servers send each other for the health checks, and their encoding.
 
-A reader ignores further items of a record, so a later version may append fields that have a default.
-Ages are in milliseconds before the report was made, because the servers' clocks differ.
+A ``Report`` is fetched regularly by a server's partners, and says how clients' messages reach the sender. A ``Trial``
+is the result of the network tests of ``ddhcpctl check``, in which the sender asks on its links as a client would. The
+other records are parts of these two.
+
+The encoding is compressed JSON, with each record as an array. A reader ignores further items of a record, so a later
+version may append fields that have a default. Times are sent as *ages*, in milliseconds before the report was made,
+because the servers' clocks differ.
 """
 
 from __future__ import annotations
@@ -20,7 +25,8 @@ T = TypeVar("T")
 class Path(NamedTuple):
     """When clients' messages reached the sender on a link (``relay`` is "") or through a relay agent.
 
-    ``age``: since the last message. ``thrice_age``: since the start of the last three, as in the core's ``Arrival``.
+    ``age``: since the last message. ``thrice_age``: since the first of the last three messages that came some time
+    apart. One missed message may be chance, but a server that missed three is probably not reached.
     """
 
     relay: str
@@ -43,13 +49,14 @@ class PoolWait(NamedTuple):
 
 
 class SubnetReport(NamedTuple):
-    """A subnet that the sender has served for ``served_age``.
+    """How the sender serves one subnet.
 
-    ``informed_age``: since the sender last answered a trial request on the link. ``trial_age``: since its own last
-    trial request there, which got the ``answers``. ``hears_router``: a router answered on the link in that trial.
-
-    ``unready_age``: how long the sender has been unable to serve the subnet alone; ``NEVER`` if it is able to.
-    ``withheld_ms``: the time until its last wait in the subnet ends.
+    * ``served_age``: since it began to serve the subnet on its present interfaces and addresses.
+    * ``informed_age``: since it last answered a trial's request for options on the link.
+    * ``trial_age``: since its own last trial request there, which got the ``answers``.
+    * ``unready_age``: how long it has been unable to serve the subnet alone; ``NEVER`` if it is able to.
+    * ``hears_router``: a router answered on the link in its last trial.
+    * ``withheld_ms``: for how much longer it withholds addresses of the subnet after the loss of a server.
     """
 
     network: str
@@ -98,7 +105,7 @@ class DevicePage(NamedTuple):
 
 
 class DeviceNews(NamedTuple):
-    """What partners tell each other so that one of them announces a new device."""
+    """What partners exchange so that only one of them notifies the operator of a new device."""
 
     waiting: list[str]  # the devices that the sender is about to announce
     known: list[str]  # of the devices that its partners are about to announce, those that need no notice
@@ -122,7 +129,7 @@ class Report(NamedTuple):
 
 
 class Offered(NamedTuple):
-    """What the sender tells the clients of a subnet, as in the core's ``Told``."""
+    """The routers and DNS servers that the sender gives to the clients of a subnet."""
 
     network: str
     lacks_router: bool
@@ -155,7 +162,7 @@ class Conflict(NamedTuple):
 
 
 class Complaint(NamedTuple):
-    """One of the sender's health problems."""
+    """One of the findings in the sender's status."""
 
     name: str
     is_failing: bool
@@ -186,10 +193,10 @@ def pack(record: Report | Trial) -> bytes:
 def unpack(kind: type[T], data: bytes) -> T | None:
     """Decode a record of type ``kind``; None if it is malformed or too large."""
     try:
-        found: T = _typed(kind, json.loads(zlib.decompressobj().decompress(data, MAX_REPORT_BYTES)))
+        record: T = _typed(kind, json.loads(zlib.decompressobj().decompress(data, MAX_REPORT_BYTES)))
     except (zlib.error, ValueError, RecursionError):
         return None
-    return found
+    return record
 
 
 def _typed(kind: Any, value: object) -> Any:

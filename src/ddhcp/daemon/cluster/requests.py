@@ -1,5 +1,9 @@
 """Requests and paged transfers between daemons: numbering, pacing, retransmission and giving up.
 
+Management messages are single datagrams, which can be lost. A long answer is therefore fetched as a *transfer* of
+pages: each request carries a *cursor*, and each reply yields the cursor of the next page. A *poll* asks several peers
+at once.
+
 Nothing here knows a message format or reads a clock. The caller supplies a function that sends a request, passes in
 the replies, and calls ``run`` at ``deadline``. For use in the event loop's thread only.
 """
@@ -22,7 +26,9 @@ from ..runtime.deferred import Deferred, settled
 REQUESTS_PER_S: Final = 160  # of one kind; replies stay below 1.5 Mbit/s, and 1,000 nodes take about 10 s
 BURST: Final = 16  # requests
 TIMEOUTS_S: Final = (0.4, 0.8, 1.2)  # per attempt at one page, beyond the peer's round trip
-LATER_PAGE_FACTOR: Final = 2  # times as many attempts: the peer has answered, and a failure wastes all earlier pages
+# Pages after the first get this many times as many attempts: the peer has answered, and a failure wastes all earlier
+# pages.
+LATER_PAGE_FACTOR: Final = 2
 ROUND_TRIP_SAMPLES: Final = 4  # per peer
 MAX_ROUND_TRIP_S: Final = 5.0
 MAX_MEASURED: Final = 1024  # peers, and requests without a reply; the oldest is forgotten
@@ -31,7 +37,7 @@ MAX_POLLS: Final = 64  # concurrent
 REPLAY_S: Final = 30.0  # for which a reply is remembered; well beyond the last retransmission
 MAX_REPLAYS: Final = 8192  # more than peers may request in that time
 END: Final = 0  # the cursor of the first page; as a next cursor, it means that no page follows
-_ROUNDING: Final = 0.001  # of a token
+_ROUNDING: Final = 0.001  # the fraction of a token that may be missing, because of rounding errors
 
 R = TypeVar("R")
 Address = NodeIdentity  # of a peer
@@ -106,8 +112,8 @@ class Requests(Generic[R]):
     ) -> None:
         self._round_trips = round_trips or RoundTrips()
         self._measures = measures
-        # By peer and number. An entry outlasts its transfer, so that a reply that comes too late still raises the
-        # peer's measured round trip.
+        # When each request was first sent, by peer and number. An entry outlasts its transfer, so that a reply that
+        # comes too late still raises the peer's measured round trip.
         self._first_sent_at: OrderedDict[tuple[Address, int], float] = OrderedDict()
         self._timeouts_s = timeouts_s
         self._bucket = TokenBucket(REQUESTS_PER_S, BURST)
@@ -136,7 +142,8 @@ class Requests(Generic[R]):
         ``accept(reply, cursor, now)`` takes a page and returns the next cursor, END after the last page, or None to
         go on waiting. A peer that ``is_doubtful`` is probably down, and gets one attempt at the first page.
         """
-        transfer = _Transfer(peer, send, accept, len(self._timeouts_s) - 1 if is_doubtful else 0)
+        used_attempts = len(self._timeouts_s) - 1 if is_doubtful else 0
+        transfer = _Transfer(peer, send, accept, attempts=used_attempts)
         self._queue.append(self._numbered(transfer))
         self._send_queued(now)
         return transfer.done
@@ -155,7 +162,7 @@ class Requests(Generic[R]):
             return END
 
         silent = self.fetch_all(peers, lambda peer, number, cursor: send(peer, number), accept, now)
-        return silent.map(lambda found: (replies, found))
+        return silent.map(lambda silent_peers: (replies, silent_peers))
 
     def fetch_all(
         self,
@@ -257,8 +264,12 @@ class Replays(Generic[R]):
         """Return the reply of ``act()``, or the earlier one if the peer has sent this request before."""
         replies = self._replies
         key = (source, request)
-        while replies and (len(replies) > MAX_REPLAYS or next(iter(replies.values()))[0] <= now):
-            del replies[next(iter(replies))]
+        while replies:
+            oldest = next(iter(replies))
+            expires_at, _ = replies[oldest]
+            if expires_at > now and len(replies) <= MAX_REPLAYS:
+                break
+            del replies[oldest]
         if key not in replies:
             replies[key] = (now + REPLAY_S, act())
         return replies[key][1]

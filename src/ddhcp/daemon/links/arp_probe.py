@@ -1,4 +1,8 @@
-"""Send ARP probes (RFC 5227) on a client interface."""
+"""Send ARP probes (RFC 5227) on a client interface, to learn whether some host already uses an address.
+
+The core asks for a probe, usually before it offers an address. Only replies are reported to it; the core has its own
+timer for silence.
+"""
 
 from __future__ import annotations
 
@@ -63,9 +67,10 @@ class ArpProber:
         return self._socket.fileno()
 
     def probe(self, effect: ProbeAddress, interface: Interface, now: float) -> None:
-        """Queue an ARP probe for :meth:`flush`. ``interface``: its current state."""
+        """Queue an ARP probe for :meth:`flush`. ``interface`` is passed again, as its addresses may change."""
         self._interface = interface
         self._pending.add(effect.address, effect.timeout_s, now)
+        # An ordinary ARP request names this host as its sender, whereas a probe comes from 0.0.0.0.
         sender = own_address_near(interface, effect.address) if effect.is_ordinary else 0
         self._requests.add(probe_frame(interface.mac or bytes(6), effect.address, sender, effect.mac or _BROADCAST))
 
@@ -80,9 +85,11 @@ class ArpProber:
                 frame = self._socket.recv(_FRAME_SIZE)
             except BlockingIOError:
                 return None
-            user = parse_sender(frame, self._interface.mac or b"")
-            if user is not None and self._pending.accept(user[0], now):
-                return AddressProbed(self._interface.name, user[0], True, user[1])
+            sender = parse_sender(frame, self._interface.mac or b"")
+            if sender is not None:
+                address, mac = sender
+                if self._pending.accept(address, now):
+                    return AddressProbed(self._interface.name, address, True, mac)
 
     def is_done(self, now: float) -> bool:
         """Return whether all ARP probes have been answered or have timed out."""
@@ -100,7 +107,7 @@ def own_address_near(interface: Interface, address: int) -> int:
     """
     if interface.ipv4 is not None:
         for own, prefix_len in (interface.ipv4, *interface.more_ipv4):
-            if not (own ^ address) >> (32 - prefix_len):
+            if not (own ^ address) >> (32 - prefix_len):  # the network bits are equal
                 return own
     return 0
 

@@ -1,7 +1,11 @@
 """Find further client interfaces for ``auto-interfaces``: those with an address in a configured subnet.
 
-The operator has not listed such an interface, so another DHCP server may still serve its network. DHCPv4 is not served
-there while such a foreign server answers.
+The operator has not listed such an interface, so another ("foreign") DHCP server may still serve its network. DHCPv4
+therefore begins on the interface only once it is *clear*:
+
+1. This node broadcasts requests there, as a client would.
+2. If servers answer, it asks its peers for their addresses, since an answer from a peer is no obstacle.
+3. If a foreign server remains, the interface is held back and is searched again later. Otherwise it is clear.
 """
 
 from __future__ import annotations
@@ -52,12 +56,12 @@ class _Candidate:
     """
 
     is_clear: bool = False
-    ask_at: float = 0.0
-    probation_until: float = math.inf  # until the carrier is there
-    answered: list[IPv4Address] | None = None  # the servers that answered the last DISCOVER, until they are judged
-    judge_at: float = math.inf
-    peer_asks: int = 1  # requests for the peers' addresses since the last verdict
-    foreign: list[str] = field(default_factory=list)
+    ask_at: float = 0.0  # when to search next; infinite once the search has ended for good
+    probation_until: float = math.inf  # infinite while the interface has no carrier
+    answered: list[IPv4Address] | None = None  # the servers that answered the latest search
+    evaluate_at: float = math.inf  # when to decide which of them are foreign
+    peer_asks: int = 1  # requests for the peers' addresses since the last decision
+    foreign: list[str] = field(default_factory=list)  # the foreign servers, as of that decision
 
 
 class AutoInterfaces:
@@ -81,34 +85,38 @@ class AutoInterfaces:
 
     def deadline(self) -> float:
         """Return when :meth:`follow` is next due."""
-        waiting = self._candidates.values()
-        return min((min(x.judge_at, math.inf if self._is_asking else x.ask_at) for x in waiting), default=math.inf)
+        times = [candidate.evaluate_at for candidate in self._candidates.values()]
+        if not self._is_asking:
+            times += [candidate.ask_at for candidate in self._candidates.values()]
+        return min(times, default=math.inf)
 
     def follow(self, listed: Sequence[str], now: float) -> dict[str, bool]:
         """Return the interfaces to serve besides the ``listed`` ones, and whether each gets DHCPv4. Raises OSError."""
         policy = self._node.config.policy
         before = self._candidates
         self._candidates = {}
-        found = {}
+        to_serve = {}
         to_ask = []
         networks = [subnet.network for subnet in policy.subnets]
-        for interface, subnets in _attached(networks, partial(_subnet6_at, policy), listed, before):
+        for interface, subnets in _unlisted_interfaces(networks, partial(_subnet6_at, policy), listed, before):
             name = interface.name
             is_clear = False
             if subnets[4] and not self._is_ipv6_only(name):
                 candidate = self._candidates[name] = before.get(name) or _Candidate()
-                self._judge(name, candidate, [networks[each] for each in subnets[4]], now)
+                self._evaluate_answers(name, candidate, [networks[each] for each in subnets[4]], now)
                 is_clear = candidate.is_clear
                 if self._is_due(candidate, interface, now):
                     to_ask.append(interface)
             if is_clear or subnets[6]:
-                found[name] = is_clear
+                to_serve[name] = is_clear
         if to_ask:
             self._is_asking = True
-            # Only a plain DISCOVER finds another swarm, but it takes an address from the partners.
-            probes = {x.name: Probe.SEARCH if found.get(x.name) else Probe.SEARCH | Probe.DISCOVER for x in to_ask}
+            # ddhcp servers ignore a SEARCH probe, so only a plain DISCOVER finds those of another swarm. But it makes
+            # each partner set an address aside, so it is sent only while the interface is not clear.
+            thorough = Probe.SEARCH | Probe.DISCOVER
+            probes = {each.name: Probe.SEARCH if to_serve.get(each.name) else thorough for each in to_ask}
             self._run_in_thread(lambda: find_dhcp_servers(to_ask, probes.__getitem__)).then(self._on_answers)
-        return found
+        return to_serve
 
     def _is_due(self, candidate: _Candidate, interface: Interface, now: float) -> bool:
         """Return whether to ask on an interface now, and schedule the next time."""
@@ -136,48 +144,51 @@ class AutoInterfaces:
         for name in answers.keys() & self._candidates.keys():
             candidate = self._candidates[name]
             candidate.answered = answers[name]
-            candidate.judge_at = now + (PEER_REPLY_S if answers[name] else 0.0)
+            candidate.evaluate_at = now + (PEER_REPLY_S if answers[name] else 0.0)
 
-    def _judge(self, name: str, candidate: _Candidate, networks: Sequence[Network], now: float) -> None:
-        """Decide whether an interface is clear of foreign servers, once the peers have had time to name their
-        addresses.
-        """
-        if candidate.ask_at == math.inf:
-            candidate.judge_at = math.inf
+    def _evaluate_answers(self, name: str, candidate: _Candidate, networks: Sequence[Network], now: float) -> None:
+        """Decide whether an interface is clear, once the peers have had time to report their addresses."""
+        if candidate.ask_at == math.inf:  # the search has ended
+            candidate.evaluate_at = math.inf
             return
-        if any(map(self._has_leases, networks)):  # its clients rely on this swarm already
+        if any(map(self._has_leases, networks)):  # the clients there already rely on this swarm
             candidate.is_clear = True
             candidate.foreign = []
-            candidate.ask_at = candidate.judge_at = math.inf
-        elif candidate.judge_at <= now:
-            ours = {*self._peers.peer_addresses(), *(address.ip for _, address in host_addresses())} - {
-                IPv4Address(THIS_MACHINE)
-            }
-            foreign = [_named(each) for each in candidate.answered or () if each not in ours]
-            candidate.is_clear = not foreign
-            if foreign and foreign != candidate.foreign:
-                if candidate.peer_asks < PEER_ASKS and self._peers.ask_for_addresses(now):
-                    candidate.peer_asks += 1
-                    candidate.judge_at = now + PEER_REPLY_S
-                    return
-                fields = {"interface": name, "servers": ",".join(foreign)}
-                self._log.write(logging.WARNING, "interface-held-back", fields)
-            candidate.foreign = foreign
-            candidate.peer_asks = 1
-            candidate.judge_at = math.inf
+            candidate.ask_at = candidate.evaluate_at = math.inf
+            return
+        if candidate.evaluate_at > now:
+            return
+        ours = {*self._peers.peer_addresses(), *(address.ip for _, address in host_addresses())}
+        ours.discard(IPv4Address(THIS_MACHINE))  # that address stands for another program on this machine
+        foreign = [_server_name(server) for server in candidate.answered or () if server not in ours]
+        candidate.is_clear = not foreign
+        if foreign and foreign != candidate.foreign:
+            # A new server may be a peer whose reply was lost, so the peers are asked several times.
+            if candidate.peer_asks < PEER_ASKS and self._peers.ask_for_addresses(now):
+                candidate.peer_asks += 1
+                candidate.evaluate_at = now + PEER_REPLY_S
+                return
+            fields = {"interface": name, "servers": ",".join(foreign)}
+            self._log.write(logging.WARNING, "interface-held-back", fields)
+        candidate.foreign = foreign
+        candidate.peer_asks = 1
+        candidate.evaluate_at = math.inf
 
     def _has_leases(self, network: Network) -> bool:
-        leases = self._node.inspect.leases
-        firsts = (leases(network.prefix, 1, lambda x: x.state == "leased", copies=each)[0] for each in (False, True))
-        return any(lease.address in network for found in firsts for lease in found)
+        """Return whether this node has a lease in a network: its own, or its copy of a partner's."""
+        for copies in (False, True):
+            first, _ = self._node.inspect.leases(network.prefix, 1, lambda row: row.state == "leased", copies=copies)
+            if any(lease.address in network for lease in first):
+                return True
+        return False
 
 
 def further_ipv4_interfaces(networks: Sequence[Network], listed: Sequence[str]) -> list[str]:
     """Return the interfaces that ``auto-interfaces`` adds to the ``listed`` ones for DHCPv4. Raises OSError."""
-    return [interface.name for interface, _ in _attached(networks, lambda address: None, listed, ())]
+    return [interface.name for interface, _ in _unlisted_interfaces(networks, lambda address: None, listed, ())]
 
 
-def _named(server: IPv4Address) -> str:
+def _server_name(server: IPv4Address) -> str:
     return "a program on this machine" if str(server) == THIS_MACHINE else str(server)
 
 
@@ -186,17 +197,18 @@ def _subnet6_at(policy: Policy, address: int) -> int | None:
 
     A subnet ``::/64`` does not count: it has a prefix only because its interface is already served.
     """
-    found = None if policy.slots is None else policy.slots.subnet_at(address)
-    return None if found is None or policy.subnets6[found].is_followed else found
+    position = None if policy.slots is None else policy.slots.subnet_at(address)
+    return None if position is None or policy.subnets6[position].is_followed else position
 
 
-def _attached(
+def _unlisted_interfaces(
     networks: Sequence[Network], subnet6_at: Callable[[int], int | None], listed: Sequence[str], known: Collection[str]
 ) -> Iterator[tuple[Interface, Subnets]]:
     """Yield each unlisted Ethernet interface with its subnets, except for subnets that an earlier interface has.
 
-    Only one interface serves a subnet, or clients would get two replies. Where several qualify, a macvlan or ipvlan
-    device, such as that of a VRRP address, ranks behind the others.
+    Only one interface serves a subnet, or clients would get two replies. Where several qualify, an interface that is up
+    takes precedence, then one that is no macvlan or ipvlan device (as that of a VRRP address is), then one that is
+    already ``known``.
     """
     subnet_at = finder(networks)
     by_name: dict[str, Subnets] = {}
@@ -205,7 +217,10 @@ def _attached(
         position = subnet_at(number) if address.version == 4 else subnet6_at(number)
         if position is not None and address.network.prefixlen < _UNNUMBERED[address.version]:
             by_name.setdefault(name, {4: set(), 6: set()})[address.version].add(position)
-    taken: Subnets = {v: {x for name in listed if name in by_name for x in by_name[name][v]} for v in (4, 6)}
+    taken: Subnets = {4: set(), 6: set()}
+    for name in by_name.keys() & set(listed):
+        for version, positions in by_name[name].items():
+            taken[version] |= positions
     others = (get_interface(name) for name in by_name if name not in listed)
     ethernets = [each for each in others if each is not None and any(each.mac)]
     ethernets.sort(key=lambda each: (not each.is_up, bool(each.parent), each.name not in known, each.index))

@@ -1,4 +1,9 @@
-"""A client interface: DHCP over UDP, and raw frames to clients that have no address yet."""
+"""The sockets of one client interface: DHCP over UDP, and raw frames to clients that have no address yet.
+
+This is the packet path. Datagrams are read and sent in batches (see ``datagrams``), and socket addresses and ancillary
+data are packed by hand. Each received message carries its destination address, and the time for which it waited in the
+kernel's queue.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +30,7 @@ _IP_PKTINFO: Final = 8
 _IPPROTO_IP: Final = int(socket.IPPROTO_IP)
 _MSG_TRUNC: Final = int(socket.MSG_TRUNC)  # an int, because enum operations are slow
 _AF_INET: Final = socket.htons(socket.AF_INET)  # only the family of a sockaddr is in host byte order
-_NAME: Final = struct.Struct("!HHI8x")  # struct sockaddr_in: family, port, address
+_SOCKADDR: Final = struct.Struct("!HHI8x")  # struct sockaddr_in: family, port, address
 _SOURCE: Final = struct.Struct("!4xI8x")  # just the address of a sockaddr_in
 _SENT_CONTROL_BYTES: Final = socket.CMSG_SPACE(12)
 # The header and in_pktinfo: interface, source for a reply, destination of a request
@@ -55,8 +60,8 @@ class ClientSockets:
         self.interface = interface
         self.oversized = 0
         self._ip_id = 0
-        self._source: int | None = None
-        self._unicast: dict[int, socket.socket] = {}
+        self._source: int | None = None  # the source address of the queued UDP replies
+        self._unicast: dict[int, socket.socket] = {}  # by the interface's address to which each is bound
         self._repeaters: Repeaters | None = None
         self.udp = _udp_socket(interface)
         try:
@@ -74,10 +79,10 @@ class ClientSockets:
             raise
         self.descriptors: list[int] = []
         self.follow_addresses()
-        self._incoming = Slots(BATCH, MAX_DHCP_BYTES, _NAME.size, _CONTROL_BYTES)
+        self._incoming = Slots(BATCH, MAX_DHCP_BYTES, _SOCKADDR.size, _CONTROL_BYTES)
         self._frames = SendQueue(self.raw, BATCH, MAX_REPLY_BYTES)
         self._replies = SendQueue(
-            self.udp, BATCH, MAX_REPLY_BYTES, _NAME.size, _SENT_CONTROL_BYTES, self._send_to_hardware_address
+            self.udp, BATCH, MAX_REPLY_BYTES, _SOCKADDR.size, _SENT_CONTROL_BYTES, self._send_to_hardware_address
         )
 
     def link(self) -> ClientLink:
@@ -91,8 +96,9 @@ class ClientSockets:
         does, that program gets the unicasts of relay agents and renewing clients. A socket on the exact address takes
         precedence over both.
         """
-        own = [address for address, _ in filter(None, (self.interface.ipv4, *self.interface.more_ipv4))]
-        wanted = [] if self.interface.is_borrowed else own[:MAX_UNICAST_SOCKETS]
+        addresses = [address for address, _ in filter(None, (self.interface.ipv4, *self.interface.more_ipv4))]
+        # A borrowed address is only the configured server identifier. The interface does not really have it.
+        wanted = [] if self.interface.is_borrowed else addresses[:MAX_UNICAST_SOCKETS]
         for address in self._unicast.keys() - set(wanted):
             self._unicast.pop(address).close()
         for address in set(wanted) - self._unicast.keys():
@@ -122,7 +128,7 @@ class ClientSockets:
         infos = slots.ancillary_data(len(received), _RECEIVED_INFO)
         events = []
         wall_now = time.clock_gettime(time.CLOCK_REALTIME)  # the clock of kernel timestamps
-        may_be_late = True  # once one datagram is fresh, all later ones are
+        may_be_late = True  # once a datagram has hardly waited, the later ones have not either
         destination = constants.BROADCAST_ADDRESS
         destination_bytes = _BROADCAST
         for index, (control_size, flags, length) in enumerate(received):
@@ -130,15 +136,15 @@ class ClientSockets:
                 self.oversized += 1
             else:
                 late_s = 0.0
-                header, to = infos[index]
+                header, sent_to = infos[index]
                 if control_size < _RECEIVED_BYTES or header != _PACKET_INFO_HEADER:
-                    to = _BROADCAST
+                    sent_to = _BROADCAST  # the kernel did not report the destination
                 elif may_be_late:
                     late_s = slots.queueing_delay_s(index, wall_now)
                     may_be_late = late_s >= _FRESH_S
-                if to != destination_bytes:  # usually the same as for the previous datagram
-                    destination = int.from_bytes(to, "big")
-                    destination_bytes = to
+                if sent_to != destination_bytes:  # usually the same as for the previous datagram
+                    destination = int.from_bytes(sent_to, "big")
+                    destination_bytes = sent_to
                 data = slots.datagram(index, length)
                 events.append(DhcpReceived(name, data, sources[index][0], destination, late_s))
         return events
@@ -149,7 +155,9 @@ class ClientSockets:
             self._send_frame(effect.payload, effect.mac, effect.source, effect.address, effect.port)
             return
         if self.interface.is_borrowed and effect.port == constants.CLIENT_PORT:
-            # The kernel's ARP request would make the client take this interface's MAC address for its router's.
+            # The source address is not this interface's own; it is typically the router's. Before a UDP reply the
+            # kernel would send an ARP request from that address, and the client would take this interface's MAC address
+            # for its router's. So the reply goes as a frame to chaddr (bytes 28 to 33).
             mac = effect.payload[28:34] if effect.payload[1:3] == _ETHERNET else constants.BROADCAST_MAC
             self._send_frame(effect.payload, mac, effect.source, effect.address, effect.port)
             return
@@ -157,19 +165,19 @@ class ClientSockets:
             source = effect.source.to_bytes(4, "big")
             self._replies.set_control(_PACKET_INFO.pack(_PACKET_INFO_HEADER, 0, source, bytes(4)))
             self._source = effect.source
-        self._replies.add(effect.payload, _NAME.pack(_AF_INET, effect.port, effect.address))
+        self._replies.add(effect.payload, _SOCKADDR.pack(_AF_INET, effect.port, effect.address))
 
     def _send_frame(self, payload: bytes, mac: bytes, source: int, address: int, port: int) -> None:
         self._ip_id = (self._ip_id + 1) & 0xFFFF
-        own = self.interface.mac or _NO_MAC
-        self._frames.add(udp_frame(own, mac, source, address, constants.SERVER_PORT, port, payload, self._ip_id))
+        own_mac = self.interface.mac or _NO_MAC
+        self._frames.add(udp_frame(own_mac, mac, source, address, constants.SERVER_PORT, port, payload, self._ip_id))
 
     def _send_to_hardware_address(self, payload: bytes, name: bytes) -> bool:
         """Resend a DHCP reply as a raw frame after the UDP socket rejected it. Returns whether that was possible.
 
         Replies that await ARP resolution occupy the UDP socket's send buffer, and any host can fill it that way.
         """
-        _, port, address = _NAME.unpack(name)
+        _, port, address = _SOCKADDR.unpack(name)
         is_to_client = port == constants.CLIENT_PORT and payload[1:3] == _ETHERNET and self._source is not None
         if is_to_client:
             self._send_frame(payload, payload[28:34], self._source or 0, address, port)

@@ -1,4 +1,9 @@
-"""Send and receive batches of datagrams with one system call."""
+"""Send and receive batches of datagrams with one system call: recvmmsg(2) and sendmmsg(2).
+
+A system call for each packet would cost too much under load. Python has no binding for these calls, so the C structures
+live in preallocated buffers here. As in ``struct msghdr``, a *name* is a socket address, and *control* data is
+ancillary data.
+"""
 
 from __future__ import annotations
 
@@ -60,14 +65,16 @@ class Slots:
         payload = mmsg.pin(self.payload)
         names, control, headers, parts = map(mmsg.pin, (self.names, self.control, self._headers, self._parts))
         self._pins = (payload, names, control, headers, parts)
-        self._address = headers[1]
+        self._address = headers[1]  # of the first header
         mmsg.init_headers(
             self._headers, self._parts, count, (payload[1], size), (names[1], name_size), (control[1], control_size)
         )
         self._payload_address = payload[1]
+        # A copy of the initial headers, from which ``read`` restores the fields that the kernel overwrites.
         self._pristine = bytes(self._headers)
-        self._used = 0  # bytes of the headers, by the latest batch
-        self._vectors = memoryview(self._parts).cast("P")  # base and size in turn
+        self._used = 0  # how many bytes of the headers the latest batch has used
+        self._vectors = memoryview(self._parts).cast("P")  # the iovecs as integers: base, size, base, size, ...
+        # What the iovecs say at present, so that ``fill`` writes only the fields that change.
         self._starts = list(range(0, count * size, size))
         self._lengths = [size] * count
 

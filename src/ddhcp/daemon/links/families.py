@@ -14,10 +14,12 @@ from .interfaces import Interface
 def as_served(settings: Settings, interface: Interface | None) -> Interface | None:
     """Return the interface with the IPv4 address from which it is served.
 
-    If the only client interface has no IPv4 address, it borrows the server identifier, as in ddhcpd. With several
-    interfaces, each needs a real address, which tells their subnets apart.
+    If the only client interface has no IPv4 address, it *borrows* the configured server identifier as its address, as
+    in ddhcpd. With several interfaces, each needs a real address, which tells their subnets apart.
     """
-    if interface is None or interface.ipv4 is not None or schema.ipv4_interfaces(settings) != (interface.name,):
+    if interface is None or interface.ipv4 is not None:
+        return interface
+    if schema.ipv4_interfaces(settings) != (interface.name,):
         return interface
     identifier = settings[dhcp.GLOBAL_OPTIONS].get(OPT_SERVER_ID)
     if not identifier or not schema.has_ipv4_pool(settings):
@@ -27,7 +29,9 @@ def as_served(settings: Settings, interface: Interface | None) -> Interface | No
 
 def is_ipv6_only(settings: Settings, name: str, has_ipv4: bool) -> bool:
     """Return whether an interface is meant for DHCPv6 alone, so that the lack of DHCPv4 there is no fault."""
-    return name in settings[schema.IPV6_ONLY_INTERFACES] or not (has_ipv4 or _needs_ipv4(settings, name))
+    if name in settings[schema.IPV6_ONLY_INTERFACES]:
+        return True
+    return not has_ipv4 and not _needs_ipv4(settings, name)
 
 
 def _needs_ipv4(settings: Settings, name: str) -> bool:
@@ -37,10 +41,12 @@ def _needs_ipv4(settings: Settings, name: str) -> bool:
     """
     subnets = [each for each in settings.all_of(dhcp.SUBNET) if each.get(dhcp.SUBNET_INTERFACE) == name]
     is_for_ipv6 = {type(each.get(dhcp.SUBNET_NETWORK)) for each in subnets} == {IPv6Network}
-    return schema.expects_ipv4(settings) and (not is_for_ipv6 or schema.ipv4_interfaces(settings) == (name,))
+    is_only_interface = schema.ipv4_interfaces(settings) == (name,)
+    return schema.expects_ipv4(settings) and (not is_for_ipv6 or is_only_interface)
 
 
 def awaits_ipv6_subnet(settings: Settings, interface: Interface | None) -> bool:
     """Return whether an interface has only IPv6 addresses, and the shared configuration may bring its subnet."""
     has_only_ipv6 = interface is not None and interface.ipv4 is None and bool(interface.ipv6)
-    return has_only_ipv6 and settings[schema.KEY_FILE] is not None and not schema.has_ipv4_pool(settings)
+    can_receive_subnets = settings[schema.KEY_FILE] is not None  # subnets are shared only with a swarm key
+    return has_only_ipv6 and can_receive_subnets and not schema.has_ipv4_pool(settings)

@@ -1,4 +1,9 @@
-"""Read this host's forwarding state, gateway and DNS servers, to derive default DHCP options."""
+"""Read this host's forwarding state, gateway and DNS servers, to derive default DHCP options.
+
+If the operator configures no router or DNS server, clients get what works on this host: the host itself if it forwards
+or runs a resolver, and otherwise its own gateway and DNS servers. This module gathers those facts for each client
+interface; the core chooses the options.
+"""
 
 from __future__ import annotations
 
@@ -35,7 +40,8 @@ ASK_AGAIN_S = 600.0
 MAX_VERDICTS = 1024
 _UNNUMBERED = 31  # prefixes of this length or longer have no room for other hosts
 
-_verdicts: OrderedDict[int, tuple[float, bool]] = OrderedDict()  # by socket inode: until when, and whether it recurses
+# For each local DNS server, by the inode of its socket: when to ask it again, and whether it offers recursion.
+_verdicts: OrderedDict[int, tuple[float, bool]] = OrderedDict()
 
 
 class _Survey:
@@ -68,18 +74,19 @@ SURVEY = _Survey()
 
 def detect_network_defaults(interface: Interface) -> Surroundings:
     """Detect the router and DNS servers that clients on ``interface`` can use."""
-    own = [address for address, _ in ((interface.ipv4,) if interface.ipv4 else ()) + interface.more_ipv4]
+    addresses = [address for address, _ in ((interface.ipv4,) if interface.ipv4 else ()) + interface.more_ipv4]
     forwards = _text(Path(FORWARDING.format(interface.name))).strip() == "1"
     gateway = default_gateway(interface.index)
+    is_router = forwards and not gateway
     return Surroundings(
         forwards=forwards,
         gateway=gateway,
-        answers_at=tuple(address for address in own if is_name_server(address)),
-        name_servers=tuple(x for x in name_servers() if _serves(x, interface, is_router=forwards and not gateway)),
+        answers_at=tuple(address for address in addresses if is_name_server(address)),
+        name_servers=tuple(server for server in name_servers() if _is_usable(server, interface, is_router=is_router)),
     )
 
 
-def _serves(server: int, interface: Interface, *, is_router: bool) -> bool:
+def _is_usable(server: int, interface: Interface, *, is_router: bool) -> bool:
     """Return whether clients on ``interface`` can use ``server``, one of this host's DNS resolvers.
 
     ``is_router``: this host is the clients' router. A private address behind a tunnel, a container bridge or a
@@ -87,9 +94,11 @@ def _serves(server: int, interface: Interface, *, is_router: bool) -> bool:
     """
     address = ipaddress.IPv4Address(server)
     route = route_to(server)
-    if SURVEY.read(interface_with_address, address.packed) is not None:
+    if SURVEY.read(interface_with_address, address.packed) is not None:  # the server is this host
         return is_name_server(server)
-    if address.is_global or route is None or route.hops or route.index == interface.index:
+    if address.is_global or route is None:
+        return True
+    if route.hops or route.index == interface.index:  # a multipath route, or a route on the clients' own link
         return True
     default = route_to(_ANYWHERE)
     via = get_interface(socket.if_indextoname(route.index))
@@ -120,6 +129,7 @@ def _has_resolver(address: ipaddress.IPv4Address | ipaddress.IPv6Address, listen
 
     If the server does not answer in time, its previous result stands. Without one, it is assumed to recurse.
     """
+    # The server may be bound to this address, to 0.0.0.0 or to ::.
     candidates = (_in_host_order(int(address), len(address.packed)), "0" * 8, "0" * 32)
     inode = next((listeners[each] for each in candidates if each in listeners), None)
     if inode is None:
@@ -164,16 +174,16 @@ def _listeners(table: Path) -> Iterator[tuple[str, int]]:
 def name_servers(files: tuple[Path, ...] = RESOLVER_FILES) -> list[int]:
     """Return this host's DNS resolvers, except loopback and link-local ones."""
     for path in files:
-        found = []
+        servers = []
         for line in _text(path, MAX_RESOLVER_BYTES).splitlines():
             words = line.split()
             if len(words) > 1 and words[0] == "nameserver":
                 with contextlib.suppress(ValueError):
                     address = ipaddress.IPv4Address(words[1])
                     if not (address.is_loopback or address.is_unspecified or address.is_link_local):
-                        found.append(int(address))
-        if found:
-            return found[:MAX_NAME_SERVERS]
+                        servers.append(int(address))
+        if servers:
+            return servers[:MAX_NAME_SERVERS]
     return []
 
 

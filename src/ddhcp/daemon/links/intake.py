@@ -1,4 +1,8 @@
-"""Read a client socket in batches, and choose the messages to handle next. The same for DHCPv4 and DHCPv6."""
+"""Read a client socket in batches, and choose the messages to handle next. The same for DHCPv4 and DHCPv6.
+
+Under overload the kernel would drop messages at random, also the renewals of existing clients. So when a whole batch is
+pending, the socket is drained into priority queues, and the messages are taken from there.
+"""
 
 from __future__ import annotations
 

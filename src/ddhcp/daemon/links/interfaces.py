@@ -69,10 +69,12 @@ _Addresses4 = list[tuple[Address, int]]
 class Interface:
     """A snapshot of a network interface.
 
-    The MAC address is b"" on non-Ethernet links. IPv4 addresses come with their prefix lengths. ``link_locals``:
-    the usable IPv6 link-local addresses (16 bytes). ``link_local``: the interface's own among them, once it is usable.
-    ``ipv6``: its other IPv6 addresses with their prefix lengths, also tentative ones, but no temporary ones.
-    ``is_borrowed``: it has no IPv4 address, and ``ipv4`` is the configured server identifier.
+    * ``mac``: b"" on links other than Ethernet.
+    * ``ipv4``, ``more_ipv4``: the first IPv4 address and the further ones, each with its prefix length.
+    * ``link_locals``: the usable IPv6 link-local addresses, 16 bytes each.
+    * ``link_local``: the one of them that belongs to this host rather than to VRRP or the like, once it is usable.
+    * ``ipv6``: the other IPv6 addresses with their prefix lengths; also tentative ones, but no temporary ones.
+    * ``is_borrowed``: the interface has no IPv4 address, and ``ipv4`` is the configured server identifier.
     """
 
     name: str
@@ -134,6 +136,7 @@ def _own_link_local(flags_of: dict[bytes, int], mac: bytes) -> bytes | None:
     """
 
     def doubts(address: bytes) -> tuple[bool, ...]:
+        """List the signs that an address is not the host's own, the strongest first."""
         is_derived = len(mac) == 6 and address == eui64_address(mac)
         is_short = not any(address[8:12])  # chosen by a person
         flags = flags_of[address]
@@ -144,6 +147,7 @@ def _own_link_local(flags_of: dict[bytes, int], mac: bytes) -> bytes | None:
 
 
 def _parent(attributes: dict[int, bytes]) -> int:
+    """Return the index of a macvlan or ipvlan device's parent in this network namespace, or 0."""
     kind = dict(read_attributes(attributes.get(_IFLA_LINKINFO, b""), 0)).get(_IFLA_INFO_KIND)
     is_local = _IFLA_LINK in attributes and _IFLA_LINK_NETNSID not in attributes
     return _UINT32.unpack(attributes[_IFLA_LINK])[0] if is_local and kind in (b"macvlan\0", b"ipvlan\0") else 0
@@ -159,7 +163,11 @@ def interfaces_with_ipv4(names: Iterable[str]) -> list[Interface]:
 def host_addresses() -> list[tuple[str, IPv4Interface | IPv6Interface]]:
     """Return each address of this host, with the name of its interface. Raises OSError."""
     names = dict(socket.if_nameindex())
-    return [(names[index], ip_interface((own, length))) for index, own, _, length in all_addresses() if index in names]
+    return [
+        (names[index], ip_interface((address, prefix_len)))
+        for index, address, _, prefix_len in all_addresses()
+        if index in names
+    ]
 
 
 def interface_with_address(address: bytes) -> str | None:
@@ -227,6 +235,7 @@ class NetlinkClient:
         return answer
 
     def _receive(self, is_dump: bool) -> tuple[list[tuple[int, bytes]], bool]:
+        """Read the replies to the latest request. Also returns False if a change has interrupted the dump."""
         answer: list[tuple[int, bytes]] = []
         is_consistent = True
         while True:

@@ -1,4 +1,10 @@
-"""Open and close sockets as interfaces change, and pass datagrams to and from the core."""
+"""Open and close sockets as interfaces change, and pass datagrams to and from the core.
+
+A *client link* is an interface on which DHCP is served. Interfaces may appear, vanish or change their addresses at any
+time, so :meth:`Links.rescan` compares them with the open sockets after each netlink notification, and reports the
+differences to the core as events. DHCPv4 and conflict probes are handled here. DHCPv6 is delegated to ``Links6``, and
+the traffic between servers to ``PeerLinks``.
+"""
 
 from __future__ import annotations
 
@@ -50,15 +56,18 @@ Feed = Callable[[e.Event, float], None]
 class Links:
     """Manages the client links of one node, and drives its links to ``peers``.
 
-    Sockets are registered in ``selector`` with callbacks that take the time. ``feed(event, now)`` receives all
-    link events.
+    Sockets are registered in ``selector`` with callbacks that take the time. The constructor takes these functions:
 
-    ``detect_defaults(interface)`` detects default routers and DNS servers; None disables that. ``is_known`` recognises
-    existing clients, which have priority under overload. ``on_network`` is called when a client interface's addresses
-    change. ``policy()``: the policy in force. ``lacks_policy(interface)``: whether it must not be served yet.
-    ``is_ipv6_only(name, has_ipv4)``: whether an interface is meant for DHCPv6 alone.
-    ``as_served(interface)``: the interface with the IPv4 address to serve it from.
-    ``prefix_routes``: told about the interfaces, if set. ``auto``: finds further interfaces, if set.
+    * ``feed(event, now)`` passes an event to the core.
+    * ``detect_defaults(interface)`` detects default routers and DNS servers; None disables that.
+    * ``is_known(event)`` recognises existing clients, which have priority under overload.
+    * ``on_network(interface)`` is called when a client interface's addresses change.
+    * ``policy()`` returns the subnets and other DHCP settings in force.
+    * ``lacks_policy(interface)``: whether the interface must wait until the shared configuration brings its subnet.
+    * ``is_ipv6_only(name, has_ipv4)``: whether an interface is meant for DHCPv6 alone.
+    * ``as_served(interface)``: the interface with the IPv4 address to serve it from.
+
+    Two attributes may be set later: ``prefix_routes`` is informed of the interfaces, and ``auto`` finds further ones.
     """
 
     def __init__(
@@ -85,7 +94,7 @@ class Links:
         self._policy = policy
         self.prefix_routes: PrefixRoutes | None = None
         self._links6: Links6 | None = None
-        self._routed: RoutedReplies | None = None
+        self._routed_replies: RoutedReplies | None = None
         self._icmp: IcmpProber | None = None
         self._detect_defaults = detect_defaults
         self._on_network = on_network
@@ -95,13 +104,14 @@ class Links:
         self._feed = feed
         self.peers = peers
         self.auto: AutoInterfaces | None = None
-        self._listed = self.client_names = tuple(client_interfaces)
-        self._found: dict[str, bool] = {}  # by ``auto``: whether each gets DHCPv4
+        self._listed = tuple(client_interfaces)
+        self._auto_found: dict[str, bool] = {}  # the interfaces that ``auto`` has added, and whether each gets DHCPv4
+        self.client_names = self._listed  # the listed interfaces and the found ones
         self._clients: dict[str, ClientSockets] = {}
         self._reported: dict[str, e.ClientLink] = {}  # last state reported to the core
         self._changed: dict[str, e.ClientLink] = {}  # to be reported in one event
         self._is_known = is_known
-        self._routes = ReversePathCheck()
+        self._reverse_path = ReversePathCheck()
         self._intakes: dict[str, Intake[e.DhcpReceived]] = {}
         self._states = LinkStates("client", log, counters)
         self._rescan_at = math.inf
@@ -168,9 +178,10 @@ class Links:
         self.rescan(now)
 
     def _choose_clients(self, now: float) -> None:
-        self._found = {} if self.auto is None else self.auto.follow(self._listed, now)
+        """Update ``client_names``, and close the interfaces that are no longer among them."""
+        self._auto_found = {} if self.auto is None else self.auto.follow(self._listed, now)
         before = self.client_names
-        self.client_names = (*self._listed, *self._found)
+        self.client_names = (*self._listed, *self._auto_found)
         for name in sorted(set(before).difference(self.client_names)):
             self._states.by_name.pop(name, None)
             if name in self._clients:
@@ -196,7 +207,7 @@ class Links:
 
     def _probe(self, effect: f.ProbeAddress, now: float) -> None:
         """Queue an ARP probe or an ICMP echo request. Raises OSError."""
-        if not effect.link:
+        if not effect.link:  # the address is behind a relay agent
             if self._icmp is None:
                 self._icmp = IcmpProber()
                 self._watch(self._icmp.fileno(), partial(self._on_icmp, self._icmp))
@@ -233,7 +244,8 @@ class Links:
             if event is None:
                 break
             self._feed(event, now)
-        if prober.is_done(now):  # closed lazily: an open socket only costs when frames arrive
+        # The socket is closed only here, when a frame has arrived. Until then, an open socket costs nothing.
+        if prober.is_done(now):
             self._close_prober(name)
 
     def _close_prober(self, name: str) -> None:
@@ -247,8 +259,8 @@ class Links:
         if self._icmp is not None:
             self._unwatch(self._icmp.fileno())
             self._icmp.close()
-        if self._routed is not None:
-            self._routed.close()
+        if self._routed_replies is not None:
+            self._routed_replies.close()
         if self._links6 is not None:
             self._links6.close()
         self.peers.close()
@@ -288,14 +300,12 @@ class Links:
         sockets = self._clients.get(effect.link)
         if sockets is None:
             return
-        if (
-            effect.mac is None
-            and effect.address != BROADCAST_ADDRESS
-            and effect.link in self._policy().relay_interfaces
-        ):
-            if self._routed is None:
-                self._routed = RoutedReplies()
-            self._routed.send(effect)
+        is_ip_unicast = effect.mac is None and effect.address != BROADCAST_ADDRESS
+        # On an interface for relay agents, the route back may lead through another interface.
+        if is_ip_unicast and effect.link in self._policy().relay_interfaces:
+            if self._routed_replies is None:
+                self._routed_replies = RoutedReplies()
+            self._routed_replies.send(effect)
         else:
             sockets.send(effect)
 
@@ -315,21 +325,27 @@ class Links:
                 self._states.send_failed(error)
 
     def _on_dhcp(self, sockets: ClientSockets, now: float) -> None:
+        """Pass the next batch of DHCPv4 messages from an interface to the core.
+
+        A relayed message is marked ``is_astray`` if the routes to its relay agent use only other interfaces, which
+        suggests a forged giaddr.
+        """
         events = self._intakes[sockets.interface.name].take(now)
         feed = self._feed
+        # VRRP puts a virtual address on a macvlan device. Unicasts to it count as received on the parent interface.
         carrier = carrier_of(sockets.interface, (each.interface for each in self._clients.values()))
-        is_carried = carrier is not sockets.interface
-        # the messages of a batch often come from one relay agent
-        checked = _NO_RELAY
+        is_on_parent = carrier is not sockets.interface
+        # The messages of a batch often come from one relay agent, so the latest result is reused.
+        checked_giaddr = _NO_RELAY
         is_astray = False
         for event in events:
-            if is_carried and event.destination != BROADCAST_ADDRESS:
+            if is_on_parent and event.destination != BROADCAST_ADDRESS:
                 event.link = carrier.name
             giaddr = event.data[24:28]
             if giaddr != _NO_RELAY:
-                if giaddr != checked:
-                    checked = giaddr
-                    is_astray = self._routes.leads_elsewhere(int.from_bytes(giaddr, "big"), carrier.index, now)
+                if giaddr != checked_giaddr:
+                    checked_giaddr = giaddr
+                    is_astray = self._reverse_path.leads_elsewhere(int.from_bytes(giaddr, "big"), carrier.index, now)
                 event.is_astray = is_astray
             feed(event, now)
 
@@ -350,7 +366,7 @@ class Links:
     # --- interfaces -----------------------------------------------------------------------------
 
     def _on_change(self, now: float) -> None:
-        deleted = self._monitor.drain()
+        deleted = self._monitor.drain()  # None: notifications were lost, so any interface may have been recreated
         self.peers.on_deleted(deleted, now)
         self._next_node.on_deleted(deleted)
         if self._links6 is not None:
@@ -364,21 +380,22 @@ class Links:
     def rescan(self, now: float) -> None:
         """Open and close sockets to match the current state of the interfaces."""
         self._rescan_at = now + RESCAN_S  # retry time if the query fails
-        are_up = [self.peers.refresh(now)]
+        are_settled = [self.peers.refresh(now)]
         self._choose_clients(now)
         interfaces = {name: get_interface(name) for name in self.client_names}
         with SURVEY.lasting():
-            are_up += [self._refresh_client(name, self._as_served(each), now) for name, each in interfaces.items()]
+            are_settled += [self._refresh_client(name, self._as_served(each), now) for name, each in interfaces.items()]
             self._feed_reports(now)
             self._next_node.follow([sockets.interface for sockets in self._clients.values()])
-            are_up.append(self._refresh_dhcp6(interfaces, now))
+            are_settled.append(self._refresh_dhcp6(interfaces, now))
         if self.prefix_routes is not None:
             self.prefix_routes.follow([each for each in interfaces.values() if each is not None], now)
-        if all(are_up):
+        if all(are_settled):  # nothing has to be retried, but default options are still polled
             has_defaults = self._links6 is not None or bool(self._detect_defaults and self._clients)
             self._rescan_at = now + DETECT_DEFAULTS_S if has_defaults else math.inf
 
     def _refresh_dhcp6(self, interfaces: dict[str, Interface | None], now: float) -> bool:
+        """Start, update or stop DHCPv6 as the policy requires. Returns False if something has to be retried."""
         if self._policy().has_dhcp6:
             return self._load_dhcp6().refresh(interfaces, now)
         if self._links6 is not None:
@@ -388,17 +405,12 @@ class Links:
         return True
 
     def _refresh_client(self, name: str, interface: Interface | None, now: float) -> bool:
+        """Open, update or close the DHCPv4 sockets of one interface. Returns False if that has to be retried."""
         sockets = self._clients.get(name)
         is_ipv6_only = self._is_ipv6_only(name, interface is not None and interface.ipv4 is not None)
-        is_ipv6_only = is_ipv6_only or not self._found.get(name, True)
-        fault = _IPV6_ONLY if is_ipv6_only else interface_fault(interface)
-        if interface is not None and not fault:
-            if self._lacks_policy(interface):
-                fault = _NO_POLICY
-            elif interface.ipv4:
-                fault = ""
-            else:
-                fault = _NO_IPV4
+        if name in self._auto_found and not self._auto_found[name]:
+            is_ipv6_only = True
+        fault = _IPV6_ONLY if is_ipv6_only else self._fault_of(interface)
         if interface is None or fault:
             if sockets is not None:
                 self._close_client(sockets)
@@ -428,6 +440,14 @@ class Links:
         self._report_client(sockets)
         return True
 
+    def _fault_of(self, interface: Interface | None) -> str:
+        """Return why DHCPv4 cannot be served on an interface, or ""."""
+        if interface is None or not interface.is_up:
+            return interface_fault(interface)
+        if self._lacks_policy(interface):
+            return _NO_POLICY
+        return "" if interface.ipv4 else _NO_IPV4
+
     def _report_client(self, sockets: ClientSockets) -> None:
         """Prepare a link-up event for the core if a client interface's addresses or default options changed."""
         link = sockets.link()
@@ -441,6 +461,7 @@ class Links:
             self._changed[link.name] = link
 
     def _feed_reports(self, now: float) -> None:
+        """Report all changed interfaces to the core in one event."""
         links = list(self._changed.values())
         self._changed = {}
         if links:

@@ -82,16 +82,19 @@ def init_headers(
     ``payload``, ``name`` and ``control`` are (base address, bytes per message); a size of 0 means unused.
     """
     first_part = ctypes.addressof((ctypes.c_char * len(parts)).from_buffer(parts))
+    payload_base, payload_size = payload
+    name_base, name_size = name
+    control_base, control_size = control
     for index in range(count):
         part = IoVec.from_buffer(parts, index * IOVEC_SIZE)
-        part.base = payload[0] + index * payload[1]
-        part.size = payload[1]
+        part.base = payload_base + index * payload_size
+        part.size = payload_size
         header = Message.from_buffer(headers, index * MESSAGE_SIZE).header
         header.parts = first_part + index * IOVEC_SIZE
         header.part_count = 1
-        if name[1]:
-            header.name = name[0] + index * name[1]
-            header.name_size = name[1]
-        if control[1]:
-            header.control = control[0] + index * control[1]
-            header.control_size = control[1]
+        if name_size:
+            header.name = name_base + index * name_size
+            header.name_size = name_size
+        if control_size:
+            header.control = control_base + index * control_size
+            header.control_size = control_size

@@ -1,4 +1,8 @@
-"""Resolve the hosts of ``swarm.peers`` to addresses, without blocking the event loop."""
+"""Resolve the hosts of ``swarm.peers`` to addresses, without blocking the event loop.
+
+That setting names the peers that share no link with this node. Names are looked up again periodically, since a peer's
+address may change. All addresses are 16 bytes long; an IPv4 address is in its IPv6-mapped form.
+"""
 
 from __future__ import annotations
 
@@ -26,9 +30,9 @@ RunInThread = Callable[[Callable[[], Addresses]], Deferred[Addresses]]
 def resolve(name: str) -> Addresses:
     """Return the routable addresses of a host name, 16 bytes each. Blocks. Raises OSError."""
     answers = socket.getaddrinfo(name.encode(), None, type=socket.SOCK_DGRAM)  # bytes need no IDNA codec
-    found = sorted({_parse(str(answer[4][0])) for answer in answers}, key=int)
-    ipv4 = [each for each in found if each.ipv4_mapped and _is_unicast(each)]
-    ipv6 = [each for each in found if not each.ipv4_mapped and _is_unicast(each) and not each.is_link_local]
+    addresses = sorted({_parse(str(answer[4][0])) for answer in answers}, key=int)
+    ipv4 = [each for each in addresses if each.ipv4_mapped and _is_unicast(each)]
+    ipv6 = [each for each in addresses if not each.ipv4_mapped and _is_unicast(each) and not each.is_link_local]
     if not ipv4 and not ipv6:
         raise OSError("it has no routable address")
     return tuple(each.packed for each in (*ipv4[:MAX_ADDRESSES], *ipv6[:MAX_ADDRESSES]))
@@ -64,7 +68,8 @@ class _Host:
         try:
             self.addresses = (_parse(text).packed,)
         except ValueError:
-            return
+            return  # a host name
+        # An IP address needs no lookup.
         self.due_at = math.inf
         self.awaited_until = now
 
@@ -116,7 +121,8 @@ class NamedPeers:
         """Start the lookups that are due."""
         for name, host in self._hosts.items():
             if host.due_at <= now:
-                host.due_at = now + RETRY_S  # if no thread can be started
+                # This time stays in force if the next line raises because no thread can be started.
+                host.due_at = now + RETRY_S
                 lookup = self._run(partial(self._lookup, name))
                 host.due_at = math.inf
                 lookup.then(partial(self._on_resolved, host))
@@ -124,7 +130,8 @@ class NamedPeers:
     def _on_resolved(self, host: _Host, outcome: Addresses | Exception) -> None:
         now = boot_time()
         host.awaited_until = -math.inf
-        if isinstance(outcome, Exception):  # the last answer stays: the name server may be at the site that failed
+        # After a failure the last addresses stay in use, since the name server may be at a site that has failed.
+        if isinstance(outcome, Exception):
             host.error = getattr(outcome, "strerror", None) or str(outcome)
             host.due_at = now + RETRY_S
         else:

@@ -1,7 +1,8 @@
 """Receive unicasts to the server identifier when that address is on a veth device plugged into the client bridge.
 
-Gluon puts its next-node address on such a device. Without a socket there, renewals would go unanswered until clients
-rebind, and releases would be lost.
+In a Gluon mesh, every node has the same "next-node" address, by which clients reach whichever node they are attached
+to. It serves as the server identifier, but is on a veth device, and the client bridge itself has no address. Without a
+socket on that device, renewals would go unanswered until clients rebind, and releases would be lost.
 """
 
 from __future__ import annotations
@@ -36,7 +37,7 @@ class NextNode:
         """Open or close the socket to match the client interfaces that are served. Raises OSError."""
         device = None
         for bridge in served:
-            if bridge.is_borrowed and bridge.ipv4 is not None:
+            if bridge.is_borrowed and bridge.ipv4 is not None:  # ``ipv4`` is then the server identifier
                 self._bridge = bridge.name
                 self._address = bridge.ipv4[0]
                 device = next(filter(self._has_address, interfaces_with_ipv4(plugged_into(bridge.index))), None)

@@ -1,4 +1,8 @@
-"""Ask the DHCPv4 servers on a link as a new client would, without requesting a lease."""
+"""Find the DHCPv4 servers on a link by asking as a new client would, without requesting a lease.
+
+This shows whether another DHCP server is in the way, before an interface is served and in ``ddhcpctl check``. The
+functions block, so the daemon calls them in a thread.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +30,8 @@ MAX_SERVERS: Final = 16  # per link
 _ETH_P_IP: Final = 0x0800
 _ETHERNET_HEADER: Final = bytes(12) + _ETH_P_IP.to_bytes(2)
 _MAX_PACKET_BYTES: Final = 9216
-_TO_CLIENTS: Final = ((BYTE, 9, socket.IPPROTO_UDP, True), (HALF, 22, c.CLIENT_PORT, True))  # no IP options
+# A packet filter for UDP to port 68. The offsets assume an IP header without options.
+_TO_CLIENTS: Final = ((BYTE, 9, socket.IPPROTO_UDP, True), (HALF, 22, c.CLIENT_PORT, True))
 _ALL_HOSTS: Final = "224.0.0.1"
 _INTERFACE_INDEX: Final = struct.Struct("@8xi")  # struct ip_mreqn
 THIS_MACHINE: Final = "127.0.0.1"  # stands for another program, which answers from the same address as ddhcp
@@ -49,16 +54,18 @@ def find_dhcp_servers(
 
     An interface that could not be asked, as it went down, is left out.
     """
-    found: dict[str, list[Sender]] = {each.name: [] for each in interfaces}
+    senders_by_name: dict[str, list[Sender]] = {interface.name: [] for interface in interfaces}
     with contextlib.closing(Questions()) as questions:
-        for each in (each for each in interfaces if each.mac):
-            leave_out = partial(found.pop, each.name, None)
+        for interface in interfaces:
+            if not interface.mac:
+                continue
+            leave_out = partial(senders_by_name.pop, interface.name, None)
             try:
-                found[each.name] = ask_servers(questions, each, probe(each.name), leave_out)
+                senders_by_name[interface.name] = ask_servers(questions, interface, probe(interface.name), leave_out)
             except OSError:
                 leave_out()
         questions.ask(DISCOVERS, DISCOVER_WAIT_S)
-    return {name: sorted({IPv4Address(server) for _, server in senders}) for name, senders in found.items()}
+    return {name: sorted({IPv4Address(server) for _, server in senders}) for name, senders in senders_by_name.items()}
 
 
 def ask_servers(questions: Questions, interface: Interface, probe: Probe, on_error: Action = ignore) -> list[Sender]:
@@ -66,8 +73,8 @@ def ask_servers(questions: Questions, interface: Interface, probe: Probe, on_err
 
     A packet socket needs no port 68, which a DHCP client may hold, and sees replies that the firewall drops.
     """
-    xids = {int.from_bytes(os.urandom(4)): each for each in probe}
-    own = {each[0] for each in (interface.ipv4, *interface.more_ipv4) if each}
+    probe_by_xid = {int.from_bytes(os.urandom(4)): single for single in probe}
+    own_addresses = {address for address, _ in filter(None, (interface.ipv4, *interface.more_ipv4))}
     tap = open_tap(
         interface.name, _TO_CLIENTS, _MAX_PACKET_BYTES, sees_outgoing=Probe.SEARCH in probe, protocol=_ETH_P_IP
     )
@@ -76,17 +83,21 @@ def ask_servers(questions: Questions, interface: Interface, probe: Probe, on_err
     def receive() -> None:
         packet, (_, _, direction, *_) = tap.recvfrom(_MAX_PACKET_BYTES)
         datagram = parse_udp_frame(_ETHERNET_HEADER + packet)
-        if datagram is None or (reply := _reply(datagram.payload)) is None or reply.xid not in xids:
+        if datagram is None:
+            return
+        reply = _reply(datagram.payload)
+        if reply is None or reply.xid not in probe_by_xid:
             return
         if direction != socket.PACKET_OUTGOING:
             note_sender(senders, (dotted(datagram.source), dotted(reply.server_identifier or datagram.source)))
-        elif xids[reply.xid] is Probe.SEARCH and reply.server_identifier in own:
+        elif probe_by_xid[reply.xid] is Probe.SEARCH and reply.server_identifier in own_addresses:
+            # This machine has answered a message that ddhcp ignores, so another DHCP server runs here.
             note_sender(senders, (THIS_MACHINE, THIS_MACHINE))
 
     questions.listen(tap, receive, on_error)
     destination = (interface.name, _ETH_P_IP, 0, 0, c.BROADCAST_MAC)
-    for xid, each in xids.items():
-        payload = _request(interface, c.INFORM if each is Probe.INFORM else c.DISCOVER, xid, each)
+    for xid, single in probe_by_xid.items():
+        payload = _request(interface, c.INFORM if single is Probe.INFORM else c.DISCOVER, xid, single)
         questions.add(partial(tap.sendto, _packet(interface, payload), destination), on_error)
     if Probe.SEARCH in probe:
         _ask_this_machine(questions, interface, senders)

@@ -1,4 +1,8 @@
-"""Follow this machine's IP addresses: which of them expire, are deprecated, or have left a client interface."""
+"""Follow this machine's IP addresses: which of them expire, are deprecated, or have left a client interface.
+
+Clients keep using a server's address for renewals, and perhaps as their router or DNS server. The health checks
+therefore need to know if such an address is not permanent, or is gone.
+"""
 
 from __future__ import annotations
 
@@ -50,14 +54,19 @@ class OwnAddresses:
             self._monitor.drain()
             wanted = self._client_names()
             names = {index: name for index, name in socket.if_nameindex() if name in wanted}
-            found = [(index, ip_address(address), flags) for index, address, flags, _ in all_addresses()]
-            self._of_machine = {address for _, address, _ in found}
+            current = [(index, ip_address(address), flags) for index, address, flags, _ in all_addresses()]
+            self._of_machine = {address for _, address, _ in current}
             for each in self._present:
                 if each.address not in self._of_machine:
                     remember(self._former, each.address, each.interface, MAX_FORMER)
             self._present = [
-                OwnAddress(names[index], address, not flags & _IFA_F_PERMANENT, bool(flags & _IFA_F_DEPRECATED))
-                for index, address, flags in found
+                OwnAddress(
+                    names[index],
+                    address,
+                    is_dynamic=not flags & _IFA_F_PERMANENT,
+                    is_deprecated=bool(flags & _IFA_F_DEPRECATED),
+                )
+                for index, address, flags in current
                 if index in names
             ]
 
@@ -68,7 +77,7 @@ class OwnAddresses:
     def of_clients(self) -> tuple[OwnAddress, ...]:
         """Return the present and former addresses of the client interfaces."""
         self.refresh()  # the set of client interfaces changes without a notification
-        gone = [OwnAddress(name, x, is_gone=True) for x, name in self._former.items() if x not in self._of_machine]
+        gone = [OwnAddress(name, address, is_gone=True) for address, name in self._former.items() if address not in self._of_machine]
         return (*self._present, *gone)
 
     def close(self) -> None:

@@ -1,8 +1,12 @@
-"""Manage the transports to other servers: the server interface, the routed port, and the etcd registry.
+"""Manage the transports to other servers. There are three:
 
-The core sees them as one server link. That link is up while the server interface is usable, or while the routed port is
-open and this node has routed peers. Having a swarm key is not enough: a node whose interface is down would then claim
-blocks without any peer hearing the claims.
+* the *server interface*: link-local multicast and unicast to the peers on one Ethernet link;
+* the *routed port*: UDP to peers elsewhere, which ``swarm.peers`` names or which have contacted this node;
+* the *registry*: etcd, where blocks are claimed; unicasts between routed addresses then replace the other two.
+
+The core sees them as one *server link*. That link is up while the server interface is usable, or while the routed port
+is open and this node has routed peers. An open port is not enough: a node whose interface is down would then claim
+address blocks without any peer hearing the claims.
 """
 
 from __future__ import annotations
@@ -90,13 +94,13 @@ class PeerLinks:
         self.stored: StoredNode | None = None
         self._states = LinkStates("server", log, counters)
         self._link: ServerLink | None = None
-        self._reported: e.ServerLinkUp | None = None  # None while the core takes the link for down
+        self._reported: e.ServerLinkUp | None = None  # the state reported to the core; None while the link is down
         self._port_number = routed_port
         self._port: RoutedPort | None = None
         self._port_error = ""
         self._named = NamedPeers(run_in_thread, self._on_resolved)
         self._reported_peers: tuple[bytes, ...] = ()
-        self._was_contacted = False  # a routed peer is known, although none may be named here
+        self._was_contacted = False  # a routed peer has contacted this node, which need not name any itself
         self._refresh_at = math.inf
         self._registry = registry
         if registry is not None:
@@ -195,10 +199,11 @@ class PeerLinks:
     def _send_routed(self, effect: f.SendUnicast, now: float) -> None:
         if self._port is None:
             return
-        if not self._was_contacted:  # the core answers only those who have the key
+        # The core answers only peers that have the swarm key, so a first reply shows that a routed peer exists.
+        if not self._was_contacted:
             self._was_contacted = True
             self._refresh_at = now
-        if self.is_up:  # until then a new node has no identity to sign with
+        if self.is_up:  # before the link is up, a new node has no identity with which to sign
             self._port.send(effect)
 
     def _on_link(self, link: ServerLink, sock: socket.socket, now: float) -> None:
@@ -213,8 +218,8 @@ class PeerLinks:
             self.heard_at[link.group_of(sock)] = now
         for event in events:
             if event.multicast and not event.data:
-                continue  # see send_empty
-            if event.source.startswith(link.sources):
+                continue  # only a test of multicast delivery; see send_empty
+            if event.source.startswith(link.sources):  # on the server interface, peers have link-local addresses
                 self._feed(event, now)
             else:
                 self._counters["daemon.foreign_sources"] += 1
@@ -264,18 +269,19 @@ class PeerLinks:
             self._feed(e.PeersNamed(peers), now)
         is_new = self.stored is None or not self.stored.has_partner
         if is_new and not self.is_up and now < self._named.awaited_until():
-            self._refresh_at = self._named.awaited_until()  # the node would begin to claim as if it were alone
+            # The peers' names are still being resolved. With the link up, the node would claim as if it were alone.
+            self._refresh_at = self._named.awaited_until()
             return True
         interface, fault = self._find_interface()
         if interface is not None and self._registry is None and not self.is_mesh and is_on_batman(interface.index):
             self.is_mesh = True
             self._on_mesh(now)
         if interface is not None and not fault:
-            fault = self._use(interface, now)
+            fault = self._open_link(interface, now)
         if fault:
             self._lose_link(now)
             if self._has_routed_peers and not self.is_up:
-                self._report(self._stand_in(interface), now)
+                self._report(self._made_up_identity(interface), now)
         self._states.note(self.name, UP if self.is_up else fault)
         return not fault and not self.port_error
 
@@ -307,15 +313,16 @@ class PeerLinks:
             return interface, interface_fault(interface)
         if not interface.mac:
             return interface, "it has no Ethernet address"
-        # Older nodes know this one by its address, so it changes only when it must.
-        kept = [self._reported.address] if self._reported is not None else []
-        kept += [self.stored.address, self.stored.link_address] if self.stored is not None else []
-        for each in kept:
-            if each in interface.link_locals:
-                return replace(interface, link_local=each), ""
+        # Peers of older versions identify this node by its link-local address. So an address that it has used before is
+        # preferred, as long as the interface still has that address.
+        previous = [self._reported.address] if self._reported is not None else []
+        previous += [self.stored.address, self.stored.link_address] if self.stored is not None else []
+        for address_before in previous:
+            if address_before in interface.link_locals:
+                return replace(interface, link_local=address_before), ""
         return interface, "" if interface.link_local else diagnose_link_local(interface.name, interface.mtu)
 
-    def _use(self, interface: Interface, now: float) -> str:
+    def _open_link(self, interface: Interface, now: float) -> str:
         """Ensure that the peer sockets are open on a usable interface. Returns why that failed, or ""."""
         assert interface.link_local is not None
         state = e.ServerLinkUp(interface.mac, interface.link_local)
@@ -335,7 +342,7 @@ class PeerLinks:
             return error.strerror or str(error)
         for sock in link.sockets:
             self._selector.register(sock.fileno(), selectors.EVENT_READ, partial(self._on_link, link, sock))
-        self._report(state, now)  # also if unchanged: the peers on the interface were out of reach
+        self._report(state, now)  # even if unchanged, since the peers on this interface were out of reach
         return ""
 
     def _report(self, state: e.ServerLinkUp, now: float) -> None:
@@ -343,7 +350,7 @@ class PeerLinks:
         self._states.note(self.name, UP)
         self._feed(state, now)
 
-    def _stand_in(self, interface: Interface | None) -> e.ServerLinkUp:
+    def _made_up_identity(self, interface: Interface | None) -> e.ServerLinkUp:
         """Make up the MAC and link-local address of a node that has only routed peers."""
         if interface is not None and any(interface.mac):
             mac = interface.mac
@@ -354,6 +361,7 @@ class PeerLinks:
         return e.ServerLinkUp(mac, eui64_address(mac))
 
     def _lose_link(self, now: float) -> None:
+        """Close the server interface's sockets. For the core, the link stays up if there are routed peers."""
         self._close_link()
         if self.is_up and not self._has_routed_peers:
             self._reported = None

@@ -1,4 +1,4 @@
-"""The conflict probes that await a reply."""
+"""The ARP and ICMP probes for address conflicts that await a reply, so that stray or late replies can be ignored."""
 
 from __future__ import annotations
 
@@ -6,15 +6,17 @@ import math
 
 
 class PendingProbes:
-    """The latest probe of each address: its timeout, and the token that a reply must contain.
+    """The latest probe of each address: when it times out, and the token that a reply must contain.
 
-    Nearly all probes time out. They are kept in two generations, and forgotten a generation at a time.
+    Nearly all probes time out, and removing them one by one would be slow. So they are kept in two dictionaries. When
+    all probes in the older one have timed out, it is dropped, and the recent one takes its place.
     """
 
     def __init__(self) -> None:
         self._recent: dict[int, tuple[float, bytes]] = {}
         self._older: dict[int, tuple[float, bytes]] = {}
-        self._until = self._older_until = -math.inf  # the last timeout of all, and of the older generation
+        self._until = -math.inf  # when the last of all probes times out
+        self._older_until = -math.inf  # when the last probe in ``_older`` does
 
     def add(self, address: int, timeout_s: float, now: float, token: bytes = b"") -> None:
         """Note that a probe is sent."""
@@ -28,7 +30,10 @@ class PendingProbes:
     def accept(self, address: int, now: float, token: bytes = b"") -> bool:
         """Return whether a reply counts: it answers the latest probe of ``address``, in time and for the first time."""
         probe = self._recent.get(address) or self._older.get(address)
-        if probe is None or probe[0] < now or probe[1] != token:
+        if probe is None:
+            return False
+        times_out_at, expected_token = probe
+        if times_out_at < now or expected_token != token:
             return False
         self._recent.pop(address, None)
         self._older.pop(address, None)

@@ -1,4 +1,7 @@
-"""Send questions on several sockets at once, repeat them, and collect the answers. This blocks, so use a thread."""
+"""Send requests on several sockets at once, repeat them, and collect the answers. This blocks, so use a thread.
+
+The network tests use it to ask DHCP servers, routers and DNS servers in parallel, so that all share one timeout.
+"""
 
 from __future__ import annotations
 
@@ -34,9 +37,11 @@ class Questions:
 
     def ask(self, attempts: int, wait_s: float) -> None:
         """Send all questions several times, and receive for ``wait_s`` after each time."""
-        for _ in range(attempts if self._sends else 0):
-            for each in self._sends:
-                _attempt(*each)
+        if not self._sends:
+            return
+        for _ in range(attempts):
+            for send, on_error in self._sends:
+                _attempt(send, on_error)
             self.receive(boot_time() + wait_s, lambda: True)
 
     def receive(self, until: float, is_waiting: Callable[[], bool]) -> None:

@@ -1,6 +1,7 @@
-"""Prioritise client messages under overload.
+"""Prioritise DHCPv4 messages under overload.
 
-Known clients go first, because one host with forged identities can send more than any server handles.
+One host with forged identities can send more than any server handles, so existing clients go first. The order is:
+renewals of known clients, their other messages, unknown clients, and last any message beyond a client's small quota.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ MAX_WAITING: Final = 8192  # per queue, about 5 MB; further messages are dropped
 AT_ONCE: Final = 64
 KNOWN_AT_ONCE: Final = 256
 FLOOD_BATCH: Final = 8  # batch size for non-renewals during a flood, so that the socket does not overflow
-SHARE: Final = 4  # prioritised messages per client and type; allows for retransmissions
+SHARE: Final = 4  # the quota of prioritised messages per client and type; allows for retransmissions
 
 _NO_ADDRESS = bytes(4)
 
@@ -34,24 +35,25 @@ class ReceiveQueue:
         self._renewing: _Queue = deque()  # ciaddr is set
         self._known: _Queue = deque()
         self._unknown: _Queue = deque()
-        self._others: _Queue = deque()  # beyond their client's quota
-        self._shares: dict[bytes, int] = {}
+        self._over_quota: _Queue = deque()
+        self._counts: dict[bytes, int] = {}  # messages per client and type since the last ``take``
         self.dropped = 0
 
     def __len__(self) -> int:
-        return len(self._renewing) + len(self._known) + len(self._unknown) + len(self._others)
+        return len(self._renewing) + len(self._known) + len(self._unknown) + len(self._over_quota)
 
     def put(self, events: Iterable[DhcpReceived], now: float) -> None:
         """Queue client messages by priority."""
-        shares = self._shares
+        counts = self._counts
         for event in events:
             data = event.data
-            # Key on ciaddr, chaddr and (usually) the message type, which a spoofer may not all know.
+            # The key is ciaddr, chaddr and the first option, which is usually the message type. To use up another
+            # client's quota, a spoofer would have to know all three.
             ciaddr = data[12:16]
             key = ciaddr + data[28:44] + data[240:243]
-            taken = shares[key] = shares.get(key, 0) + 1
-            queue = self._others
-            if taken <= SHARE:
+            count = counts[key] = counts.get(key, 0) + 1
+            queue = self._over_quota
+            if count <= SHARE:
                 queue = self._unknown
                 if self._is_known(event):
                     queue = self._known if ciaddr == _NO_ADDRESS else self._renewing
@@ -63,20 +65,21 @@ class ReceiveQueue:
     def take(self, now: float, *, is_flooded: bool = False) -> list[DhcpReceived]:
         """Pop the next batch of client messages. ``is_flooded``: the socket could not be drained."""
         events: list[DhcpReceived] = []
-        others = FLOOD_BATCH if is_flooded else AT_ONCE
-        known = FLOOD_BATCH if is_flooded else KNOWN_AT_ONCE
+        unknown_limit = FLOOD_BATCH if is_flooded else AT_ONCE
+        known_limit = FLOOD_BATCH if is_flooded else KNOWN_AT_ONCE
         is_overloaded = len(self._unknown) > AT_ONCE
-        for queue, most in (
+        for queue, limit in (
             (self._renewing, KNOWN_AT_ONCE),
-            (self._known, known),
-            (self._unknown, others),
-            (self._others, others),
+            (self._known, known_limit),
+            (self._unknown, unknown_limit),
+            (self._over_quota, unknown_limit),
         ):
-            room = most if is_flooded else most - len(events)
+            # Normally the higher queues use up the room of the lower ones. In a flood, each queue gets its own few.
+            room = limit if is_flooded else limit - len(events)
             for _ in range(min(len(queue), room)):
-                event, since = queue.popleft()
+                event, received_at = queue.popleft()
                 event.is_overloaded = is_overloaded
-                event.waited_s += now - since
+                event.waited_s += now - received_at
                 events.append(event)
-        self._shares.clear()
+        self._counts.clear()
         return events

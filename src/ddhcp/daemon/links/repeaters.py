@@ -1,7 +1,8 @@
 """Learn which DHCPv4 clients are behind a Wi-Fi repeater that puts its own MAC address into their frames.
 
-Such a repeater also answers ARP for them. A UDP socket does not tell a frame's source, so a packet socket gets the
-headers of those frames whose source is not their chaddr.
+Such a repeater also answers ARP for its clients, which would look like an address conflict. A UDP socket does not
+reveal a frame's source. So a packet socket gets the headers of those frames whose source differs from their chaddr, and
+they are matched with the messages from the UDP socket.
 """
 
 from __future__ import annotations
@@ -22,6 +23,7 @@ _DHCP_AT: Final = 28  # after an IPv4 header without options, and UDP's
 _CHADDR_AT: Final = 28
 _HEAD_SIZE: Final = _CHADDR_AT + 6  # with xid and chaddr, it tells one message from another
 _SOURCE_MAC: Final = struct.Struct("12x6s2x")  # struct sockaddr_ll
+# A packet filter: UDP, to port 67, without IP options, and not relayed.
 _FROM_CLIENTS: Final = (
     (BYTE, 9, int(socket.IPPROTO_UDP), True),
     (HALF, 22, SERVER_PORT, True),
@@ -40,7 +42,7 @@ class Repeaters:
             name, _FROM_CLIENTS, size, sees_outgoing=False, protocol=_ETH_P_IP, unless_source_at=chaddr_at
         )
         self._slots = Slots(_BATCH, size, _SOURCE_MAC.size)
-        self._sources: dict[bytes, bytes] = {}
+        self._sources: dict[bytes, bytes] = {}  # the source MAC address, by the first bytes of the DHCP message
 
     def annotate(self, events: list[DhcpReceived]) -> None:
         """Set ``repeater`` to the repeater's MAC address in each message that came through a repeater."""

@@ -1,4 +1,4 @@
-"""Ask a name server whether it resolves names for its clients."""
+"""Ask a name server whether it resolves names for its clients, before it is given to them or reported as healthy."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from ipaddress import IPv4Address, IPv6Address
 from typing import Final
 
 DOMAIN_PORT: Final = 53
-LOCAL_NAME: Final = b"\x09localhost\0"  # a resolver answers that at once, without asking others (RFC 6761 6.3)
+LOCAL_NAME: Final = b"\x09localhost\0"  # a resolver answers this at once, without asking others (RFC 6761 6.3)
 OUTSIDE_NAME: Final = b"\x07example\x03com\0"  # reserved for such uses (RFC 2606)
 
 _HEADER: Final = struct.Struct("!2sHH6x")  # id, flags, questions (RFC 1035 4.1.1)
@@ -42,8 +42,8 @@ class Query:
 
     def receive(self) -> int | None:
         """Read a datagram, and return its flags if it is the answer."""
-        number, flags, _ = _HEADER.unpack(self.socket.recv(_HEADER.size).ljust(_HEADER.size, b"\0"))
-        return flags if self._message.startswith(number) and flags & _IS_RESPONSE else None
+        query_id, flags, _ = _HEADER.unpack(self.socket.recv(_HEADER.size).ljust(_HEADER.size, b"\0"))
+        return flags if self._message.startswith(query_id) and flags & _IS_RESPONSE else None
 
 
 def offers_recursion(server: IPv4Address | IPv6Address, timeout_s: float) -> bool | None:

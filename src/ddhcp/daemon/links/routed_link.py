@@ -1,6 +1,8 @@
-"""Peer transport over routed IPv6 or IPv4 unicast (mapped addresses, RFC 4291 2.5.5.2).
+"""The transport between peers that use the etcd registry, and so share no link: routed IPv6 or IPv4 unicast.
 
-A multicast is emulated by one unicast to each peer's multicast port.
+IPv4 addresses are in their IPv6-mapped form (RFC 4291 2.5.5.2). A multicast is emulated by one unicast to each peer's
+multicast port. The node's routed address takes the place of an interface's link-local address, in a made-up
+``Interface``.
 """
 
 from __future__ import annotations
@@ -18,7 +20,7 @@ from .server_link import ServerLink, open_socket, socket_name
 class RoutedLink(ServerLink):
     """Peer sockets bound to one local address. Raises OSError if they cannot be opened."""
 
-    sources = b""
+    sources = b""  # the prefix of valid peer addresses: any
 
     def _open(self, interface: Interface) -> None:
         assert interface.link_local is not None

@@ -1,7 +1,8 @@
-"""The UDP port for peers that are reached by address, over IPv4 or IPv6.
+"""The UDP port for peers on other networks (``swarm.peers``), which are reached by IPv4 or IPv6 address.
 
-The core sees IPv4 peers as mapped addresses (RFC 4291 2.5.5.2). Source addresses are chosen here: firewalls admit the
-addresses that the operator has named, and on a host with several addresses the kernel might choose another.
+The core sees IPv4 peers as mapped addresses (RFC 4291 2.5.5.2). On a host with several addresses, the kernel might
+choose a source address that the peer's firewall does not admit. So a datagram leaves from the address to which that
+peer has sent, or else from this machine's own address in ``swarm.peers``.
 """
 
 from __future__ import annotations
@@ -24,7 +25,7 @@ _IP_PKTINFO: Final = 8
 _IN_PKTINFO: Final = struct.Struct("@4x4s4x")  # ip(7): interface index, local address, destination
 _IN6_PKTINFO: Final = struct.Struct("@16s4x")  # RFC 3542 6.1: local address, interface index
 _CONTROL_SIZE: Final = 256  # a timestamp and both of these
-MAX_CALLERS: Final = 256  # the least recent are forgotten
+MAX_CALLERS: Final = 256  # peers whose choice of address is remembered; the least recent are forgotten
 
 
 class RoutedPort:
@@ -51,7 +52,7 @@ class RoutedPort:
             raise
         self._incoming = PeerReceiver(is_ipv4=not self._has_ipv6)
         self._named: dict[bool, bytes] = {}  # this machine's address in ``swarm.peers``, by "is IPv4"
-        self._called_at: OrderedDict[bytes, bytes] = OrderedDict()  # this machine's address, by the peer that used it
+        self._local_by_peer: OrderedDict[bytes, bytes] = OrderedDict()  # the address to which each peer has sent
 
     def send_from(self, addresses: Iterable[bytes]) -> None:
         """Set the source address for peers that have sent nothing yet: the lowest of ``addresses`` in each family."""
@@ -59,10 +60,10 @@ class RoutedPort:
 
     def receive(self) -> list[SwarmReceived]:
         """Read a batch of pending datagrams. Raises OSError."""
-        called_at = self._next_destination()
+        local_address = self._next_destination()
         events = self._incoming.receive_from(self.socket, is_multicast=False)
-        if events and called_at:
-            remember(self._called_at, events[0].source, called_at, MAX_CALLERS)
+        if events and local_address:
+            remember(self._local_by_peer, events[0].source, local_address, MAX_CALLERS)
         return events
 
     def _next_destination(self) -> bytes:
@@ -90,11 +91,11 @@ class RoutedPort:
             host = socket.inet_ntoa(effect.destination[len(IPV4_MAPPED) :])
         else:
             raise OSError(errno.ENETUNREACH, "the kernel has no IPv6")
-        source = self._called_at.get(effect.destination) or self._named.get(is_ipv4)
+        source = self._local_by_peer.get(effect.destination) or self._named.get(is_ipv4)
         try:
             self.socket.sendmsg([effect.data], [_source_option(source)] if source else [], 0, (host, self._port))
         except OSError:
-            self._called_at.pop(effect.destination, None)  # this machine may have lost that address
+            self._local_by_peer.pop(effect.destination, None)  # this machine may have lost that address
             raise
 
     def close(self) -> None:

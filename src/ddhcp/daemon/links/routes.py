@@ -1,4 +1,8 @@
-"""Look up routes in the kernel (rtnetlink(7)), for the reverse path check of relays."""
+"""Look up routes in the kernel (rtnetlink(7)), mainly for the reverse path check of relay agents.
+
+Any host can forge a relay agent's address in a message, and so drain another subnet. Such a message is recognised by
+arriving on an interface through which no route leads to that address.
+"""
 
 from __future__ import annotations
 
@@ -58,10 +62,11 @@ def route_to(address: int, via: int = 0) -> Route | None:
         return None
     for kind, body in answer:
         if kind == _RTM_NEWROUTE:
-            found = dict(read_attributes(body, _ROUTE_INFO.size))
-            index = int.from_bytes(found.get(_RTA_OIF, b""), sys.byteorder)
-            gateway = int.from_bytes(found.get(_RTA_GATEWAY, b""), "big")
-            return Route(index, gateway, body[1], _next_hops(found.get(_RTA_MULTIPATH, b"")))
+            attributes = dict(read_attributes(body, _ROUTE_INFO.size))
+            index = int.from_bytes(attributes.get(_RTA_OIF, b""), sys.byteorder)
+            gateway = int.from_bytes(attributes.get(_RTA_GATEWAY, b""), "big")
+            prefix_len = body[1]  # rtm_dst_len
+            return Route(index, gateway, prefix_len, _next_hops(attributes.get(_RTA_MULTIPATH, b"")))
     return None
 
 
@@ -97,20 +102,25 @@ class ReversePathCheck:
 
     def leads_elsewhere(self, address: int, index: int, now: float) -> bool:
         """Whether there are routes to ``address`` and none uses interface ``index``. Default routes are ignored."""
-        known = self._cache.get((address, index))
-        if known is None or now - known[0] > CACHE_TTL_S:
-            known = now, _leads_elsewhere(address, index)
-            remember(self._cache, (address, index), known, MAX_CACHED)
-        return known[1]
+        cached = self._cache.get((address, index))
+        if cached is not None:
+            checked_at, result = cached
+            if now - checked_at <= CACHE_TTL_S:
+                return result
+        result = _leads_elsewhere(address, index)
+        remember(self._cache, (address, index), (now, result), MAX_CACHED)
+        return result
 
 
 def _leads_elsewhere(address: int, index: int) -> bool:
     best = route_to(address)
     if best is None or not best.prefix_len or index in (best.index, *best.hops):
         return False
+    # The best route uses another interface. A route with a lower priority through this interface is good enough.
     backup = route_to(address, index)
     if backup is None or not backup.prefix_len:
         return True
-    # A wider connected network is no path: its hosts are clients.
+    # A wider, directly connected network is no path to the relay agent: the hosts in that network are clients.
     is_path = backup.prefix_len == best.prefix_len or bool(backup.gateway or backup.hops)
-    return not is_path or (backup.index not in (0, index) and index not in backup.hops)
+    uses_interface = backup.index in (0, index) or index in backup.hops
+    return not (is_path and uses_interface)

@@ -1,4 +1,8 @@
-"""Peer transport over IPv6 link-local multicast and unicast."""
+"""The sockets of the server interface, on which peers talk by IPv6 link-local multicast and unicast.
+
+There are two multicast groups: the one of the C daemon ddhcpd, which all nodes hear, and one for ddhcp nodes alone.
+Received datagrams carry the time for which they waited in the kernel's queue.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +21,7 @@ from .interfaces import LINK_LOCAL, Interface
 
 BATCH = 64  # datagrams read per socket and loop iteration
 _RECEIVE_BUFFER_BYTES = 1 << 20
-_NAME: Final = struct.Struct("@HH4x16sI")  # struct sockaddr_in6: family, port in network byte order, address, scope
+_SOCKADDR: Final = struct.Struct("@HH4x16sI")  # struct sockaddr_in6: family, port in network byte order, address, scope
 _SENDER: Final = struct.Struct("@8x16s4x")
 _IPV4_SENDER: Final = struct.Struct("@4x4s20x")  # a struct sockaddr_in, in the same space
 _STAMP_SIZE: Final = STAMP.size
@@ -43,7 +47,7 @@ def prepare_socket(sock: socket.socket) -> socket.socket:
 
 def socket_name(address: bytes, port: int, index: int = 0) -> bytes:
     """Pack a sockaddr_in6 scoped to the interface ``index``."""
-    return _NAME.pack(socket.AF_INET6, socket.htons(port), address, index)
+    return _SOCKADDR.pack(socket.AF_INET6, socket.htons(port), address, index)
 
 
 class PeerReceiver:
@@ -52,7 +56,7 @@ class PeerReceiver:
     def __init__(self, is_ipv4: bool = False) -> None:
         self._is_ipv4 = is_ipv4
         # The extra byte lets the core detect oversized datagrams.
-        self._slots = Slots(BATCH, MAX_DATAGRAM + 1, _NAME.size, _STAMP_SIZE)
+        self._slots = Slots(BATCH, MAX_DATAGRAM + 1, _SOCKADDR.size, _STAMP_SIZE)
 
     def receive_from(self, sock: socket.socket, *, is_multicast: bool) -> list[SwarmReceived]:
         """Read up to ``BATCH`` pending datagrams with their queueing delays. Raises OSError."""
@@ -87,12 +91,12 @@ class ServerLink:
         self.interface = interface
         self._open(interface)
         self._incoming = PeerReceiver()
-        self._outgoing = SendQueue(self.unicast, BATCH, MAX_DATAGRAM, _NAME.size)
+        self._outgoing = SendQueue(self.unicast, BATCH, MAX_DATAGRAM, _SOCKADDR.size)
 
     def _open(self, interface: Interface) -> None:
         assert interface.link_local is not None
         groups = {False: MULTICAST_GROUP, True: DDHCP_GROUP}  # keyed by "for ddhcp nodes only"
-        self._groups = {each: socket.inet_ntop(socket.AF_INET6, group) for each, group in groups.items()}
+        self._groups = {for_ddhcp: socket.inet_ntop(socket.AF_INET6, group) for for_ddhcp, group in groups.items()}
         self.multicast = open_socket(interface.name)
         self.ddhcp_multicast = open_socket(interface.name)
         self.unicast = open_socket(interface.name)

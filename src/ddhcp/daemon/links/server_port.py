@@ -26,7 +26,7 @@ def bind_server_port(sock: socket.socket, port: int) -> bool:
         if error.errno != errno.EADDRINUSE or not _may_share(sock, port):
             raise
         is_shared = True
-    sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)  # also after the bind: dnsmasq may start later
+    sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)  # even if the bind worked: dnsmasq may start later
     if is_shared:
         sock.bind(("", port))
     return is_shared

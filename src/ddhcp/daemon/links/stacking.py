@@ -1,4 +1,8 @@
-"""Find out what an interface is built on: the ports of a bridge, the parent of a VLAN (rtnetlink(7))."""
+"""Find out what an interface is built on: the ports of a bridge, the parent of a VLAN (rtnetlink(7)).
+
+Both uses concern mesh networks: recognising batman-adv below the server interface, and finding the veth device that
+carries a client bridge's address.
+"""
 
 from __future__ import annotations
 
@@ -57,6 +61,7 @@ def plugged_into(bridge: int) -> list[str]:
 
 
 def _device(kernel: NetlinkClient, index: int) -> list[_Device]:
+    """Return the device with this index as a list of one, or an empty list if it is gone."""
     try:
         return _read(kernel.request(_RTM_GETLINK, 0, _LINK_INFO.pack(socket.AF_UNSPEC, 0, index, 0, 0)))
     except OSError as error:

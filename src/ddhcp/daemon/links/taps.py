@@ -1,4 +1,8 @@
-"""Packet sockets (packet(7)) that copy a few kinds of IP frames, selected in the kernel by classic BPF."""
+"""Open a *tap*: a packet socket (packet(7)) that gets a copy of selected IP packets.
+
+A tap sees what a UDP socket does not, such as a frame's source MAC address. So that other traffic does not wake the
+daemon, the packets are selected in the kernel, by a classic BPF program that is compiled here from a list of tests.
+"""
 
 from __future__ import annotations
 
@@ -10,14 +14,16 @@ from typing import Final
 
 from . import mmsg
 
-Test = tuple[int, int, int, bool]  # a load instruction, its offset, a value, and whether the two must be equal
+# The size of a field (BYTE, HALF or WORD), its offset from the IP header, a value, and whether the field must be equal
+# to the value or differ from it. Example: (BYTE, 9, 17, True) selects UDP in IPv4.
+Test = tuple[int, int, int, bool]
 
 BYTE: Final = 0x30  # BPF_LD | BPF_ABS, with BPF_B, BPF_H and BPF_W
 HALF: Final = 0x28
 WORD: Final = 0x20
 _JUMP_IF_EQUAL: Final = 0x15
-_JUMP_IF_SAME: Final = 0x1D  # as the index register
-_TO_INDEX: Final = 0x07
+_JUMP_IF_SAME: Final = 0x1D  # compares the accumulator with the index register
+_TO_INDEX: Final = 0x07  # copies the accumulator to the index register
 _SOURCE_MAC_AT: Final = 0xFFE00000 + 6  # SKF_LL_OFF: the link layer's header
 _JUMP_IF_SET: Final = 0x45
 _RETURN: Final = 0x06
@@ -68,18 +74,32 @@ def open_tap(
 
 
 def _load_both(load: int, one: int, other: int) -> list[tuple[int, int, int, int]]:
+    """Return the instructions that load one field into the index register, and another into the accumulator."""
     return [(load, 0, 0, one), (_TO_INDEX, 0, 0, 0), (load, 0, 0, other)]
 
 
 def _compile(tests: Sequence[Test], size: int, unless_source_at: int) -> bytearray:
-    """Return the BPF program for ``tests``. It also drops VLAN-tagged frames, which belong to other links."""
-    program = [(WORD, 0, 0, _HAS_VLAN_TAG_AT), (_JUMP_IF_EQUAL, 2, 0, 0), (WORD, 0, 0, _VLAN_TAG_AT)]
-    program += [(_JUMP_IF_SET, 1, 0, _VLAN_ID), (_RETURN, 0, 0, size), (_RETURN, 0, 0, 0)]
+    """Return the BPF program for ``tests``. It also drops VLAN-tagged frames, which belong to other links.
+
+    An instruction is (code, instructions to skip if true, to skip if false, constant). The program is built from its
+    end, so that the distance to the final "drop" is always known.
+    """
+    program = [
+        (WORD, 0, 0, _HAS_VLAN_TAG_AT),
+        (_JUMP_IF_EQUAL, 2, 0, 0),  # without a tag, go to "accept"
+        (WORD, 0, 0, _VLAN_TAG_AT),
+        (_JUMP_IF_SET, 1, 0, _VLAN_ID),  # with a VLAN ID other than 0, go to "drop"
+        (_RETURN, 0, 0, size),  # accept
+        (_RETURN, 0, 0, 0),  # drop
+    ]
     if unless_source_at:
+        # A MAC address is compared in two steps. If its first four bytes differ, the last two are skipped.
         to_drop = len(program) - 1
-        tail = [*_load_both(HALF, _SOURCE_MAC_AT + 4, unless_source_at + 4), (_JUMP_IF_SAME, to_drop, 0, 0)]
-        program[:0] = [*_load_both(WORD, _SOURCE_MAC_AT, unless_source_at), (_JUMP_IF_SAME, 0, len(tail), 0), *tail]
-    for load, offset, value, is_equal in reversed(tests):
+        last_two = [*_load_both(HALF, _SOURCE_MAC_AT + 4, unless_source_at + 4), (_JUMP_IF_SAME, to_drop, 0, 0)]
+        first_four = [*_load_both(WORD, _SOURCE_MAC_AT, unless_source_at), (_JUMP_IF_SAME, 0, len(last_two), 0)]
+        program = first_four + last_two + program
+    for load, offset, value, must_be_equal in reversed(tests):
         to_drop = len(program) - 1
-        program[:0] = [(load, 0, 0, offset), (_JUMP_IF_EQUAL, to_drop * (not is_equal), to_drop * is_equal, value)]
+        if_equal, if_different = (0, to_drop) if must_be_equal else (to_drop, 0)
+        program = [(load, 0, 0, offset), (_JUMP_IF_EQUAL, if_equal, if_different, value), *program]
     return bytearray(b"".join(_INSTRUCTION.pack(*instruction) for instruction in program))

@@ -1,8 +1,8 @@
 """The packets of ``ddhcpctl check``: ask each link's DHCP servers as a client would, and try routers and DNS servers.
 
-The check takes no address from ddhcp: DHCPINFORM and Information-request ask only for options, and ddhcp ignores the
-marked DHCPDISCOVER. These requests leave by a packet socket, which needs no client port, and which sees replies that
-this machine's firewall drops.
+The check takes no address from ddhcp: DHCPINFORM and Information-request ask only for options, and the DHCPDISCOVER
+has a vendor class that ddhcp ignores. These requests leave by a packet socket, which needs no client port, and which
+sees replies that this machine's firewall drops. Routers are asked by ARP, and DNS servers for an outside name.
 """
 
 from __future__ import annotations
@@ -65,12 +65,12 @@ def examine(wanted: Examination) -> Results:
 
 def _ask_link(link: Link, results: Results, questions: Questions) -> None:
     interface = get_interface(link.name)
-    if interface is not None and interface.mac and (interface.link_local if link.is_ipv6 else interface.ipv4):
-        results.answers[link] = (
-            _ask_servers6(questions, interface)
-            if link.is_ipv6
-            else ask_servers(questions, interface, Probe.INFORM | Probe.SEARCH)
-        )
+    if interface is None or not interface.mac:
+        return
+    if link.is_ipv6 and interface.link_local:
+        results.answers[link] = _ask_servers6(questions, interface)
+    elif not link.is_ipv6 and interface.ipv4:
+        results.answers[link] = ask_servers(questions, interface, Probe.INFORM | Probe.SEARCH)
 
 
 def _ask_servers6(questions: Questions, interface: Interface) -> list[Sender]:
@@ -106,9 +106,10 @@ def _request6(interface: Interface, xid: int) -> bytes:
 
 
 def _sender6(frame: bytes, xid: int) -> Sender | None:
+    """Return the source address and server DUID of a frame if it is the Reply to the request ``xid``."""
     from ... import dhcp6
 
-    if len(frame) < _UDP6_AT + _UDP.size or frame[20] != socket.IPPROTO_UDP:
+    if len(frame) < _UDP6_AT + _UDP.size or frame[20] != socket.IPPROTO_UDP:  # 20: IPv6's next header
         return None
     _, port, size = _UDP.unpack_from(frame, _UDP6_AT)
     if port != dhcp6.constants.CLIENT_PORT:
@@ -142,15 +143,23 @@ def _ask_neighbours(wanted: Examination, results: Results, questions: Questions)
     for name, router in wanted.routers[:MAX_ROUTERS]:
         interface = get_interface(name)
         address = int(ip_address(router))
-        if interface is not None and interface.mac and (own := own_address_near(interface, address)):
-            results.routers[name, router] = address in _addresses(interface)
-            if not results.routers[name, router]:  # a request for an own address would announce it
-                ask(interface, address, own)
-    names = [link.name for link in wanted.links[:MAX_LINKS] if wanted.seeks_conflicts and not link.is_ipv6]
-    for each in filter(None, map(get_interface, names)):
-        for address in _addresses(each)[:MAX_OWN_ADDRESSES] if each.mac else ():
-            probed.add((each.name, dotted(address)))
-            ask(each, address, 0)
+        if interface is None or not interface.mac:
+            continue
+        sender = own_address_near(interface, address)
+        if not sender:
+            continue
+        is_this_machine = address in _addresses(interface)
+        results.routers[name, router] = is_this_machine
+        if not is_this_machine:  # a request for one's own address would be an ARP announcement
+            ask(interface, address, sender)
+    if not wanted.seeks_conflicts:
+        return
+    for link in wanted.links[:MAX_LINKS]:
+        interface = None if link.is_ipv6 else get_interface(link.name)
+        if interface is not None and interface.mac:
+            for address in _addresses(interface)[:MAX_OWN_ADDRESSES]:
+                probed.add((interface.name, dotted(address)))
+                ask(interface, address, sender=0)
 
 
 def _addresses(interface: Interface) -> list[int]:
@@ -159,7 +168,8 @@ def _addresses(interface: Interface) -> list[int]:
 
 def _is_own_mac(mac: bytes) -> bool:
     """Return whether a MAC address is this machine's. Linux answers ARP on each interface that it has on a link."""
-    return any(each.mac == mac for _, name in socket.if_nameindex() if (each := get_interface(name)))
+    interfaces = (get_interface(name) for _, name in socket.if_nameindex())
+    return any(interface is not None and interface.mac == mac for interface in interfaces)
 
 
 # --- DNS ------------------------------------------------------------------------------------------
@@ -180,7 +190,8 @@ def _ask_resolver(address: str, results: Results, questions: Questions) -> None:
         return
 
     def receive() -> None:
-        if (flags := query.receive()) is not None and results.resolvers[address]:
+        flags = query.receive()
+        if flags is not None and results.resolvers[address]:  # "" means that it works, which no later answer undoes
             results.resolvers[address] = fault(flags)
 
     questions.listen(query.socket, receive)

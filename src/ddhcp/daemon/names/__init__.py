@@ -1,7 +1,9 @@
 """Collect the host names of the whole swarm and publish them in DNS answers, a hosts file and dynamic DNS.
 
-Every node answers its peers' requests for names (``exchange``), and probes its clients for them (``presence``). A node
-that publishes names also runs ``service``:
+Every node lists its clients' names when a peer asks (``exchange``). If two clients want one name, a peer may also ask
+it to probe whether one of them is still on the network (``presence``).
+
+A node that publishes names also runs ``service``, in which the data flows like this:
 
     leases (local), poller (peers) -> directory (merge) -> table (one client per name) -> answers, hosts_file, ddns
 

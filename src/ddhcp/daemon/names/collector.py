@@ -1,7 +1,12 @@
 """Keep the host name table up to date with the configuration, local leases and reports from peers.
 
-A scan reads all local leases, since replicated ones change without notice. A presence query asks whether the holder of
-a name that several clients want is still on the network. A sweep forgets clients that left long ago.
+The names thread calls :meth:`NameCollector.update` repeatedly. Each call does whichever of these is due:
+
+* It applies the leases that have changed on this node, and the lists that peers have sent.
+* A *scan* reads all local leases, since the copies of other nodes' leases change without notice.
+* It merges the peers' *rankings*: their winners of the names that several clients want ("contested" names).
+* A *presence query* asks whether the holder of a contested name is still on the network.
+* A *sweep* forgets the clients that left long ago.
 """
 
 from __future__ import annotations
@@ -32,7 +37,7 @@ from .leases import NamedLease, Page
 from .messages import Presence, PresenceQuery, Ranking
 from .table import Name, NameTable, Refusal
 
-SCAN_INTERVAL_S = 3.0  # longer for a large table; replicas change without notice
+SCAN_INTERVAL_S = 3.0  # between scans; longer for a large table
 SCAN_AHEAD_S = 1.0  # an update includes a scan that would come due in the pause after that update
 IDLE_FACTOR = 50  # after a scan or a save, pause this many times as long as it took
 MAX_QUEUED_RANKINGS = 4096  # messages; peers repeat them in every round
@@ -42,7 +47,7 @@ QUERY_INTERVAL_S = 30.0  # once there is a recent result; another node's query m
 UNANSWERED_QUERIES = 8  # after this many, as with an older peer, only ``QUERY_INTERVAL_S`` applies
 FIRST_SWEEP_S = 3600.0  # by then the peers have reported their leases, and the clock is set
 SWEEP_INTERVAL_S = 86400.0  # a sweep may rewrite the file of first-use times
-_NEVER_ASKED = (-math.inf, 0)
+_NO_QUERY_YET = (-math.inf, 0)
 ETC_HOSTS = Path("/etc/hosts")
 
 T = TypeVar("T")
@@ -86,9 +91,11 @@ class NameCollector:
         self._first_use = FirstUseTimes(read_text(first_use_path) if first_use_path is not None else "")
         self._directory = Directory()
         self._table = NameTable(self._first_use)
-        self._asked: dict[int, tuple[float, int]] = {}  # by address: the last presence query, unanswered ones
+        # By address: when the last presence query was sent, and how many in a row have had no answer.
+        self._last_queries: dict[int, tuple[float, int]] = {}
         self.awaits_presence = False  # some holder of a contested name has never been probed
-        self._begun_scan: deque[tuple[list[PeerView], list[Page]]] = deque(maxlen=1)
+        # The peers and the first leases for the next scan, if the event loop has read them ahead; see ``begin_scan``.
+        self._prefetched: deque[tuple[list[PeerView], list[Page]]] = deque(maxlen=1)
         self._scan_at = self._save_at = 0.0
         self._sweep_at: float | None = None
         self._configure(node.config)
@@ -96,11 +103,12 @@ class NameCollector:
     def update(self, now: float) -> dict[int, Name | None]:
         """Return the host names that changed since the last call, by address. ``now`` is on the node's clock."""
         wall_offset = time.time() - now
-        if (config := self._node.config) is not self._config or self.default_domain != self._applied_domain:
+        config = self._node.config
+        if config is not self._config or self.default_domain != self._applied_domain:
             self._configure(config)
         if self.peer_listings:
             self._directory.set_remote(self.peer_listings.pop(), now)
-        if self._begun_scan or now + SCAN_AHEAD_S > self._scan_at:
+        if self._prefetched or now + SCAN_AHEAD_S > self._scan_at:
             self._scan(now)
         self._apply_lease_changes(now, wall_offset)
         for _ in range(len(self.peer_rankings)):
@@ -109,7 +117,7 @@ class NameCollector:
             self._table.note_presence(self.presences.popleft())
         changes = self._table.resolve()
         self.rankings = self._table.rankings()
-        with contextlib.suppress(Busy, Empty):  # the changes must not be lost
+        with contextlib.suppress(Busy, Empty):  # the event loop is overloaded; ``changes`` must still be returned
             self._ask_presence(now)
         self._sweep_if_due(now, wall_offset)
         if time.monotonic() >= self._save_at:
@@ -120,7 +128,7 @@ class NameCollector:
         has_more = self._leases.has_changes
         while has_more:
             leases, has_more = self._on_loop(self._leases.take_changed)
-            self._begun_scan.clear()  # its leases are older, and would undo these changes
+            self._prefetched.clear()  # the prefetched leases are older, and would undo these changes
             self._directory.update_local(leases)
         for address, lease in self._directory.take_changed().items():
             if lease is None or self.domains.is_retired(address):
@@ -145,7 +153,7 @@ class NameCollector:
 
         The result is 0 while two clients want one name, because the holder has to be probed.
         """
-        return 0.0 if self._table.has_rivals else min(SCAN_INTERVAL_S, self._scan_at - now)
+        return 0.0 if self._table.has_contenders else min(SCAN_INTERVAL_S, self._scan_at - now)
 
     @property
     def names(self) -> Mapping[int, Name]:
@@ -175,32 +183,35 @@ class NameCollector:
         self.domains = Domains(config, self._applied_domain)
         policy = config.policy
         prefixes = config.policy.followed_prefixes()
-        self._reserved_addresses = {x for host in policy.reservations for x in reserved_addresses(host, prefixes)}
+        self._reserved_addresses = {
+            address for host in policy.reservations for address in reserved_addresses(host, prefixes)
+        }
         # A reservation may give only the suffix of an IPv6 address. With several links, the host's prefix is then
         # unknown until the host has a lease.
         is_one_link = len({each.interface for each in policy.subnets6 if each.is_followed}) == 1
         self._directory.set_reservations(policy.reservations, prefixes if is_one_link else ())
         self._reserved_labels = {host_label(host.hostname) for host in config.policy.reservations}
-        self._begun_scan.clear()
+        self._prefetched.clear()
         self._scan_at = 0.0
 
     def _ask_presence(self, now: float) -> None:
         """Ask whether the holders of contested names are still present, the longest overdue first."""
         queries = list(self._table.presence_queries(now))
         self.awaits_presence = any(result is None for _, result in queries)
-        self._asked = {query.address: self._asked.get(query.address, _NEVER_ASKED) for query, _ in queries}
+        self._last_queries = {query.address: self._last_queries.get(query.address, _NO_QUERY_YET) for query, _ in queries}
         due: list[tuple[float, int, PresenceQuery]] = []
         for query, result in queries:
-            asked_at, unanswered = self._asked[query.address]
-            is_open = result is None or result.probed_at < query.since
-            if not is_open:
-                self._asked[query.address] = (asked_at, 0)
-            expects_answer = is_open and unanswered < UNANSWERED_QUERIES
+            asked_at, unanswered = self._last_queries[query.address]
+            needs_result = result is None or result.probed_at < query.since
+            if not needs_result:
+                self._last_queries[query.address] = (asked_at, 0)
+            expects_answer = needs_result and unanswered < UNANSWERED_QUERIES
             pause_s = QUERY_RETRY_S if expects_answer else QUERY_INTERVAL_S
             if now >= asked_at + pause_s:
                 due.append((asked_at, unanswered + 1, query))
-        for _, unanswered, query in sorted(due, key=lambda each: each[0])[:MAX_QUERIES]:
-            self._asked[query.address] = (now, unanswered)
+        due.sort(key=lambda entry: entry[0])  # by the time of the last query
+        for _, unanswered, query in due[:MAX_QUERIES]:
+            self._last_queries[query.address] = (now, unanswered)
             self._on_loop(partial(self._exchange.ask_presence, query, self._directory.reporter(query.address), now))
 
     def begin_scan(self, now: float) -> None:
@@ -209,14 +220,14 @@ class NameCollector:
         The event loop calls this when it is awake anyway, which saves the names thread from waking it.
         """
         if now + SCAN_INTERVAL_S > self._scan_at:
-            self._begun_scan.append(self._first_pages(now))
+            self._prefetched.append(self._first_pages(now))
 
     def _first_pages(self, now: float) -> tuple[list[PeerView], list[Page]]:
         return self._node.inspect.peers(now), self._leases.pages(0)
 
     def _scan(self, now: float) -> None:
         started_at = time.monotonic()
-        peers, pages = self._begun_scan.pop() if self._begun_scan else self._on_loop(partial(self._first_pages, now))
+        peers, pages = self._prefetched.pop() if self._prefetched else self._on_loop(partial(self._first_pages, now))
         self._protect_names(peers)
         while cursor := pages[-1].cursor:
             pages += self._on_loop(partial(self._leases.pages, cursor))
@@ -232,9 +243,10 @@ class NameCollector:
     def _protect_names(self, peers: list[PeerView]) -> None:
         """Keep clients from taking the names of nodes, reservations and entries in /etc/hosts."""
         nodes = (socket.gethostname(), self._config.name, *(peer.name for peer in peers))
-        nobody = frozenset[int]()
+        node_labels = (host_label(name.encode()) for name in nodes)
+        no_exemption = frozenset[int]()  # an entry in /etc/hosts exempts the client that has its address
         self._table.protect(
-            {label: nobody for name in nodes if (label := host_label(name.encode()))}
+            {label: no_exemption for label in node_labels if label}
             | static_names(read_text(ETC_HOSTS), self.domains.all)
-            | {label: nobody for label in self._reserved_labels if label}
+            | {label: no_exemption for label in self._reserved_labels if label}
         )

@@ -1,4 +1,8 @@
-"""Build the outputs for host names from the ``[names]`` and ``[ddns]`` settings."""
+"""Read the ``[names]`` and ``[ddns]`` settings, which say where clients' host names are published.
+
+The outputs are a hosts file, this daemon's own DNS answers, and dynamic DNS updates to other servers. The TSIG key for
+those updates is read at the start, because it may be unreadable once the daemon has dropped its privileges.
+"""
 
 from __future__ import annotations
 
@@ -31,8 +35,9 @@ class DdnsConfig(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class NamesConfig:
-    """Where host names are published, and the default domain. A change of ``file``, ``listen`` or ``key`` needs a
-    restart.
+    """Where host names are published, and the default domain.
+
+    A change of ``file``, ``listen`` or ``key`` needs a restart. ``key_error``: why the TSIG key could not be read.
     """
 
     domain: str | None = None
@@ -64,7 +69,8 @@ class NamesConfig:
             from .ddns.updates import DnsUpdates
         except ImportError:
             raise StartError(_NEEDS_DNSPYTHON) from None
-        return DnsUpdates([DnsClient(*names.parse_server(x), self.key) for x in self.ddns.servers], self.ddns.ttl_s)
+        clients = [DnsClient(*names.parse_server(server), self.key) for server in self.ddns.servers]
+        return DnsUpdates(clients, self.ddns.ttl_s)
 
 
 def names_config(settings: Settings) -> NamesConfig:
@@ -78,7 +84,7 @@ def names_config(settings: Settings) -> NamesConfig:
     if config.listen:
         from .answers import service  # noqa: F401
     if config.ddns is not None:
-        config.dns_updates()
+        config.dns_updates()  # only to import dnspython now, or to fail if it is missing
     try:
         key = with_error_source(settings, names.DDNS_KEY_FILE, lambda: _read_key(path)) if path is not None else None
     except StartError as error:

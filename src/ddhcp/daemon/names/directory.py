@@ -1,4 +1,8 @@
-"""Merge reservations, local leases and peers' leases into one host name candidate per address."""
+"""Merge reservations, local leases and peers' leases into at most one named lease per address.
+
+The three sources overlap, since partners store each other's leases, and they are updated at different times. This
+module tracks which addresses may have changed, so that the name table is updated for only those.
+"""
 
 from __future__ import annotations
 
@@ -82,11 +86,13 @@ class Directory:
     def _lease_at(self, address: int) -> NamedLease | None:
         remote = self._remote[address][1] if address in self._remote else None
         leases = [lease for lease in (self._reserved.get(address), self._local.get(address), remote) if lease]
-        if len(leases) > 1:  # not every source knows when the client last renewed
-            holder_mac = leases[1].mac if address in self._reserved and leases[1].is_configured else b""
-            last = max(leases, key=lambda lease: lease.renewed_at)
-            return replace(leases[0], renewed_at=last.renewed_at, rounding_s=last.rounding_s, holder_mac=holder_mac)
-        return leases[0] if leases else None
+        if len(leases) <= 1:
+            return leases[0] if leases else None
+        best, second = leases[:2]
+        # A reservation may list several MAC addresses, or none. The real lease shows which one its host uses.
+        holder_mac = second.mac if address in self._reserved and second.is_configured else b""
+        newest = max(leases, key=lambda lease: lease.renewed_at)  # not every source knows of the last renewal
+        return replace(best, renewed_at=newest.renewed_at, rounding_s=newest.rounding_s, holder_mac=holder_mac)
 
 
 def _as_leases(host: Reservation, prefixes: Sequence[Prefix]) -> list[NamedLease]:
@@ -94,8 +100,13 @@ def _as_leases(host: Reservation, prefixes: Sequence[Prefix]) -> list[NamedLease
     label = host_label(host.hostname)
     if label is None or host.deny:
         return []
-    identifiers = (*host.client_ids, *(DUID_PREFIX + duid for duid in host.duids), label.encode())
-    mac, client_id = (host.hardware_addresses[0], b"") if host.hardware_addresses else (bytes(6), identifiers[0])
+    if host.hardware_addresses:
+        mac = host.hardware_addresses[0]
+        client_id = b""
+    else:  # the host is identified by a client identifier or a DUID, or else by its name
+        identifiers = (*host.client_ids, *(DUID_PREFIX + duid for duid in host.duids), label.encode())
+        mac = bytes(6)
+        client_id = identifiers[0]
     return [NamedLease(each, label, mac, client_id, is_configured=True) for each in reserved_addresses(host, prefixes)]
 
 

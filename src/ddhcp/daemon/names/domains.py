@@ -1,4 +1,8 @@
-"""Find the DNS domain of an address from the configured values of option 15."""
+"""Find the DNS domain in which a client's host name is published.
+
+That is the domain that the client itself is given in option 15, which a reservation or a subnet may set. Addresses of
+both families are integers here.
+"""
 
 from __future__ import annotations
 
@@ -32,20 +36,22 @@ class Domains:
             for host in hosts
             for address in reserved_addresses(host, config.policy.followed_prefixes())
         }
-        self._slots = config.policy.slots
+        self._ipv6_plan = config.policy.slots  # knows the IPv6 subnets; None without DHCPv6
         self._of_subnets6 = {
             number: _parse(subnet.profile.options[OPT_DOMAIN_NAME])
             for number, subnet in enumerate(config.policy.subnets6)
             if OPT_DOMAIN_NAME in subnet.profile.options
         }
-        own = [_parse(host.profile.options[OPT_DOMAIN_NAME]) for host in hosts]
-        local = (*self._of_subnets, *self._of_subnets6.values(), *own)
-        self.all = frozenset({self.default, *local} - {""})
+        of_hosts = [_parse(host.profile.options[OPT_DOMAIN_NAME]) for host in hosts]
+        specific = (*self._of_subnets, *self._of_subnets6.values(), *of_hosts)
+        self.all = frozenset({self.default, *specific} - {""})  # every domain that is in use
 
     def is_retired(self, address: int) -> bool:
         """Return whether an address is in a prefix that its link no longer uses, and so has no name."""
-        number = self._slots.subnet_at(address) if self._slots is not None and address >= FIRST_IPV6 else None
-        return self._slots is not None and number is not None and self._slots.subnets[number].is_retired
+        if self._ipv6_plan is None or address < FIRST_IPV6:
+            return False
+        number = self._ipv6_plan.subnet_at(address)
+        return number is not None and self._ipv6_plan.subnets[number].is_retired
 
     def of_lease(self, lease: NamedLease) -> str:
         """Return the domain of a lease. If the client's reservation sets a domain, that applies to any address."""
@@ -53,17 +59,19 @@ class Domains:
             return self.of(lease.address)
         options = {OPT_HOSTNAME: lease.label.encode(), OPT_CLIENT_ID: lease.client_id}
         host = self._finder.of(Message(chaddr=lease.mac.ljust(CHADDR_SIZE, b"\0"), options=options), lease.address)
-        if host is None and lease.is_configured:  # matched by its port or its own name, which peers do not report
+        # The reservation may have matched by relay port or by the name that the client sent. Peers report neither, so
+        # it is found by its host name.
+        if host is None and lease.is_configured:
             host = self._by_label.get(lease.label)
-        own = host.profile.options.get(OPT_DOMAIN_NAME) if host is not None else None
-        return self.of(lease.address) if own is None else _parse(own)
+        domain = host.profile.options.get(OPT_DOMAIN_NAME) if host is not None else None
+        return self.of(lease.address) if domain is None else _parse(domain)
 
     def of(self, address: int) -> str:
         """Return the domain of ``address``, or "" if it has none."""
         if address in self._of_hosts:
             return self._of_hosts[address]
         if address >= FIRST_IPV6:
-            number = self._slots.subnet_at(address) if self._slots is not None else None
+            number = self._ipv6_plan.subnet_at(address) if self._ipv6_plan is not None else None
             return self.default if number is None else self._of_subnets6.get(number, self.default)
         index = self._find_subnet(address)
         return self.default if index is None else self._of_subnets[index]

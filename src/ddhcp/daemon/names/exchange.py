@@ -1,6 +1,8 @@
-"""Send and receive host name messages on the event loop, and answer peers' requests.
+"""Send and receive the messages with which nodes share host names, and answer peers' requests.
 
-These messages travel as memos: management datagrams that the core passes between peers.
+Every node does this, even if it publishes no names itself. A peer may ask for three things: the leases that have host
+names, this server's own name and addresses, and the *presence* of a client: whether it still answers probes. The
+messages travel as *memos*, management datagrams that the core passes between peers. All runs on the event loop.
 """
 
 from __future__ import annotations
@@ -57,14 +59,15 @@ class NameExchange:
         self._peers_up: set[NodeIdentity] = set()
         self._peers_read_at = -math.inf
         self._peer_addresses: dict[NodeIdentity, Sequence[IPv4Address | IPv6Address]] = {}
-        self._askers: dict[int, set[NodeIdentity]] = {}  # of forwarded presence queries, by address
+        self._askers: dict[int, set[NodeIdentity]] = {}  # by address: who awaits the reply to a forwarded query
 
     def send(self, peer: NodeIdentity, message: m.Message, now: float) -> None:
         """Send a host name message to a peer.
 
         Without ``swarm.share-clients``, messages that identify a client are dropped.
         """
-        if self._shares_leases() or not isinstance(message, list | m.PresenceQuery | m.Presence):
+        identifies_client = isinstance(message, list | m.PresenceQuery | m.Presence)  # a list holds rankings
+        if self._shares_leases() or not identifies_client:
             self._feed(SendMemo(m.encode(message, now), peer))
 
     def receive(self, memo: HeardMemo, now: float) -> bool:
@@ -81,7 +84,8 @@ class NameExchange:
         except ValueError:
             return True
         if isinstance(message, m.NamesRequest | m.ServerRequest | m.PresenceQuery):
-            if self._replies.take(now) and (reply := self._answer(memo.source, message, now)) is not None:
+            reply = self._answer(memo.source, message, now) if self._replies.take(now) else None
+            if reply is not None:
                 self.send(memo.source, reply, now)
             return True
         if isinstance(message, m.Presence):
@@ -107,9 +111,11 @@ class NameExchange:
     def server_name(self) -> m.ServerName:
         """Return this node's own name, with the addresses at which clients reach it."""
         addresses: list[IPv4Address | IPv6Address] = []
-        for own4, own6 in self.client_addresses():
-            addresses += [*own4, *own6]
-        addresses += [x for x in self.dns_addresses if not (x.is_unspecified or x.is_loopback or x.is_link_local)]
+        for ipv4, ipv6 in self.client_addresses():
+            addresses += [*ipv4, *ipv6]
+        for address in self.dns_addresses:
+            if not (address.is_unspecified or address.is_loopback or address.is_link_local):
+                addresses.append(address)
         label = host_label(self._node.config.name.encode()) or _UNNAMED
         return m.ServerName(label, tuple(dict.fromkeys(addresses))[: m.MAX_SERVER_ADDRESSES])
 
@@ -135,9 +141,9 @@ class NameExchange:
         itself.
         """
         is_stored = self.leases.stores(query.address)
-        judge = self._node.inspect.place(query.address) if is_stored else reporter
-        if judge in self._up(now):
-            self.send(judge, m.PresenceQuery(query.address, query.mac, query.since, not is_stored), now)
+        prober = self._node.inspect.place(query.address) if is_stored else reporter
+        if prober in self._running_peers(now):
+            self.send(prober, m.PresenceQuery(query.address, query.mac, query.since, may_forward=not is_stored), now)
         elif (result := self.presence.check(query, now)) is not None:
             self.on_message(NO_PEER, result)
 
@@ -147,48 +153,55 @@ class NameExchange:
         if isinstance(request, m.ServerRequest):
             return self.server_name()
         if isinstance(request, m.PresenceQuery):
-            return self._presence(source, request, now)
+            return self._answer_presence(source, request, now)
         if not self._shares_leases():
-            return m.NamesReply(request.number, 0)
+            return m.NamesReply(request.number, cursor=0)  # an empty list
         # While the stored leases may be stale, do not reply: a stale list would bring back released names. Without a
         # reply, the peer keeps the names that it has.
-        return self._page(request, now) if self.leases.are_current() else None
+        return self._answer_names(request, now) if self.leases.are_current() else None
 
-    def _presence(self, source: NodeIdentity, query: m.PresenceQuery, now: float) -> m.Presence | None:
+    def _answer_presence(self, source: NodeIdentity, query: m.PresenceQuery, now: float) -> m.Presence | None:
         """Answer a peer's question whether a client is present. Returns None while there is no result.
 
         If the client last renewed at another node, the question goes there, since only that node may reach its link.
         """
         if not self._shares_leases() or self._node.subnets.network_at(query.address) is None:
             return None
-        place = self._node.inspect.place(query.address)
-        if not query.may_forward or place not in self._up(now):
+        renewed_at_node = self._node.inspect.place(query.address)
+        if not query.may_forward or renewed_at_node not in self._running_peers(now):
             return self.presence.check(query, now)
         self._askers.setdefault(query.address, set()).add(source)
         if len(self._askers) > MAX_FORWARDED:
             del self._askers[next(iter(self._askers))]
-        self.send(place, m.PresenceQuery(query.address, query.mac, query.since), now)
+        self.send(renewed_at_node, m.PresenceQuery(query.address, query.mac, query.since), now)
         return None
 
-    def _up(self, now: float) -> set[NodeIdentity]:
+    def _running_peers(self, now: float) -> set[NodeIdentity]:
+        """Return the peers that are up. The result is cached for a second."""
         if now >= self._peers_read_at + 1:
             self._peers_read_at = now
             self._peers_up = {peer.address for peer in self._node.inspect.peers(now) if peer.state == "up"}
         return self._peers_up
 
-    def _page(self, request: m.NamesRequest, now: float) -> m.NamesReply:
+    def _answer_names(self, request: m.NamesRequest, now: float) -> m.NamesReply:
+        """Return as many named leases as fit in one reply, from the request's cursor on."""
         # A running peer reports its own leases. Replicas are listed only for owners that are not up.
         read = partial(
-            self.leases.page, limit=_LEASES_PER_REPLY, skip_owners=self._up(now), with_ipv6=request.with_ipv6
+            self.leases.page, limit=_LEASES_PER_REPLY, skip_owners=self._running_peers(now), with_ipv6=request.with_ipv6
         )
         page = read(request.cursor)
         size = 0
         for count, lease in enumerate(page.leases):
             size += m.encoded_size(lease)
             if size > m.REPLY_CAPACITY:
+                # The next page begins at this lease. The flag REPLICAS says whether own leases or copies are read.
                 cursor = (request.cursor & REPLICAS) + table_number(lease.address)
                 return m.NamesReply(request.number, cursor, tuple(page.leases[:count]))
         cursor = page.cursor
-        while cursor in PART_CURSORS and not (following := read(cursor)).leases:  # an empty part needs no request
+        # A scan has four parts (own leases and copies, of each family). Skipping the empty ones saves requests.
+        while cursor in PART_CURSORS:
+            following = read(cursor)
+            if following.leases:
+                break
             cursor = following.cursor
         return m.NamesReply(request.number, cursor, tuple(page.leases))

@@ -1,6 +1,7 @@
 """Record when each client first used a host name, so that the first user keeps a name that several request.
 
-The file has a line for each name and client, and new lines are appended. The lines between ``# absent since TIME`` and
+The times are kept in a file, so that the same client wins after a restart. Each line is ``NAME MAC CLIENT-ID TIME``,
+with the Unix time in milliseconds, and new lines are appended. The lines between ``# absent since TIME`` and
 ``# present`` are of clients that no longer have the name. Versions before 0.7 skip these headings.
 """
 
@@ -36,10 +37,10 @@ class FirstUseTimes:
 
     def __init__(self, text: str = "") -> None:
         self._entries: OrderedDict[_Key, tuple[str, int]] = OrderedDict()  # the client identifier, and the time
-        self._by_client: dict[tuple[str, str], int] = {}
-        self._labels_of: dict[str, dict[str, None]] = {}
+        self._by_client: dict[tuple[str, str], int] = {}  # the time, by label and client identifier
+        self._labels_of: dict[str, dict[str, None]] = {}  # by MAC address; the least recently used label first
         self._absent_since_s: dict[_Key, int] = {}  # Unix time
-        self._unsaved: dict[_Key, None] = {}
+        self._unsaved: dict[_Key, None] = {}  # an ordered set
         *lines, unfinished = text.split("\n")  # a line that a power cut has shortened would have too early a time
         self._load(lines)
         self._lines_in_file = len(lines)
@@ -51,9 +52,10 @@ class FirstUseTimes:
             if heading := _HEADING.fullmatch(line):
                 absent_since = heading[1]
             elif match := _LINE.fullmatch(line):
-                self.record(match[1], (match[2], match[3] or ""), int(match[4] or 0))
+                label, mac, client, first_ms = match.groups(default="")
+                self.record(label, (mac, client), int(first_ms or 0))
                 if absent_since is not None:
-                    self._absent_since_s[match[1], match[2]] = int(absent_since)
+                    self._absent_since_s[label, mac] = int(absent_since)
         self._unsaved.clear()
 
     def __len__(self) -> int:
@@ -69,9 +71,10 @@ class FirstUseTimes:
         is_saved = (label, mac) not in self._unsaved and (label, mac) not in self._absent_since_s
         first_ms = min(seen_ms, self._by_client.get((label, client), seen_ms))
         if before is not None:
-            client = client or before[0]
-            first_ms = min(first_ms, before[1])
-            self._forget(label, mac)
+            known_client, known_ms = before
+            client = client or known_client
+            first_ms = min(first_ms, known_ms)
+            self._forget(label, mac)  # so that the entry becomes the most recent one
         self._entries[label, mac] = (client, first_ms)
         if before != (client, first_ms) or not is_saved:
             self._unsaved[label, mac] = None

@@ -44,18 +44,19 @@ def format_entry(name: Name, address: int, style: str) -> str:
     if style == "unbound":
         kind = "A" if ip.version == 4 else "AAAA"
         return f'local-data: "{name.fqdn}. {ttl} IN {kind} {ip}"\nlocal-data-ptr: "{ip} {ttl} {name.fqdn}."\n'
-    return f"{ip}\t{name.fqdn}" + (f" {name.label}\n" if name.domain and name.owns_label else "\n")
+    alias = f" {name.label}" if name.domain and name.owns_label else ""  # the name without its domain
+    return f"{ip}\t{name.fqdn}{alias}\n"
 
 
 def static_names(hosts: str, domains: Container[str]) -> dict[str, frozenset[int]]:
     """Return the addresses by label of the names in a hosts(5) text that are unqualified or in ``domains``."""
-    found: dict[str, set[int]] = {}
+    by_label: dict[str, set[int]] = {}
     for line in hosts.splitlines():
         address, *names = line.partition("#")[0].split() or [""]
         for name in names:
             label, _, domain = name.lower().partition(".")
             if not domain or domain in domains:
-                addresses = found.setdefault(label, set())
+                addresses = by_label.setdefault(label, set())
                 with contextlib.suppress(ValueError):
                     addresses.add(int(ip_address(address)))
-    return {label: frozenset(addresses) for label, addresses in found.items()}
+    return {label: frozenset(addresses) for label, addresses in by_label.items()}

@@ -1,4 +1,9 @@
-"""Read host names from the node's own and replicated leases. Runs on the event loop, in bounded steps."""
+"""Read the leases that have host names from the node's lease table. Runs on the event loop, in bounded steps.
+
+The table has the node's own leases, and *replicas*: its copies of other nodes' leases. It keeps a DHCPv6 lease under a
+*slot*, a number from ``FIRST_SLOT`` on that stands for the IPv6 address. The ``NamedLease`` objects that are returned
+here have the real address instead. A *label* is a host name without its domain.
+"""
 
 from __future__ import annotations
 
@@ -20,8 +25,8 @@ from ...primitives.identifiers import MAX_SLOT, Address
 
 PAGE_SIZE = 500  # leases per turn of the event loop
 MAX_CHANGED = 100_000  # addresses; the next full scan finds any further changes
-SILENT_REPLICA_WAIT_S = 10.0  # after the start, for a replica to be heard
-COMPARISON_WAIT_S = 60.0  # after the start, for a replica that is up to compare its leases
+SILENT_REPLICA_WAIT_S = 10.0  # after the start, for a peer that stores the same leases to be heard
+SYNCHRONISATION_WAIT_S = 60.0  # after the start, for lease synchronisation with such a peer that is up
 # A scan has four parts: own IPv4 leases, own IPv6 leases, and then the replicas of each. Its cursor is the next
 # address, or for IPv6 the next slot (a lease's number in the table). For replicas, this constant is added.
 REPLICAS = MAX_SLOT + 1
@@ -30,7 +35,7 @@ FIRST_IPV6 = 1 << 32  # addresses of both families are integers here; no leased 
 DUID_PREFIX = b"\xff\0\0\0\0"  # type and IAID of a client identifier that holds a DUID (RFC 4361 6.1)
 _LEASE_HOOKS = frozenset({"lease", "release", "lease6", "release6"})
 _MAC_SIZE = 6
-_ENDED_EARLY = frozenset({"released", "declined", "kept"})  # kept: ended here, but a replica has yet to agree
+_ENDED_EARLY = frozenset({"released", "declined", "kept"})  # kept: ended here, but a partner has yet to agree
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,7 +65,7 @@ class NamedLease:
 
     @property
     def reach(self) -> int:
-        """See :func:`reach_of`."""
+        """The kind of the address: IPv4, global IPv6 or unique local IPv6. See :func:`reach_of`."""
         return reach_of(self.address)
 
 
@@ -101,7 +106,7 @@ class LocalLeases:
         self._node = node
         self._configured_name = configured_name
         self._clock = clock
-        self._changed: dict[str, None] = {}
+        self._changed: dict[str, None] = {}  # an ordered set of addresses, as hook calls spell them
         self._started_at = clock()
         self._are_current = False
 
@@ -115,7 +120,7 @@ class LocalLeases:
             now = self._clock()
             awaited = self._node.inspect.uncompared_peers()
             is_up = any(peer.address in awaited and peer.state == "up" for peer in self._node.inspect.peers(now))
-            limit_s = COMPARISON_WAIT_S if is_up else SILENT_REPLICA_WAIT_S
+            limit_s = SYNCHRONISATION_WAIT_S if is_up else SILENT_REPLICA_WAIT_S
             self._are_current = not awaited or now >= self._started_at + limit_s
         return self._are_current
 
@@ -124,7 +129,10 @@ class LocalLeases:
         return self._node.inspect.lease(address) is not None or bool(self._node.inspect.copied_from(address))
 
     def note_hook(self, arguments: tuple[str, ...]) -> None:
-        """Mark the address of a lease or release hook call for a host name update."""
+        """Learn of a changed lease from a hook call, whose arguments begin with the event and the address.
+
+        Delegated prefixes, which contain "/", have no names.
+        """
         if arguments[0] in _LEASE_HOOKS and "/" not in arguments[1] and len(self._changed) < MAX_CHANGED:
             self._changed[arguments[1]] = None
 
@@ -141,7 +149,7 @@ class LocalLeases:
             # The hook also runs for roaming clients, whose lease is not in this node's blocks.
             address = int(ip_address(text))
             if (lease := self._node.inspect.lease(table_number(address))) is not None:
-                named = self._named(lease)
+                named = self._as_named(lease)
                 changes[address] = named if named is not None and named.address == address else None
         return changes, bool(self._changed)
 
@@ -153,7 +161,7 @@ class LocalLeases:
         A page has leases of one address family.
         """
         inspect = self._node.inspect
-        part = cursor & REPLICAS
+        part = cursor & REPLICAS  # 0 while own leases are read
         first = cursor % REPLICAS
 
         def is_wanted(lease: StoredLease) -> bool:
@@ -163,12 +171,13 @@ class LocalLeases:
 
         leases, following = inspect.leases(first, limit, is_wanted, copies=bool(part), ipv6=first >= FIRST_SLOT)
         if following is None and first < FIRST_SLOT and with_ipv6 and self._has_slots(copies=bool(part)):
-            following = FIRST_SLOT
+            following = FIRST_SLOT  # the IPv4 leases are done; go on with IPv6
         next_part = 0 if part else REPLICAS  # the replicas follow the own leases, and end the scan
+        ended = (_address_of(lease) for lease in leases if lease.state in _ENDED_EARLY)
         return Page(
-            [named for lease in leases if (named := self._named(lease)) is not None],
-            [address for lease in leases if lease.state in _ENDED_EARLY and (address := _address_of(lease))],
-            part + following if following is not None else next_part,
+            leases=list(filter(None, map(self._as_named, leases))),
+            released=[address for address in ended if address],
+            cursor=part + following if following is not None else next_part,
         )
 
     def pages(self, cursor: int) -> list[Page]:
@@ -180,9 +189,11 @@ class LocalLeases:
 
     def _has_slots(self, *, copies: bool) -> bool:
         """Return whether the node stores DHCPv6 leases. A node without IPv6 subnets may have replicas of some."""
-        return self._node.inspect.leases(FIRST_SLOT, 0, copies=copies, ipv6=True)[1] is not None
+        _, first_slot = self._node.inspect.leases(FIRST_SLOT, limit=0, copies=copies, ipv6=True)
+        return first_slot is not None
 
-    def _named(self, lease: StoredLease) -> NamedLease | None:
+    def _as_named(self, lease: StoredLease) -> NamedLease | None:
+        """Convert a lease; None if it is not active, has no valid host name, or is of no current IPv6 address."""
         if lease.state != "leased" or lease.expires_at <= self._clock():
             return None
         configured = self._configured_name(lease)
@@ -221,7 +232,10 @@ def _address_of(lease: StoredLease) -> int:
 
 
 def _mac_of(binding: Binding6) -> bytes:
-    """Return the MAC address that links a DHCPv6 client to its DHCPv4 lease, from the DUID if need be."""
+    """Return the MAC address that links a DHCPv6 client to its DHCPv4 lease, from the DUID if need be.
+
+    If it is unknown, a hash of the DUID with the multicast bit set stands in.
+    """
     if len(binding.mac) == _MAC_SIZE:
         return binding.mac
     from ...dhcp6 import mac_in_duid  # a DHCPv4 server does not load it

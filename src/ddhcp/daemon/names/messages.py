@@ -1,4 +1,8 @@
-"""Encode and decode the messages with which nodes share host names. Integers are big-endian."""
+"""Encode and decode the messages with which nodes share host names. Integers are big-endian.
+
+Each message is the payload of a *memo*, a management datagram between peers, and begins with a type byte. Nodes have
+different clocks, so the times of leases and probes are sent as durations. A *label* is a host name without its domain.
+"""
 
 from __future__ import annotations
 
@@ -123,10 +127,7 @@ def encode(message: Message, now: float) -> bytes:
     The leases or rankings of one message are of one address family.
     """
     if isinstance(message, list):
-        kind, layout = (
-            (_RANKINGS6, _RANKING6) if message and message[0].address >= FIRST_IPV6 else (_RANKINGS, _RANKING)
-        )
-        return kind + b"".join(layout.pack(_packed(each.address), *astuple(each)[1:]) for each in message)
+        return _encode_rankings(message)
     if isinstance(message, NamesRequest):
         return _HEADER.pack(_REQUEST, message.number, message.cursor) + (_READS_IPV6 if message.with_ipv6 else b"")
     if isinstance(message, ServerRequest):
@@ -137,11 +138,26 @@ def encode(message: Message, now: float) -> bytes:
     if isinstance(message, PresenceQuery | Presence):
         address, mac, at, flag = astuple(message)
         kind = _PRESENCE if isinstance(message, Presence) else _PRESENCE_QUERY
-        return _PROBE.pack(kind, address, mac, _whole(1000 * (now - at)), flag)
-    kind, layout = (_REPLY6, _LEASE6) if message.leases and message.leases[0].is_ipv6 else (_REPLY, _LEASE)
+        return _PROBE.pack(kind, address, mac, _rounded_up(1000 * (now - at)), flag)
+    return _encode_reply(message, now)
+
+
+def _encode_rankings(rankings: list[Ranking]) -> bytes:
+    is_ipv6 = bool(rankings) and rankings[0].address >= FIRST_IPV6
+    kind, layout = (_RANKINGS6, _RANKING6) if is_ipv6 else (_RANKINGS, _RANKING)
+    rows = (
+        layout.pack(_packed(each.address), each.mac, each.label_crc, each.first_seen_ms, each.renewed_at_s)
+        for each in rankings
+    )
+    return kind + b"".join(rows)
+
+
+def _encode_reply(message: NamesReply, now: float) -> bytes:
+    is_ipv6 = bool(message.leases) and message.leases[0].is_ipv6
+    kind, layout = (_REPLY6, _LEASE6) if is_ipv6 else (_REPLY, _LEASE)
     parts = [_HEADER.pack(kind, message.number, message.cursor)]
     for lease in message.leases:
-        times = (_whole(now - lease.renewed_at), _whole(lease.expires_at - now))
+        times = (_rounded_up(now - lease.renewed_at), _rounded_up(lease.expires_at - now))
         sizes = (len(lease.label), len(lease.client_id))
         fields = (_packed(lease.address), lease.mac, lease.is_configured, lease.fqdn_flags)
         parts.append(layout.pack(*fields, *times, *sizes))
@@ -182,7 +198,9 @@ def _decode_leases(data: bytes, now: float) -> Iterator[NamedLease]:
         if end > len(data):
             raise ValueError("malformed lease in memo")
         label = _decode_label(data[id_at - label_size : id_at])
-        if not FIRST_SLOT <= address < FIRST_IPV6:  # version 0.3 takes a replica's slots for IPv4 addresses
+        # Version 0.3 may store a partner's DHCPv6 leases, and reports their numbers in the lease table as if they were
+        # IPv4 addresses. Such leases are skipped.
+        if not FIRST_SLOT <= address < FIRST_IPV6:
             times = (now - age_s, now + left_s)
             yield NamedLease(address, label, mac, data[id_at:end], is_configured, flags, *times, rounding_s=1)
 
@@ -192,6 +210,7 @@ def _packed(address: int) -> bytes:
 
 
 def _split_values(data: bytes) -> Iterator[bytes]:
+    """Yield the values of a sequence in which each follows a length byte."""
     while data:
         (value,) = struct.unpack_from(f"x{data[0]}s", data)
         yield value
@@ -205,5 +224,5 @@ def _decode_label(data: bytes) -> str:
     return label
 
 
-def _whole(duration: float) -> int:
+def _rounded_up(duration: float) -> int:
     return math.ceil(max(0, min(_FOREVER, duration)))

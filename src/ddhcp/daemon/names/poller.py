@@ -1,6 +1,8 @@
-"""Fetch every peer's leases that have host names. Runs on the event loop.
+"""Fetch every peer's leases that have host names, so that this node can publish the names of all clients.
 
-A round asks each peer for all its pages of leases, and then sends it this node's winners of name conflicts.
+A *round* asks each peer for all its pages of leases. It then sends the peer this node's *rankings*: its winners of the
+names that several clients want. A peer that does not answer is skipped for more and more rounds. All runs on the event
+loop.
 """
 
 from __future__ import annotations
@@ -17,7 +19,7 @@ from .messages import RANKINGS_PER_MEMO, Message, NamesReply, NamesRequest, Rank
 from .table import MAX_NAMES
 
 MIN_INTERVAL_S = 3.0  # between the starts of two rounds
-MEMOS_PER_S = 5  # on average: a larger swarm is polled less often
+MEMOS_PER_S = 5  # messages, on average: a larger swarm is polled less often
 MAX_SKIPPED_ROUNDS = 20  # for a peer that never answers, such as one of an older version
 
 Listings = dict[NodeIdentity, list[NamedLease]]
@@ -37,7 +39,7 @@ class PeerPoller:
         self._round = 0
         self._has_round_ended = True
         self._began_at = -MIN_INTERVAL_S
-        self._sent = 0
+        self._sent = 0  # messages in the current round
         self._backoff: dict[NodeIdentity, tuple[int, int]] = {}  # by peer: consecutive failures, next round to try
 
     def next_round_at(self) -> float:
@@ -65,21 +67,23 @@ class PeerPoller:
         self._round += 1
         self._began_at = now
         self._sent = 0
-        peers = list(reachable)  # if this raises, the next round is not due at once
+        peers = list(reachable)  # only now, so that the next round is not due at once if this raises
         self._backoff = {peer: self._backoff[peer] for peer in peers if peer in self._backoff}
-        due = [peer for peer in peers if self._round >= self._backoff.get(peer, (0, 0))[1]]
+        skipped = {peer for peer, (_, next_round) in self._backoff.items() if self._round < next_round}
+        due = [peer for peer in peers if peer not in skipped]
         return self._fetch(due, now).map(lambda listings: self._finish(due, listings, rankings))
 
     def _finish(self, asked: list[NodeIdentity], listings: Listings, rankings: list[Ranking]) -> Listings:
+        """End a round: queue the rankings for the peers that answered, and back off from the others."""
         self._has_round_ended = True
-        memos: list[list[Ranking]] = []
+        messages: list[list[Ranking]] = []
         for is_ipv6 in (False, True):
-            alike = [each for each in rankings if (each.address >= FIRST_IPV6) == is_ipv6]
-            memos += [alike[start : start + RANKINGS_PER_MEMO] for start in range(0, len(alike), RANKINGS_PER_MEMO)]
+            of_family = [each for each in rankings if (each.address >= FIRST_IPV6) == is_ipv6]
+            messages += [of_family[start : start + RANKINGS_PER_MEMO] for start in range(0, len(of_family), RANKINGS_PER_MEMO)]
         for peer in asked:
             failures, _ = self._backoff.pop(peer, (0, 0))
             if peer in listings:
-                self._unsent.extend((peer, memo) for memo in memos)
+                self._unsent.extend((peer, message) for message in messages)
             else:
                 self._backoff[peer] = (failures + 1, self._round + min(failures, MAX_SKIPPED_ROUNDS))
         return listings
@@ -94,7 +98,7 @@ class PeerPoller:
 
         def accept(peer: NodeIdentity, reply: NamesReply, cursor: int, now: float) -> int | None:
             nonlocal capacity
-            if END < reply.cursor <= cursor:
+            if END < reply.cursor <= cursor:  # a cursor that does not advance would never end
                 return None
             listings[peer] += reply.leases[:capacity]
             capacity = max(0, capacity - len(reply.leases))

@@ -1,4 +1,8 @@
-"""Find out whether the holder of a contested host name is still on the network, by ARP or ICMP echo."""
+"""Find out whether a client is still on the network, by ARP or ICMP echo.
+
+If several clients want one host name, the first user keeps it only while it is present. Example: a laptop moves from
+cable to Wi-Fi. Its wired lease still runs, but that address no longer answers, so the name goes to the new one.
+"""
 
 from __future__ import annotations
 
@@ -82,12 +86,15 @@ def probe_clients(interface_names: Sequence[str], macs: Mapping[int, bytes]) -> 
         links = {stack.enter_context(_arp_socket(each)): each for each in interfaces if each.mac}
         for attempts_left in reversed(range(ATTEMPTS)):
             for address in silent:
-                on_link = {link: own for link, interface in links.items() if (own := _neighbour(address, interface))}
+                senders = {link: _own_address_near(address, interface) for link, interface in links.items()}
+                on_link = {link: sender for link, sender in senders.items() if sender}
                 for link in on_link or links:  # an interface need not have an address in its clients' subnet
                     frame = probe_frame(links[link].mac, address, on_link.get(link, 0))
                     # Only the last attempt is broadcast, for a client behind a repeater that rewrites MAC addresses.
-                    link.send(macs[address] + frame[6:] if attempts_left else frame)
-                if not on_link:
+                    if attempts_left:
+                        frame = macs[address] + frame[6:]  # replaces the Ethernet destination
+                    link.send(frame)
+                if not on_link:  # the client may be behind a relay agent
                     icmp.probe(ProbeAddress("", Address(address), ATTEMPTS * ATTEMPT_S), time.monotonic())
             icmp.flush()  # an address without a route stays silent
             deadline = time.monotonic() + ATTEMPT_S
@@ -116,7 +123,9 @@ def _arp_socket(interface: Interface) -> socket.socket:
     return link
 
 
-def _neighbour(address: int, interface: Interface) -> int:
+def _own_address_near(address: int, interface: Interface) -> int:
     """Return the interface's own address in the subnet of ``address``, or 0."""
-    own = filter(None, (interface.ipv4, *interface.more_ipv4))
-    return next((each for each, length in own if not (each ^ address) >> (32 - length)), 0)
+    for own, prefix_len in filter(None, (interface.ipv4, *interface.more_ipv4)):
+        if not (own ^ address) >> (32 - prefix_len):  # the network bits are equal
+            return own
+    return 0

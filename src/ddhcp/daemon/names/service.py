@@ -1,6 +1,10 @@
-"""Run name collection, DNS updates and answers in one thread each, so that none delays DHCP.
+"""Publish the clients' host names, in threads of their own, so that this never delays DHCP.
 
-The event loop polls the peers, since each call from a thread to the loop costs several wake-ups.
+There are up to three threads. "names" collects the names and writes the hosts file, "ddns" sends dynamic DNS updates,
+and "dns" answers queries. Only the event loop may touch the node, so the threads pass such work to it with
+``_on_loop``. Each such call costs several wake-ups, so the loop itself polls the peers for their names.
+
+After a start, nothing is published until the stored leases are known to be current.
 """
 
 from __future__ import annotations
@@ -39,7 +43,7 @@ from .table import Name, Refusal
 
 INTERVAL_S = 1.0  # changes within this time are published together
 MAX_INTERVAL_S = 10.0  # however long publishing takes
-ROUND_SLACK_S = 0.1  # a scan waits this long for the end of a round of polling, to share its wake-up
+ROUND_GRACE_S = 0.1  # a scan waits this long for the end of a round of polling, to share its wake-up
 DISCOVERY_S = 15.0  # after the start, for peers to be discovered and polled
 STARTUP_INTERVAL_S = 0.5
 FIRST_PROBES_S = 6.0  # how long the first publication may wait for the probes of contested names
@@ -98,11 +102,11 @@ class NameService:
             for name, step in steps.items()
         }
         self._stopping = threading.Event()
-        self._news = threading.Event()
+        self._wake_names = threading.Event()  # set when the names thread has something to do
         self._are_leases_current = False
-        self._publish_by = math.inf
-        self._discovered_at = math.inf
-        self._polled_at = -math.inf  # the start of the last complete round
+        self._first_publication_by = math.inf  # infinite until the stored leases are current
+        self._discovery_ends_at = math.inf  # a round of polling that begins after this has reached all peers
+        self._polled_at = -math.inf  # when the last finished round of polling the peers began
         exchange.on_message = self._on_message
 
     @property
@@ -127,28 +131,29 @@ class NameService:
         """Return the gauges of dynamic DNS and the counters of DNS answers, as far as these are on."""
         gauges = ("registered", "backlog", "conflicts") if self._config.ddns is not None else ()
         counts = self._answers.server.counts if self._answers is not None else {}
-        found = {f"ddhcp.ddns.{name}": getattr(self.ddns, name) for name in gauges}
-        return found | {f"ddhcp.dns.{name}": count for name, count in counts.items()}
+        of_ddns = {f"ddhcp.ddns.{name}": getattr(self.ddns, name) for name in gauges}
+        return of_ddns | {f"ddhcp.dns.{name}": count for name, count in counts.items()}
 
     def configure(self, settings: Settings) -> None:
         """Apply reloaded or shared settings."""
         self._config = self._config.with_policy(settings)
         self._collector.default_domain = self._config.domain
-        self._news.set()
+        self._wake_names.set()
 
     def start(self) -> None:
         """Start the threads that the current settings need, unless they run already."""
         if self._threads["names"].ident is None:
             shorten_switch_interval()
-            self._discovered_at = self._clock() + DISCOVERY_S
+            self._discovery_ends_at = self._clock() + DISCOVERY_S
         for name, thread in self._threads.items():
-            if thread.ident is None and (name != "ddns" or self._config.ddns is not None):
+            is_needed = name != "ddns" or self._config.ddns is not None
+            if is_needed and thread.ident is None:
                 thread.start()
 
     def close(self) -> None:
         """Stop publishing host names. Hosts file and DNS records stay, since the leases outlive the daemon."""
         self._stopping.set()
-        self._news.set()
+        self._wake_names.set()
         if self._answers is not None:
             self._answers.server.wake()
         if self._has_ended("names"):  # the other threads hold nothing that is not yet persisted
@@ -163,10 +168,10 @@ class NameService:
 
     def _publish_and_wait(self) -> float:
         """Publish the names, then wait for a change. Returns the rest of the pause before the next call."""
-        self._news.clear()
+        self._wake_names.clear()
         resume_at = self.publish() + time.monotonic()
         if self._applied is not None and self.error is None and not self._stopping.is_set():
-            self._news.wait(self._collector.idle_s(self._clock()) + ROUND_SLACK_S)
+            self._wake_names.wait(self._collector.idle_s(self._clock()) + ROUND_GRACE_S)
         return max(0.0, resume_at - time.monotonic())
 
     def publish(self) -> float:
@@ -177,18 +182,18 @@ class NameService:
         now = self._clock()
         if not (config.has_output or self._reconciler):
             return INTERVAL_S
-        if self._publish_by == math.inf:
+        if self._first_publication_by == math.inf:
             if not self._on_loop(self._check_leases):
                 return STARTUP_INTERVAL_S
-            self._publish_by = now + FIRST_PROBES_S
+            self._first_publication_by = now + FIRST_PROBES_S
         changes: Mapping[int, Name | None] = self._collector.update(now)
-        if self._applied is None:
+        if self._applied is None:  # the first publication
             # Probe results are not persisted: without them, a name would briefly return to a holder that has left.
-            if self._collector.awaits_presence and now < self._publish_by:
+            if self._collector.awaits_presence and now < self._first_publication_by:
                 return STARTUP_INTERVAL_S
             changes = self._collector.names
         self._publish_file(config, changes)
-        self._publish_updates(config, changes, is_complete=polled_at >= self._discovered_at)
+        self._publish_updates(config, changes, is_complete=polled_at >= self._discovery_ends_at)
         self._applied = config
         for refusal in self._collector.take_refusals():
             self._log_refusal(refusal)
@@ -212,6 +217,7 @@ class NameService:
                 self.log(logging.ERROR, "names-failed", path=str(config.file), error=self.error)
 
     def _publish_updates(self, config: NamesConfig, changes: Mapping[int, Name | None], *, is_complete: bool) -> None:
+        """Pass changes to dynamic DNS. ``is_complete``: all peers have been polled, so missing names may be removed."""
         if self._applied is None or self._applied.ddns != config.ddns:
             # As after a restart, the journal tells the new reconciler which records have become obsolete.
             changes = self._collector.names
@@ -242,7 +248,7 @@ class NameService:
         """Return when the event loop must call :meth:`run`, infinity if never."""
         if not (self._are_leases_current and self._config.has_output):
             return math.inf
-        if self._collector.is_outdated and not self._news.is_set():
+        if self._collector.is_outdated and not self._wake_names.is_set():
             return 0.0
         survey_at = self._answers.survey_at if self._answers is not None else math.inf
         return min(self._poller.deadline(), self._poller.next_round_at(), survey_at)
@@ -252,7 +258,7 @@ class NameService:
         if now < self.deadline():
             return
         if self._collector.is_outdated:
-            self._news.set()
+            self._wake_names.set()
         self._poller.run(now)
         is_new_round = now >= self._poller.next_round_at()
         if is_new_round:
@@ -269,9 +275,10 @@ class NameService:
         self._collector.peer_listings.append(listings)
         self._polled_at = began_at
         self._collector.begin_scan(self._clock())
-        self._news.set()
+        self._wake_names.set()
 
     def _update_dns(self) -> float:
+        """Send one batch of dynamic DNS updates. Returns the pause before the next call."""
         if (reconciler := self._reconciler) is None:
             return INTERVAL_S
         started_at = time.thread_time()
@@ -286,11 +293,12 @@ class NameService:
         return time.thread_time() - started_at if has_more else _pause_after(started_at)
 
     def _repeat(self, step: Callable[[], float]) -> None:
+        """Run a thread: call ``step`` until the daemon stops, pausing for as long as each call returns."""
         pause_s = 0.0
         while not self._stopping.wait(pause_s):
             try:
                 pause_s = step()
-            except (Busy, Empty):
+            except (Busy, Empty):  # the event loop refused a call, or did not answer in time
                 pause_s = INTERVAL_S
             except Exception as error:
                 self._report_bug(error)
@@ -303,6 +311,7 @@ class NameService:
         self._request_queue.call_soon(reraise)
 
     def _on_loop(self, work: Callable[[], T]) -> T:
+        """From another thread, run ``work`` on the event loop and wait for its result."""
         results: Queue[T | Exception] = Queue(1)
         self._request_queue.call(work, results.put)
         result = results.get(timeout=LOOP_TIMEOUT_S)
@@ -316,11 +325,11 @@ class NameService:
             return
         if isinstance(message, Presence):
             self._collector.presences.append(message)
-        elif isinstance(message, list):
+        elif isinstance(message, list):  # a peer's winners of contested names
             self._collector.peer_rankings.append(message)
         elif self._answers is not None:
             self._answers.receive(source, message)
-        self._news.set()
+        self._wake_names.set()
 
     def _warn(self, about_listening: str) -> None:
         self.log(logging.WARNING, "config-warning", warning=f"names.listen: {about_listening}")

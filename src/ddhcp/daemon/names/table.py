@@ -1,13 +1,15 @@
-"""Assign each host name to one client when several request it. Such a name is "contested".
+"""Assign each host name to one client when several request it. Such a name is *contested*.
 
-A reservation wins. Otherwise the client that used the name first wins, with its most recently renewed lease. Each node
-observes these times by itself, and sends its peers the times of its winners (rankings). A node keeps the earliest first
-use and the latest renewal that it hears of, so all nodes agree on the winner in the end, whatever their clocks say.
+A reservation wins. Otherwise the client that used the name first wins, with its most recently renewed lease. If that
+client no longer answers probes, it is *absent*, and comes last until it answers or renews. One node sends the probes
+and shares the result. Only IPv4 addresses are probed.
 
-If the holder of a contested name no longer answers probes, it ranks last until it answers or renews. One node sends the
-probes and shares the result. Only IPv4 addresses are probed.
+Each node observes the times of first use and renewal by itself, and sends its peers the times of its winners, as
+*rankings*. A node keeps the earliest first use and the latest renewal that it hears of, so all nodes agree on the
+winner in the end, whatever their clocks say.
 
-The winner gets the name for up to three addresses, one of each "reach": IPv4, global IPv6 and unique local IPv6.
+The winner gets the name for up to three addresses, one of each kind, or *reach*: IPv4, global IPv6 and unique local
+IPv6. These leases of one host are *siblings*. A *label* is a name without its domain; each domain has its own winner.
 """
 
 from __future__ import annotations
@@ -16,6 +18,7 @@ import math
 import zlib
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
+from itertools import chain
 
 from ...dhcp import FORBIDDEN_NAMES
 from ...primitives.identifiers import Address
@@ -72,8 +75,9 @@ class _Candidate:
         theirs = other.lease
         if ours.reach == theirs.reach:
             return False
-        has_same_id = bool(ours.client_id) and _client_key(ours)[1] == _client_key(theirs)[1]
-        if has_same_id or (ours.holder_mac or ours.mac) == (theirs.holder_mac or theirs.mac):
+        has_same_id = bool(ours.client_id) and _identifier(ours) == _identifier(theirs)
+        has_same_mac = (ours.holder_mac or ours.mac) == (theirs.holder_mac or theirs.mac)
+        if has_same_id or has_same_mac:
             return True
         if ours.is_configured or theirs.is_configured:
             return ours.is_configured and theirs.is_configured
@@ -81,18 +85,23 @@ class _Candidate:
 
     @property
     def is_absent(self) -> bool:
+        """Whether the client has failed a probe, and has not renewed since."""
         result = self.presence
         return result is not None and not result.is_present and result.probed_at > self.lease.renewed_at
 
     @property
     def heard_at(self) -> float:
+        """When the client last renewed or answered a probe."""
         result = self.presence
         return max(self.lease.renewed_at, result.probed_at if result is not None and result.is_present else -math.inf)
 
     def seniority(self) -> tuple[float, int, int]:
-        return -1 if self.lease.is_configured else self.first_seen_ms, -self.renewed_at_s, self.lease.address
+        """Return a sort key, lowest first: a reservation, then the earliest first use, then the latest renewal."""
+        first_use = -1 if self.lease.is_configured else self.first_seen_ms
+        return first_use, -self.renewed_at_s, self.lease.address
 
-    def rank(self) -> tuple[float, int, int]:
+    def precedence(self) -> tuple[float, int, int]:
+        """Return the sort key that decides who gets the name: as :meth:`seniority`, but an absent client is last."""
         return (math.inf, -self.renewed_at_s, self.lease.address) if self.is_absent else self.seniority()
 
 
@@ -112,13 +121,13 @@ class NameTable:
         self.names: dict[int, Name] = {}
         self._first_use = first_use
         self._protected: Mapping[str, frozenset[int]] = {}
-        self._candidates: dict[int, _Candidate] = {}
+        self._candidates: dict[int, _Candidate] = {}  # by address
         self._by_label: dict[str, dict[int, _Candidate]] = {}
-        self._contested: dict[str, list[Ranking]] = {}
-        self._rivals: dict[str, list[list[_Candidate]]] = {}  # by label, for each contested domain, by seniority
+        self._rankings: dict[str, list[Ranking]] = {}  # the winners of each contested label
+        self._contenders: dict[str, list[list[_Candidate]]] = {}  # by label, for each contested domain, by seniority
         self._refusals: list[Refusal] = []
-        self._dirty_labels: set[str] = set()
-        self._removed: set[int] = set()
+        self._dirty_labels: set[str] = set()  # to be assigned anew by the next ``resolve``
+        self._removed: set[int] = set()  # the addresses that have left since the last ``resolve``
 
     def protect(self, labels: Mapping[str, frozenset[int]]) -> None:
         """Set the host names that clients cannot choose, each with the addresses that are exempt."""
@@ -140,7 +149,8 @@ class NameTable:
             renewed_at_s = max(renewed_at_s, before.renewed_at_s)
         # The renewal time orders clients that arrived between two updates of this table. The time is rounded up, since
         # all nodes permanently adopt the earliest time that any node reports.
-        seen_at = min(lease.renewed_at + lease.rounding_s, now) if renewed_at_s and not is_renewal else now
+        is_new_with_known_time = bool(renewed_at_s) and not is_renewal
+        seen_at = min(lease.renewed_at + lease.rounding_s, now) if is_new_with_known_time else now
         first_seen_ms = self._first_use.record(lease.label, _client_key(lease), int((seen_at + wall_offset) * 1000))
         self.remove(lease.address)
         candidate = _Candidate(lease, domain, first_seen_ms, renewed_at_s, observed_at_s, now)
@@ -175,7 +185,7 @@ class NameTable:
 
     def rankings(self) -> list[Ranking]:
         """Return the winner of each host name that several clients request, for peers to :meth:`merge`."""
-        return [ranking for rankings in self._contested.values() for ranking in rankings]
+        return [ranking for rankings in self._rankings.values() for ranking in rankings]
 
     def merge(self, rankings: Iterable[Ranking]) -> None:
         """Merge a peer's first-use and renewal times, so that all nodes resolve host name conflicts alike."""
@@ -190,25 +200,26 @@ class NameTable:
             self._dirty_labels.add(lease.label)
 
     @property
-    def has_rivals(self) -> bool:
+    def has_contenders(self) -> bool:
         """Whether several clients ask for one name."""
-        return any(self._rivals.values())
+        return any(self._contenders.values())
 
     def presence_queries(self, now: float) -> Iterator[tuple[PresenceQuery, Presence | None]]:
         """Yield the presence queries for names that several clients want, each with its last result.
 
         The queries concern the name's holder, and the absent clients that would get the name back on their return.
         """
-        for rivals in (each for domains in self._rivals.values() for each in domains):
-            last_arrival = max(each.arrived_at for each in rivals)
-            for candidate in rivals:
+        for contenders in chain.from_iterable(self._contenders.values()):
+            last_arrival = max(each.arrived_at for each in contenders)
+            for candidate in contenders:
                 lease = candidate.lease
                 settled_at = candidate.lease.renewed_at + SETTLE_S
+                # An older result does not count. The holder must also have answered since the newest contender came.
                 since = now - ABSENT_FOR_S if candidate.is_absent else max(now - PRESENT_FOR_S, last_arrival)
                 if not lease.is_configured and not lease.is_ipv6 and now >= settled_at:
                     query = PresenceQuery(Address(lease.address), lease.mac, max(since, settled_at))
                     yield query, candidate.presence
-                if not candidate.is_absent:
+                if not candidate.is_absent:  # this is the holder; those behind it do not matter
                     break
 
     def note_presence(self, result: Presence) -> None:
@@ -240,48 +251,51 @@ class NameTable:
                 self.names[address] = name
         return changes
 
-    def _ranked_candidates(self, label: str) -> dict[str, list[_Candidate]]:
-        """Return the leases that may have the host name ``label``, by domain and with the best claim first."""
+    def _candidates_by_domain(self, label: str) -> dict[str, list[_Candidate]]:
+        """Return the leases that may have the host name ``label``, by domain and in order of precedence."""
         asking = self._by_label.get(label, {}).values()
         reserved = [each for each in asking if each.lease.is_configured]
-        candidates = [x for x in asking if self._is_allowed(x.lease) or any(map(x.is_sibling, reserved))]
+        # A reserved name is protected from other clients, but not from the reserved host's other leases.
+        candidates = [each for each in asking if self._is_allowed(each.lease) or any(map(each.is_sibling, reserved))]
         for each in candidates:  # the leases of one client share its earliest time
             each.first_seen_ms = self._first_use.record(label, _client_key(each.lease), each.first_seen_ms)
         _order_renewals(candidates)
         _share_presence(candidates)
         by_domain: dict[str, list[_Candidate]] = {}
-        for candidate in sorted(candidates, key=_Candidate.rank):
+        for candidate in sorted(candidates, key=_Candidate.precedence):
             by_domain.setdefault(candidate.domain, []).append(candidate)
         return by_domain
 
     def _assign(self, label: str) -> dict[int, Name]:
         """Pick the client that gets the host name ``label`` in each domain."""
-        by_domain = self._ranked_candidates(label)
-        winners = {domain: _winners(ranked) for domain, ranked in by_domain.items()}
-        self._contested.pop(label, None)
-        self._rivals.pop(label, None)
-        rivals = [_rivals(ranked) for domain, ranked in by_domain.items() if len(ranked) > len(winners[domain])]
-        if rivals or len(winners) > 1:
-            self._rivals[label] = rivals
+        by_domain = self._candidates_by_domain(label)
+        winners = {domain: _winners(ordered) for domain, ordered in by_domain.items()}
+        self._rankings.pop(label, None)
+        self._contenders.pop(label, None)
+        contenders = [_contenders(ordered) for domain, ordered in by_domain.items() if len(ordered) > len(winners[domain])]
+        if contenders or len(winners) > 1:
+            self._contenders[label] = contenders
             crc = zlib.crc32(label.encode())
-            self._contested[label] = [
+            self._rankings[label] = [
                 Ranking(each.lease.address, each.lease.mac, crc, each.first_seen_ms, each.renewed_at_s)
-                for host in winners.values()
-                for each in host
+                for siblings in winners.values()
+                for each in siblings
             ]
         names: dict[int, Name] = {}
-        for domain, host in winners.items():
-            owns_label = not names
-            for lease in (each.lease for each in host):
+        for domain, siblings in winners.items():
+            owns_label = not names  # the domains are in the order of their winners, and the first gets the bare label
+            for lease in (each.lease for each in siblings):
                 flags = -1 if lease.is_configured else lease.fqdn_flags
                 names[lease.address] = Name(label, domain, lease.mac, lease.client_id, flags, owns_label)
             others = [each for each in by_domain[domain] if each.lease.address not in names]
-            self._refuse(names[host[0].lease.address].fqdn, max(host, key=lambda each: each.heard_at), others)
+            holder = max(siblings, key=lambda each: each.heard_at)
+            self._refuse(names[siblings[0].lease.address].fqdn, holder, others)
         return names
 
     def _refuse(self, name: str, holder: _Candidate, others: list[_Candidate]) -> None:
         """Record a refusal for each of the ``others`` that asked for ``name`` before its holder was last heard."""
         for other in others:
+            # An equal time of first use means another lease of the same client, which is no refusal.
             is_refused = holder.heard_at >= other.arrived_at and holder.first_seen_ms != other.first_seen_ms
             if is_refused and not other.is_absent and not other.is_refusal_reported:
                 other.is_refusal_reported = True
@@ -294,18 +308,19 @@ class NameTable:
         return lease.label not in FORBIDDEN_NAMES and (exempt is None or lease.address in exempt)
 
 
-def _winners(ranked: list[_Candidate]) -> list[_Candidate]:
-    """Return the best-ranked lease, and the same host's best lease for each other kind of address."""
-    found = {ranked[0].lease.reach: ranked[0]}
-    for each in filter(ranked[0].is_sibling, ranked):
-        if all(map(each.is_sibling, found.values())):
-            found[each.lease.reach] = each
-    return list(found.values())
+def _winners(ordered: list[_Candidate]) -> list[_Candidate]:
+    """Return the first lease, and the same host's first lease for each other kind of address."""
+    best = ordered[0]
+    by_reach = {best.lease.reach: best}
+    for sibling in filter(best.is_sibling, ordered):
+        if all(map(sibling.is_sibling, by_reach.values())):
+            by_reach[sibling.lease.reach] = sibling
+    return list(by_reach.values())
 
 
-def _rivals(candidates: list[_Candidate]) -> list[_Candidate]:
+def _contenders(candidates: list[_Candidate]) -> list[_Candidate]:
     """Order candidates by seniority. A dual-stack host's IPv6 leases are left out, since its IPv4 address is probed."""
-    siblings = _siblings(candidates)
+    siblings = _ipv4_siblings(candidates)
     return sorted((each for each in candidates if each.lease.address not in siblings), key=_Candidate.seniority)
 
 
@@ -314,32 +329,41 @@ def _order_renewals(candidates: list[_Candidate]) -> None:
 
     Peers exchange whole seconds, and would otherwise disagree about which lease was renewed last.
     """
+    # By MAC address and reach: the previous lease's exact renewal time, and the whole second that it was given.
     previous: dict[tuple[bytes, int], tuple[float, int]] = {}
     for each in sorted(candidates, key=lambda each: each.lease.renewed_at):
         lease = each.lease
         earlier_at, earlier_s = previous.get((lease.mac, lease.reach), (lease.renewed_at, 0))
-        at_s = max(each.observed_at_s, earlier_s + (lease.renewed_at > earlier_at))
+        gap_s = 1 if lease.renewed_at > earlier_at else 0
+        at_s = max(each.observed_at_s, earlier_s + gap_s)
         each.renewed_at_s = max(each.renewed_at_s, at_s)
         previous[lease.mac, lease.reach] = (lease.renewed_at, at_s)
 
 
 def _share_presence(candidates: list[_Candidate]) -> None:
     """Give the IPv6 lease of a dual-stack host the result of probing its IPv4 address."""
-    siblings = _siblings(candidates)
+    siblings = _ipv4_siblings(candidates)
     for each in candidates:
         if each.lease.address in siblings:
             each.presence = siblings[each.lease.address].presence
 
 
-def _siblings(candidates: list[_Candidate]) -> dict[int, _Candidate]:
+def _ipv4_siblings(candidates: list[_Candidate]) -> dict[int, _Candidate]:
     """Map IPv6 addresses to the best IPv4 lease with the same MAC address or DUID."""
     in_ipv6 = [each for each in candidates if each.lease.is_ipv6]
-    in_ipv4 = sorted((x for x in candidates if in_ipv6 and not x.lease.is_ipv6), key=_Candidate.rank, reverse=True)
+    if not in_ipv6:
+        return {}
+    in_ipv4 = [each for each in candidates if not each.lease.is_ipv6]
+    in_ipv4.sort(key=_Candidate.precedence, reverse=True)  # the best comes last, and so overwrites the others
     by_key = {key: each for each in in_ipv4 for key in _client_key(each.lease) if key}
-    return {x.lease.address: by_key[key] for x in in_ipv6 for key in _client_key(x.lease) if key in by_key}
+    return {each.lease.address: by_key[key] for each in in_ipv6 for key in _client_key(each.lease) if key in by_key}
 
 
 def _client_key(lease: NamedLease) -> ClientKey:
-    """Identify a client by its DUID if it has one, since all interfaces of a machine share that."""
+    return lease.mac.hex(), _identifier(lease)
+
+
+def _identifier(lease: NamedLease) -> str:
+    """Return a client's identifier; only its DUID if it has one, since all interfaces of a machine share that."""
     client_id = lease.client_id
-    return lease.mac.hex(), (client_id[_DUID_AT:] if client_id[:1] == b"\xff" else client_id).hex()
+    return (client_id[_DUID_AT:] if client_id[:1] == b"\xff" else client_id).hex()

@@ -27,7 +27,7 @@ class Daemonizer:
         reader, self._writer = os.pipe()
         if os.fork():
             os.close(self._writer)
-            os._exit(_await(reader))
+            os._exit(_exit_status_of_parent(reader))
         os.close(reader)
         os.setsid()
         if os.fork():
@@ -56,7 +56,8 @@ class Daemonizer:
         self._writer = -1
 
 
-def _await(reader: int) -> int:
+def _exit_status_of_parent(reader: int) -> int:
+    """In the original process: wait for the daemon's report, print it if it is an error, and return the status."""
     message = b""
     while chunk := os.read(reader, _MAX_MESSAGE_BYTES):
         message += chunk
@@ -69,7 +70,7 @@ def _await(reader: int) -> int:
 
 
 def wait_for_termination() -> None:
-    """Do nothing until SIGTERM or SIGINT arrives."""
+    """Do nothing until SIGTERM or SIGINT arrives. A drained daemon that exited might be restarted by its manager."""
     with contextlib.suppress(KeyboardInterrupt):
         for number in (signal.SIGTERM, signal.SIGINT):
             signal.signal(number, signal.default_int_handler)

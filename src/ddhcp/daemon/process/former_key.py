@@ -1,8 +1,9 @@
-"""Store the swarm key that a rotation is replacing.
+"""Store the old swarm key while the servers change over to a new one (a "rotation").
 
-One command must end a rotation on all servers, but the service cannot write to /etc. So the new key goes into the key
-file at the start of the rotation. The former key is kept beside the lease store, where the daemon can delete it. If the
-former key's file is lost, the server accepts fewer keys, never more.
+During a rotation a server accepts both keys. At its end, one command must make all servers drop the old key, but the
+service cannot write to /etc. So the new key replaces the old one in the key file at the start of the rotation, and the
+old key is kept beside the lease store, where the daemon can delete it. If this file is lost, the server accepts fewer
+keys, never more.
 """
 
 from __future__ import annotations

@@ -13,9 +13,13 @@ from pathlib import Path
 from ...system import libc
 
 GC_THRESHOLDS = (50_000, 20, 50)  # see gc.set_threshold
-RECLAIM_AFTER_BYTES = 32 << 20  # of growth; a full collection pauses the daemon, so it must be rare
-RECLAIM_AFTER_OBJECTS = 400_000  # about as much; they first fill the gaps that a collection has left, without growth
-YOUNG_OBJECTS = 100_000  # so many new ones are collected apart from the old, in a fraction of the time
+# A full collection pauses the daemon, so it runs only after the process has grown by this much.
+RECLAIM_AFTER_BYTES = 32 << 20
+# It also runs after this many new objects, which take about as much memory. New objects first fill the gaps that a
+# collection has left, so the size of the process does not show them.
+RECLAIM_AFTER_OBJECTS = 400_000
+# After this many new objects only the young generations are collected, which takes a fraction of the time.
+YOUNG_OBJECTS = 100_000
 
 
 def settle_heap() -> None:
@@ -41,7 +45,7 @@ class Garbage:
         self._least_bytes: int | None = None  # the lowest resident size since the last full collection
         self._objects = 0  # the number of objects after that collection
         self._least_objects = 0  # the lowest number since the last collection of young objects
-        self._lock = threading.Lock()  # or threads that start together would each collect
+        self._lock = threading.Lock()  # without it, threads that start together would each collect
 
     def watch(self) -> None:
         """Measure growth from the present size."""
@@ -58,7 +62,7 @@ class Garbage:
                 self._lock.release()
 
     def _collect_if_grown(self) -> None:
-        if self._least_bytes is None:
+        if self._least_bytes is None:  # the daemon is still starting
             return
         objects = sys.getallocatedblocks()
         if objects - self._least_objects > YOUNG_OBJECTS:
@@ -85,5 +89,6 @@ def _resident_bytes() -> int:
 
 
 def _trim() -> None:
+    """Return freed heap memory to the kernel."""
     with contextlib.suppress(AttributeError):  # only glibc has it
         libc.function("malloc_trim", ctypes.c_size_t)(0)

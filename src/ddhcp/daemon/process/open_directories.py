@@ -1,4 +1,8 @@
-"""Find the directories in which another user could replace a server's settings, secrets or leases."""
+"""Find the directories in which another user could replace a server's settings, secrets or leases.
+
+A file's own mode does not protect it from someone who can write to its directory, or to one above. ``--check-config``,
+the status and the set-up commands warn about such directories.
+"""
 
 from __future__ import annotations
 
@@ -22,10 +26,10 @@ def open_directory_warnings(settings: Settings) -> list[str]:
     named = [settings.file, *(settings[each] for each in (*schema.INPUT_FILES, schema.STORE_PATH))]
     paths = [Path(each) for each in named if each and os.path.isabs(each)]
     # A setting may name a directory of keys, or a link into another directory.
-    holders = {each for path in paths for each in (path, path.parent, Path(os.path.realpath(path)).parent)}
-    ancestors = {each for path in holders for each in path.parents}
+    containing = {each for path in paths for each in (path, path.parent, Path(os.path.realpath(path)).parent)}
+    ancestors = {each for path in containing for each in path.parents}
     operators = _operators(settings)
-    warnings = (_warning(each, operators, holds_files=each in holders) for each in sorted(holders | ancestors))
+    warnings = (_warning(each, operators, holds_files=each in containing) for each in sorted(containing | ancestors))
     return [each for each in warnings if each]
 
 
@@ -55,11 +59,13 @@ def _warning(path: Path, operators: set[int], *, holds_files: bool) -> str:
         )
     # Distributions let a group of administrators write to some ancestors, such as /usr/local.
     other_group_writes = holds_files and status.st_mode & stat.S_IWGRP and status.st_gid not in (0, os.getegid())
-    if not (status.st_mode & stat.S_IWOTH or other_group_writes):
+    anyone_writes = status.st_mode & stat.S_IWOTH
+    if not (anyone_writes or other_group_writes):
         return ""
     if not status.st_mode & stat.S_ISVTX:
         return f"Other users can write to a directory with this server's files. Run: chmod go-w {name}"
-    # As in /tmp, others can replace nothing, but can create a file first. A Kubernetes secret has this mode too.
+    # The directory has the sticky bit, like /tmp: others can replace nothing, but can create a file before the server
+    # does. A Kubernetes secret has this mode too, but is mounted read-only.
     if holds_files and not is_read_only:
         return f"Other users can create files in {name}. Move this server's files, or let only the owner write there."
     return ""

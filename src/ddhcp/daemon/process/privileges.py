@@ -73,7 +73,8 @@ def require_net_admin() -> None:
     """Raise :class:`StartError` unless this process may change routes."""
     data = ctypes.create_string_buffer(struct.calcsize("6I"))
     libc.checked(_capget(struct.pack("Ii", _CAPABILITY_VERSION_3, 0), data))
-    if not struct.unpack_from("I", data.raw)[0] & 1 << CAP_NET_ADMIN:
+    (effective,) = struct.unpack_from("I", data.raw)
+    if not effective & (1 << CAP_NET_ADMIN):
         raise StartError(
             "dhcp.route-prefixes needs the capability CAP_NET_ADMIN; under systemd add it to AmbientCapabilities and "
             "CapabilityBoundingSet (systemctl edit ddhcp@NAME), for a container use --cap-add NET_ADMIN"
@@ -90,7 +91,7 @@ def drop_privileges(identity: Identity, *, changes_routes: bool = False) -> None
             os.setgroups([])
             os.setresgid(identity.gid, identity.gid, identity.gid)
             os.setresuid(identity.uid, identity.uid, identity.uid)
-        libc.prctl(_PR_CAP_AMBIENT, _PR_CAP_AMBIENT_CLEAR_ALL)  # hooks get none
+        libc.prctl(_PR_CAP_AMBIENT, _PR_CAP_AMBIENT_CLEAR_ALL)  # so that hook commands inherit no capability
         _keep_capabilities(kept)
         libc.prctl(_PR_SET_NO_NEW_PRIVS, 1)
     except OSError as error:
@@ -111,5 +112,6 @@ def _keep_capabilities(capabilities: tuple[int, ...]) -> None:
     """Set the permitted and effective capabilities, with none inheritable."""
     kept = sum(1 << capability for capability in capabilities)
     head = struct.pack("Ii", _CAPABILITY_VERSION_3, 0)
+    # capset(2): the effective, permitted and inheritable sets, first their low words, then their high words.
     data = struct.pack("6I", kept & 0xFFFFFFFF, kept & 0xFFFFFFFF, 0, kept >> 32, kept >> 32, 0)
     libc.checked(_capset(head, data))

@@ -34,7 +34,7 @@ def read_secret(path: Path, description: str, generate_command: str, max_bytes: 
 
 
 def creation_hint(command: str, path: str = "FILE") -> str:
-    """Return advice on creating a secret file with safe permissions."""
+    """Return the command that creates a secret file with safe permissions."""
     share = f"; chgrp {_group()} {path}" if os.getegid() != 0 else ""
     return f"make one with: (umask 027; {command} > {path}){share}"
 

@@ -1,4 +1,7 @@
-"""Find the systemd service that reads a configuration file, and act with the rights of its user."""
+"""Find the systemd service that reads a configuration file, and act with the rights of its user.
+
+``--check-config`` is usually run by root, who can read every key file. The service's user may be unable to.
+"""
 
 from __future__ import annotations
 
@@ -46,7 +49,7 @@ def acting_as(identity: Identity) -> Iterator[None]:
     try:
         os.initgroups(identity.user, identity.gid)
         os.setresgid(identity.gid, identity.gid, -1)
-        os.setresuid(identity.uid, identity.uid, 0)
+        os.setresuid(identity.uid, identity.uid, 0)  # the saved user ID stays root, which allows the way back
         yield
     finally:
         os.setresuid(*uids)

@@ -15,13 +15,17 @@ from ..logs.event_log import EventLog
 
 
 def report_start(settings: Settings, control: Path, store: Path | None, log: EventLog) -> None:
-    """Name other stores of the same interface. Before going to the background, say how to reach the daemon."""
+    """Warn about other lease stores of the same interface, whose leases this daemon does not know.
+
+    A daemon that goes to the background also prints how to reach it.
+    """
     is_background = settings[schema.DAEMONIZE]
-    for other in other_stores(store, settings[schema.SERVER_INTERFACE]) if store is not None else ():
+    others = other_stores(store, settings[schema.SERVER_INTERFACE]) if store is not None else ()
+    for other in others:
         log.write(logging.WARNING, "store-elsewhere", {"store": str(store), "other": str(other)})
         if is_background:
-            advice = f"to use it instead of {store}, add --store {other}"
-            print(f"ddhcp: warning: {other} has leases of the same interface; {advice}", file=sys.stderr)
+            remedy = f"to use it instead of {store}, add --store {other}"
+            print(f"ddhcp: warning: {other} has leases of the same interface; {remedy}", file=sys.stderr)
     if is_background:
         ctl = "ddhcpctl" if control == default_socket_path() else f"ddhcpctl -C {shlex.quote(str(control))}"
         print(f"Status     {ctl} status\nDashboard  {_dashboard(settings)}", flush=True)

@@ -1,6 +1,8 @@
-"""Claim and release address blocks in etcd transactions.
+"""Claim and release address blocks in etcd transactions, so that no two nodes own the same addresses.
 
-Each write is guarded by the revision of the read before it, so a delayed request cannot overwrite a later claim.
+A claim is a key that holds the owner's address and is attached to the owner's etcd lease, so it ends when that node
+stops. ddhcp 0.2 used other ("legacy") keys, which are read and written too; see ``keys``. Each write is guarded by the
+revision of the read before it, so a delayed request cannot overwrite a later claim.
 """
 
 from __future__ import annotations
@@ -26,10 +28,10 @@ class _Snapshot:
     """The etcd entries that concern one address block, read at one revision."""
 
     revision: int
-    guards: list[KeyRange]
-    keys: set[str]  # those that a claim must write
-    entries: list[Entry]  # those of the keys that exist
-    overlapping: list[Entry]  # blocks of other sizes
+    guards: list[KeyRange]  # a claim fails if any of these keys has changed since ``revision``
+    keys: set[str]  # the keys that a claim must write
+    entries: list[Entry]  # the current entries under those keys
+    overlapping: list[Entry]  # claimed blocks of other sizes that overlap this one
     mismatched: list[Entry]  # nodes whose pool contains the block, but with another block size
 
 
@@ -42,7 +44,7 @@ class BlockClaims:
     def __init__(self, etcd: Etcd, pool: Pool, address: bytes) -> None:
         self._etcd = etcd
         self._size = pool.block_size
-        self._home = Pool(pool.prefix, pool.prefix_len, pool.block_size)
+        self._home = Pool(pool.prefix, pool.prefix_len, pool.block_size)  # the part of the pool that ddhcp 0.2 knows
         self._value = f"{address_text(address)} {mac_for(address).hex()}"
 
     def claim(
@@ -59,8 +61,10 @@ class BlockClaims:
                 return _owner(block.overlapping[0])
             # A version 0.2 node that takes a block over rewrites only the legacy key: the newest entry counts.
             newest = max(block.entries, key=lambda entry: entry.revision, default=None)
-            if newest is not None and newest.lease not in own_leases and _owner(newest)[1] != previous_owner:
-                return _owner(newest)
+            if newest is not None and newest.lease not in own_leases:
+                owner_id, owner_address = _owner(newest)
+                if owner_address != previous_owner:
+                    return owner_id, owner_address
             if newest is None and block.mismatched:
                 node = block.mismatched[0]
                 raise block_size_error(node.key.rpartition("/")[2], node.value, self._size)
@@ -73,7 +77,8 @@ class BlockClaims:
         block = self._read(first)
         ours = [entry.key for entry in block.entries if entry.lease in own_leases]
         if ours:
-            self._etcd.commit(map(KeyRange, ours), block.revision, dict.fromkeys(ours), 0)
+            deletions = dict.fromkeys(ours, None)
+            self._etcd.commit(map(KeyRange, ours), block.revision, deletions, lease=0)
 
     def held(self, lease: int) -> tuple[set[Address], set[Address]]:
         """Return the blocks attached to an etcd lease, and those that a version 0.2 node has taken over from it."""
@@ -84,6 +89,7 @@ class BlockClaims:
         return blocks - taken, taken
 
     def _read(self, first: Address) -> _Snapshot:
+        """Read a block's own key, its neighbours, and its legacy key in every pool that could contain it."""
         own_key = keys.block_key(first, self._size)
         around = keys.blocks_around(first)
         pools = keys.legacy_pools(first, self._size)
@@ -103,7 +109,7 @@ class BlockClaims:
             entries = found[legacy[pool]]
             if nodes and nodes[0].value != str(self._size):
                 block.mismatched.extend(nodes)
-            elif nodes or entries or pool == self._home:
+            elif nodes or entries or pool == self._home:  # the legacy key is needed only in a pool that is in use
                 block.keys.add(legacy[pool].start)
                 block.entries.extend(entries)
         return block
@@ -115,5 +121,6 @@ def block_size_error(node: str, theirs: str, ours: int) -> EtcdError:
 
 
 def _owner(entry: Entry) -> tuple[bytes, NodeIdentity]:
+    """Return the node id and the IP address in a block's entry."""
     address, _, mac = entry.value.partition(" ")
     return bytes.fromhex(mac) + bytes(2), NodeIdentity(parse_address(address))

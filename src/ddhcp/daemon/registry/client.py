@@ -1,4 +1,8 @@
-"""Run registry requests in a thread, so that a slow etcd never blocks the event loop."""
+"""Run the core's requests to etcd (the "registry") in a thread, so that a slow etcd never blocks the event loop.
+
+The loop puts requests into one queue, and takes results from another when an eventfd wakes it. Only the thread uses the
+connection to etcd.
+"""
 
 from __future__ import annotations
 
@@ -25,8 +29,8 @@ DISCOVERY_RETRY_S: Final = 1.0
 class RegistryClient:
     """The event loop's handle on the etcd registry. ``fileno()`` becomes readable when there are results or an address.
 
-    ``address``: this node's, in 16 bytes. Unless it is configured, it is None until it has been read from
-    ``address_file`` or discovered. Meanwhile ``address_problem`` says why.
+    ``address``: the IP address at which peers reach this node, in 16 bytes. Unless it is configured, it is None until
+    it has been read from ``address_file`` or discovered. Meanwhile ``address_problem`` says why.
     """
 
     def __init__(self, etcd: Etcd, pool: Pool, address: bytes | None, swarm: str, address_file: Path | None) -> None:
@@ -36,7 +40,7 @@ class RegistryClient:
         self._pool = pool
         self._swarm = swarm
         self._address_file = address_file
-        self._requests: SimpleQueue[AskRegistry | None] = SimpleQueue()
+        self._requests: SimpleQueue[AskRegistry | None] = SimpleQueue()  # None stops the thread
         self._results: deque[RegistryAnswered] = deque()
         self._closing = threading.Event()
         self._event = os.eventfd(0, os.EFD_NONBLOCK | os.EFD_CLOEXEC)

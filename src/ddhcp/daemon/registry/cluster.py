@@ -23,9 +23,9 @@ class Cluster:
 
     def __init__(self, endpoints: Sequence[Endpoint]) -> None:
         self._endpoints = deque(endpoints)
-        self._id = ""
-        self._verified: Endpoint | None = None
-        self._foreign: set[Endpoint] = set()
+        self._id = ""  # of the chosen cluster; "" until one is chosen
+        self._verified: Endpoint | None = None  # the endpoint in use, once it has shown that id
+        self._foreign: set[Endpoint] = set()  # the endpoints that have shown another id
 
     @property
     def urls(self) -> list[str]:
@@ -83,6 +83,7 @@ class Cluster:
         unreachable = {endpoint.url for endpoint in self._endpoints if endpoint not in ids}
         for endpoint, cluster_id in ids.items():
             members = {other.url for other in ids if ids[other] == cluster_id}
+            # An unreachable endpoint counts for this cluster if the cluster lists it as a member.
             if unreachable:
                 members |= unreachable & set(client_urls(endpoint.post("cluster/member/list", {})))
             if 2 * len(members) > len(self._endpoints):

@@ -1,4 +1,8 @@
-"""Register this node in etcd, and list the others."""
+"""Register this node in etcd, and list the other nodes, which cannot be found by multicast.
+
+Each node has a key with its IP address in the name and its block size as the value. It writes that key both in the
+current layout and in the "legacy" layout of ddhcp 0.2; see ``keys``.
+"""
 
 from __future__ import annotations
 
@@ -47,7 +51,8 @@ class NodeDirectory:
     def addresses(self) -> tuple[NodeIdentity, ...]:
         """Return the addresses of the nodes in etcd with our block size, as of the last :meth:`update`."""
         nodes = self._legacy.values | self._current.values
-        return tuple(NodeIdentity(parse_address(x)) for x, size in nodes.items() if size == str(self._block_size))
+        own_size = str(self._block_size)
+        return tuple(NodeIdentity(parse_address(name)) for name, size in nodes.items() if size == own_size)
 
     def update(self) -> None:
         """Read the node list from etcd.
@@ -62,7 +67,7 @@ class NodeDirectory:
 
     def register(self, lease: int) -> None:
         """Attach this node's keys to an etcd lease. Call :meth:`update` first."""
-        own = {listing.prefix + self._name: str(self._block_size) for listing in (self._current, self._legacy)}
-        if not self._etcd.commit(map(KeyRange, own), self._legacy.revision, own, lease):
+        own_entries = {listing.prefix + self._name: str(self._block_size) for listing in (self._current, self._legacy)}
+        if not self._etcd.commit(map(KeyRange, own_entries), self._legacy.revision, own_entries, lease):
             raise EtcdError(f"another node registers as {self._name}; give each its own registry.address")
         self.update()  # check again for a node with another block size that registered at the same moment

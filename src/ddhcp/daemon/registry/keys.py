@@ -1,7 +1,7 @@
 """The layout of the etcd registry's keys.
 
     ddhcp/blocks/010.000.000.064/32     a block, by first address and size: the owner's address and node id
-    ddhcp/blocks/x0123456789abcde0/32   a block of slots
+    ddhcp/blocks/x0123456789abcde0/32   a block of slots: the 64-bit numbers that stand for IPv6 addresses and prefixes
     ddhcp/nodes/SWARM/10.1.0.1          a node: its block size
 
 Version 0.2 knows only keys below the name of its pool. These *legacy* keys are read and written too, in the same
@@ -24,7 +24,7 @@ BLOCKS: Final = "ddhcp/blocks/"
 
 def block_key(first: int, size: int) -> str:
     """Return an address block's etcd key. Octets are padded so that keys sort by address."""
-    if first > LOW_HALF:
+    if first > LOW_HALF:  # too large for an IPv4 address, so a slot
         return f"{BLOCKS}x{first:016x}/{size}"
     return f"{BLOCKS}{'.'.join(f'{octet:03}' for octet in first.to_bytes(4, 'big'))}/{size}"
 

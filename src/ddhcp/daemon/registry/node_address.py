@@ -40,15 +40,16 @@ def discover_address(etcd: Etcd, file: Path | None) -> bytes:
     The route counts only once etcd has answered with a quorum. Before a tunnel is up, the default route would yield an
     address that no peer can reach.
     """
-    etcd.get("ddhcp/")
+    etcd.get("ddhcp/")  # any read needs a quorum; the result does not matter
     if saved := saved_address(file):  # the saved address came up during the request
         return saved
-    sources = [source for url in (*etcd.cluster.urls, *etcd.member_urls()) if (source := _source_towards(url))]
+    urls = (*etcd.cluster.urls, *etcd.member_urls())
+    sources = list(filter(None, map(_source_towards, urls)))
     if not sources:
         raise EtcdError("no route to any etcd member; set registry.address")
-    address = min(sources, key=_is_loopback)
+    address = min(sources, key=_is_loopback)  # the first that is not a loopback address, if there is one
     if file is not None and not _is_loopback(address):
-        with contextlib.suppress(OSError):  # the store beside it reports a failing disk
+        with contextlib.suppress(OSError):  # the lease store is on the same disk, and reports a failure
             file.write_text(f"{address_text(address)}\n")
     return address
 

@@ -1,4 +1,9 @@
-"""Execute the core's requests to claim and release address blocks in etcd, and keep the etcd leases alive."""
+"""Execute the core's requests to claim and release address blocks in etcd, and keep the claims alive.
+
+The core periodically says which blocks it wants and which it no longer needs. Each answer lists the blocks that etcd
+holds for this node, and for how long. A *lease* here is an etcd lease: all keys attached to it vanish when it is not
+refreshed within its TTL.
+"""
 
 from __future__ import annotations
 
@@ -34,10 +39,12 @@ class Session:
         self._claims = BlockClaims(etcd, pool, address)
         self._directory = NodeDirectory(etcd, pool, address, swarm)
         self._ttls: dict[int, int] = {}  # by lease, as etcd confirmed them during the current request
-        self._lease = 0  # the one for new claims
-        self._registered = 0  # the one that the node keys are attached to
-        self._releasing: set[Address] = set()  # never reported as held: a delete that timed out may still arrive
-        self._deadline = 0.0
+        self._lease = 0  # the etcd lease for new claims
+        self._registered = 0  # the etcd lease to which this node's entries in the list of nodes are attached
+        # Blocks whose release is not confirmed. They are never reported as held, since a delete that timed out may
+        # still arrive.
+        self._releasing: set[Address] = set()
+        self._deadline = 0.0  # for the writes of the current request
 
     def handle(self, request: AskRegistry) -> RegistryAnswered:
         """Refresh, claim and release address blocks in etcd; return the blocks held. Raises :class:`EtcdError`.
@@ -45,7 +52,8 @@ class Session:
         A failed write only becomes a warning: an etcd over its quota still keeps existing claims alive.
         """
         self._deadline = time.monotonic() + WRITE_BUDGET_S
-        self._ttls = {lease: ttl_s for lease in self._ttls if (ttl_s := self._etcd.keep_alive(lease))}
+        refreshed = {lease: self._etcd.keep_alive(lease) for lease in self._ttls}
+        self._ttls = {lease: ttl_s for lease, ttl_s in refreshed.items() if ttl_s}  # 0: the lease has expired
         self._directory.update()
         refused: list[tuple[BlockIndex, bytes, NodeIdentity]] = []
         warning = ""
@@ -55,7 +63,8 @@ class Session:
             self._claim(request.wanted, refused)
             self._etcd.cluster.check_foreign()
         except EtcdError as error:
-            if self._registered not in self._ttls:  # peers take a node without an entry for down
+            # Without an entry in the list of nodes, peers consider this node down, so the whole request fails.
+            if self._registered not in self._ttls:
                 raise
             warning = str(error)
         held = self._confirm()
@@ -80,12 +89,14 @@ class Session:
             self._directory.register(self._lease)
             self._registered = self._lease
         for old in self._ttls.keys() - {self._lease}:
-            for first in self._until_deadline(self._claims.held(old)[0]):
+            blocks_to_move, _ = self._claims.held(old)
+            for first in self._until_deadline(blocks_to_move):
                 self._claims.claim(first, UNKNOWN_ADDRESS, self._lease, self._ttls)
 
     def _claim(
         self, wanted: Iterable[tuple[BlockIndex, NodeIdentity]], refused: list[tuple[BlockIndex, bytes, NodeIdentity]]
     ) -> None:
+        """Claim the ``wanted`` blocks. Those that another node has are appended to ``refused``, with that owner."""
         for index, previous_owner in self._until_deadline(wanted):
             if owner := self._claims.claim(self._pool.first_address(index), previous_owner, self._lease, self._ttls):
                 refused.append((index, *owner))
@@ -94,9 +105,9 @@ class Session:
         """Return the indices of the blocks that etcd holds for this node, and drop the etcd leases left empty."""
         held: set[Address] = set()
         for lease in list(self._ttls):
-            blocks, taken = self._claims.held(lease)
+            blocks, taken_over = self._claims.held(lease)
             held |= blocks
-            self._releasing |= taken
+            self._releasing |= taken_over
             if not blocks and lease not in (self._lease, self._registered):
                 del self._ttls[lease]
         return tuple(map(self._pool.index_of, sorted(held - self._releasing)))

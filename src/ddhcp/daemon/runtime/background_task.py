@@ -24,7 +24,7 @@ class BackgroundTask(Generic[T]):
         self._result: T | None = None
         self._error: BaseException | None = None
         self._done = os.eventfd(0, os.EFD_CLOEXEC)
-        shorten_switch_interval()
+        shorten_switch_interval()  # so that the event loop soon gets the GIL back from the new thread
         threading.Thread(target=self._run, name="ddhcp-task", daemon=True).start()
 
     def fileno(self) -> int:
@@ -33,7 +33,7 @@ class BackgroundTask(Generic[T]):
 
     def _run(self) -> None:
         try:
-            GARBAGE.reclaim()
+            GARBAGE.reclaim()  # frees what earlier tasks have left, if the process has grown
             self._result = self._work()
         except BaseException as error:
             _free_locals(error)

@@ -1,4 +1,8 @@
-"""Limit the bytes that management requests and their answers hold at once, over HTTP and the control socket."""
+"""Limit the memory that management requests and their answers take at once, over HTTP and the control socket.
+
+Without a limit, a few large uploads or slow readers could exhaust the memory of a small router. Each connection or
+request is a *holder*: it declares how many bytes it uses, and is refused if the total would be too large.
+"""
 
 from __future__ import annotations
 
@@ -7,8 +11,11 @@ from typing import Final
 
 from ..process.memory import GARBAGE
 
-FREE_BYTES: Final = 128 << 10  # never refused, so that status always works; the limits on connections bound their sum
-VALUE_BYTES: Final = 16  # what a value counts besides its text: parsed, many short values outweigh a few long ones
+# A holder of at most this size is never refused, so that the status always works. The limit on connections bounds the
+# sum of such holders.
+FREE_BYTES: Final = 128 << 10
+# Charged for each value besides its text, because many short values take more memory when parsed than a few long ones.
+VALUE_BYTES: Final = 16
 
 
 class OverBudget(Exception):
@@ -39,7 +46,7 @@ class Budget:
             if self._held and sum(self._held.values()) + size > self._most:
                 raise OverBudget(f"{self._what} are limited to {self._most >> 20} MiB together; try again in a moment")
             self._held[holder] = size
-        GARBAGE.reclaim()  # what earlier holders have left
+        GARBAGE.reclaim()  # frees the garbage that earlier holders have left
 
     def release(self, holder: object) -> None:
         """Return all bytes of ``holder``."""

@@ -14,7 +14,7 @@ class Deferred(Generic[T]):
 
     def __init__(self) -> None:
         self._callbacks: list[Callable[[T | Exception], None]] = []
-        self._outcome: tuple[T | Exception] | None = None
+        self._outcome: tuple[T | Exception] | None = None  # in a tuple, because the value itself may be None
 
     def then(self, done: Callable[[T | Exception], None]) -> None:
         """Call ``done`` with the deferred value or exception; immediately if it has already arrived."""

@@ -1,11 +1,11 @@
-"""Read and extend text files."""
+"""Read a text file that may be missing, and append to one without following a symbolic link."""
 
 from __future__ import annotations
 
 import os
 from pathlib import Path
 
-MAX_FILE_SIZE = 32 << 20  # characters; enough for a full table of name holders
+MAX_FILE_SIZE = 32 << 20  # characters; enough for a full record of which client owns which host name
 
 
 def read_text(path: Path) -> str:

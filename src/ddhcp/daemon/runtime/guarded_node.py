@@ -1,7 +1,8 @@
 """Keep a node from serving with half-changed tables after an exception.
 
 After an exception, the node's invariants are checked before the next event. If they fail, the node is *broken*: it gets
-no events until the loop has rebuilt it from the store.
+no events until the loop has rebuilt it from the store. The sender of the packet that caused the exception is *muted*:
+its packets are dropped for a while.
 
 Checks and rebuilds are rate-limited, or a flood of fatal packets would keep the server down. At the limit, the node
 keeps serving, and the check is postponed.
@@ -21,12 +22,14 @@ from ...core import events as e
 from ..logs.event_log import EventLog
 from .muted_senders import MutedSenders, sender_of
 
-CHECK_SHARE: Final = 0.1  # of the time, in the long run
-CHECK_CREDIT_S: Final = 30.0  # so checks can take 3 s in a row
+# In the long run, checks may take this fraction of the time. Unused time is saved up for CHECK_CREDIT_S, so that a
+# burst of checks can take 3 s.
+CHECK_SHARE: Final = 0.1
+CHECK_CREDIT_S: Final = 30.0
 REBUILD_EVERY_S: Final = 60.0  # in the long run; a rebuild interrupts the service like a restart
 REBUILDS_IN_A_ROW: Final = 3
-LOG_EVERY_S: Final = 10.0  # about muted senders
-MAX_POSTPONED: Final = 1024
+LOG_EVERY_S: Final = 10.0  # between log lines about muted senders
+MAX_POSTPONED: Final = 1024  # events that wait for the rebuild of a broken node
 # A broken node misses these without harm: they are retransmitted, or reported again after the rebuild.
 _TRANSIENT: Final = (
     e.DhcpReceived, e.SwarmReceived, e.AddressProbed, e.RegistryAnswered, e.SendMemo, e.SendFailed, e.Wake, e.Start,
@@ -71,7 +74,9 @@ class GuardedNode:
         # The earliest times for the next check and the next rebuild. Each check or rebuild moves its time ahead.
         self._may_check_at = self._may_rebuild_at = -math.inf
         self._may_log_at = -math.inf
-        self._commands: dict[tuple[str, int], e.Event] = {}  # in force, but in neither configuration nor store
+        # Operator commands that are in force, but are in neither the configuration nor the store. A rebuild would lose
+        # them.
+        self._commands: dict[tuple[str, int], e.Event] = {}
         self._postponed: list[e.Event] = []
 
     def handle(self, event: e.Event, now: float) -> list[f.Effect]:
@@ -84,12 +89,12 @@ class GuardedNode:
                 self._postponed.append(event)
             return []
         if not isinstance(event, e.DhcpReceived) and not isinstance(event, e.Dhcp6Received):
-            self._note_command(event)
+            self._remember_command(event)
         try:
             return self._node.handle(event, now)
         except Exception:
             self._mute(event, now)
-            self._suspect(now)
+            self._check_when_allowed(now)
             raise
 
     def deadline(self, now: float) -> float:
@@ -99,7 +104,7 @@ class GuardedNode:
         try:
             deadline = self._node.deadline()
         except Exception:
-            self._suspect(now)
+            self._check_when_allowed(now)
             raise
         return math.inf if deadline is None else deadline
 
@@ -135,7 +140,8 @@ class GuardedNode:
         self._postponed = []
         return commands
 
-    def _suspect(self, now: float) -> None:
+    def _check_when_allowed(self, now: float) -> None:
+        """After an exception, check the invariants now, or as soon as both a check and a rebuild are allowed."""
         self.check_at = max(self._may_check_at, self._may_rebuild_at)
         self.check(now)
 
@@ -145,7 +151,7 @@ class GuardedNode:
             self._may_log_at = now + LOG_EVERY_S
             self._log.write(logging.WARNING, "sender-muted", {"sender": sender_of(event), "seconds": int(seconds)})
 
-    def _note_command(self, event: e.Event) -> None:
+    def _remember_command(self, event: e.Event) -> None:
         commands = self._commands
         if isinstance(event, (e.SetOption, e.RemoveOption)):
             commands["option", event.code] = event

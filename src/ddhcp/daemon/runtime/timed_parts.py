@@ -1,4 +1,8 @@
-"""The timers of the daemon's parts other than the node."""
+"""The timers of the daemon's parts other than the node, such as the history, the alerts and the control socket.
+
+A part does not set a timer. It offers a function that returns its next deadline, and the event loop polls these
+functions before it sleeps. One such poll of all parts is called a *survey*.
+"""
 
 from __future__ import annotations
 
@@ -14,10 +18,10 @@ Deadline = Callable[[], float | None]
 
 
 class TimedParts:
-    """The daemon's parts that have timers. A survey asks each part for its deadline; ``due_at`` is the earliest.
+    """The daemon's parts that have timers. ``due_at``: the earliest deadline in the latest survey.
 
-    A survey costs as much as a packet, so loop iterations in quick succession share one survey. They sleep at most
-    until ``survey_at``, when the next survey is due.
+    A survey costs as much as a packet, so loop iterations in quick succession share one survey. The loop then sleeps at
+    most until ``survey_at``, when the next survey is due.
     """
 
     def __init__(self, guard: ExceptionGuard) -> None:

@@ -39,8 +39,8 @@ class Change:
     def _content(self) -> tuple[Origin, Difference]:
         try:
             by, command, rows = json.loads(self.record.value or "")[:3]
-            difference = _made_by_operators({key: (_text_or_none(before), _text_or_none(after)) for key, (before, after) in rows.items()})
-            return Origin(str(by), str(command)), difference
+            pairs = {key: (_text_or_none(before), _text_or_none(after)) for key, (before, after) in rows.items()}
+            return Origin(str(by), str(command)), _made_by_operators(pairs)
         except (ValueError, TypeError, LookupError, AttributeError, RecursionError):
             return Origin(), {}
 

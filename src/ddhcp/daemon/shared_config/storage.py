@@ -54,7 +54,9 @@ class ConfigFile:
 
     def peek(self) -> RecordMap:
         """Read the file and change nothing, so that a daemon may be using it. Raises OSError or ValueError."""
-        return EMPTY if self._path is None else EMPTY.merged(map(_with_plausible_version, _replay(self._path.read_bytes())))
+        if self._path is None:
+            return EMPTY
+        return EMPTY.merged(map(_with_plausible_version, _replay(self._path.read_bytes())))
 
     def save(self, shared: RecordMap) -> None:
         """Store the shared configuration atomically and durably. Raises OSError."""

@@ -1,4 +1,8 @@
-"""Remember the prefixes that routers advertise on a link, in which this server need not have an address."""
+"""Remember the prefixes that routers advertise on a link.
+
+A host may register an address that it has configured itself (RFC 9686). The server can accept that for an advertised
+prefix, even if it has no address in that prefix itself.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +21,8 @@ class AdvertisedPrefixes:
     """The advertised prefixes of one link."""
 
     def __init__(self) -> None:
-        self._valid_until: dict[tuple[int, int], float] = {}  # by the number of host bits, and the other bits
+        # The key of a prefix is its number of host bits, and its address shifted right by that number.
+        self._valid_until: dict[tuple[int, int], float] = {}
 
     def learn(self, options: bytes, now: float) -> None:
         """Read the options of a valid advertisement."""
@@ -27,9 +32,9 @@ class AdvertisedPrefixes:
                 length, valid_s, prefix = _FIELDS.unpack_from(options, at)
                 if 0 < length <= _BITS:
                     key = _BITS - length, int.from_bytes(prefix, "big") >> (_BITS - length)
-                    self._valid_until.pop(key, None)
+                    self._valid_until.pop(key, None)  # so that the key moves to the end
                     self._valid_until[key] = now + valid_s
-            at += 8 * options[at + 1]
+            at += 8 * options[at + 1]  # an option's length is in units of 8 bytes
         for key in list(self._valid_until)[:-MAX_PREFIXES]:
             del self._valid_until[key]
 

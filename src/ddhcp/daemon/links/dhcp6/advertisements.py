@@ -1,4 +1,8 @@
-"""Notice a link on which no router tells hosts to use DHCPv6: no advertisement has the M or O flag (RFC 4861 4.2)."""
+"""Notice a link on which no router tells hosts to use DHCPv6, and warn the operator.
+
+Most hosts ask for DHCPv6 only if a router advertisement has the M or O flag (RFC 4861 4.2). Without one, the server
+would run but never be asked. ddhcp sends no advertisements itself.
+"""
 
 from __future__ import annotations
 
@@ -21,12 +25,12 @@ from ..taps import BYTE, NEXT_HEADER_AT, PAYLOAD_AT, open_tap
 from .advertised_prefixes import AdvertisedPrefixes
 from .raw_sender import HOP_LIMIT, RawSender, checksum
 
-SOLICITATIONS: Final = 3  # RFC 4861 10, as the interval
+SOLICITATIONS: Final = 3  # this number and the interval are those of RFC 4861 10
 SOLICIT_EVERY_S: Final = 4.0
 SILENT_AFTER_S: Final = 3600.0  # twice the longest interval between advertisements
 NONE_HEARD: Final = "no router advertisement is heard"
 NO_FLAGS: Final = "the router advertisements have neither the M nor the O flag"
-_ADVICE: Final = "hosts will not ask for DHCPv6; set the M flag on the router (radvd: AdvManagedFlag on)"
+_REMEDY: Final = "hosts will not ask for DHCPv6; set the M flag on the router (radvd: AdvManagedFlag on)"
 _ADVERTISEMENT: Final = 134
 _SOLICITATION: Final = bytes((133, 0, 0, 0, 0, 0, 0, 0))
 _FLAGS_AT: Final = 5
@@ -36,7 +40,7 @@ _HEADER: Final = struct.Struct("!4xHxB16s16s")  # of IPv6: payload length, hop l
 _MANAGED_OR_OTHER: Final = 0xC0
 _ALL_ROUTERS: Final = b"\xff\x02" + bytes(13) + b"\x02"
 _ICMP6_FILTER: Final = 1  # RFC 3542 3.2; in Linux a set bit blocks its type
-_BLOCKED: Final = struct.pack("@8I", *(~(1 << _ADVERTISEMENT) >> at & 0xFFFFFFFF for at in range(0, 256, 32)))
+_ALL_BUT_ADVERTISEMENTS: Final = struct.pack("@8I", *(~(1 << _ADVERTISEMENT) >> at & 0xFFFFFFFF for at in range(0, 256, 32)))
 _ADVERTISEMENTS: Final = (
     (BYTE, NEXT_HEADER_AT, int(socket.IPPROTO_ICMPV6), True),
     (BYTE, PAYLOAD_AT, _ADVERTISEMENT, True),
@@ -67,12 +71,13 @@ class AdvertisementWatch:
         self.due_at = now
         self._solicited = 0
         self._has_heard_any = False
-        # Some programs on this host do not loop their advertisements back. A tap sees those too, but it costs time for
-        # every outgoing packet, so it is open only while an advertisement is missed.
+        # A router daemon on this host may not loop its advertisements back to the ICMP socket. A packet socket (a
+        # "tap") sees those too, but it costs time for every outgoing packet, so it is open only while an advertisement
+        # is missed.
         self._tap: socket.socket | None = None
         self._icmp = socket.socket(socket.AF_INET6, socket.SOCK_RAW | socket.SOCK_NONBLOCK, socket.IPPROTO_ICMPV6)
         try:
-            self._icmp.setsockopt(socket.IPPROTO_ICMPV6, _ICMP6_FILTER, _BLOCKED)
+            self._icmp.setsockopt(socket.IPPROTO_ICMPV6, _ICMP6_FILTER, _ALL_BUT_ADVERTISEMENTS)
             self._icmp.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_RECVHOPLIMIT, 1)
             self._icmp.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, interface.name.encode())
         except OSError:
@@ -85,7 +90,7 @@ class AdvertisementWatch:
         if self._solicited == SOLICITATIONS:
             self.due_at = math.inf
             self.fault = NO_FLAGS if self._has_heard_any else NONE_HEARD
-            fields = {"interface": self._interface.name, "because": self.fault, "advice": _ADVICE}
+            fields = {"interface": self._interface.name, "because": self.fault, "advice": _REMEDY}
             self._log.write(logging.WARNING, "router-advertisement-missing", fields)
             return
         self._solicited += 1
@@ -127,7 +132,8 @@ class AdvertisementWatch:
                 return
             if message:
                 self._has_heard_any = True
-                self.fault = self.fault and NO_FLAGS
+                if self.fault:  # the fault may have been that nothing was heard
+                    self.fault = NO_FLAGS
 
     def _on_advertised(self, now: float) -> None:
         if self.fault:
@@ -167,6 +173,7 @@ def _is_valid(message: bytes, source: bytes, hop_limit: int) -> bool:
     """Return whether hosts accept an advertisement (RFC 4861 6.1.2)."""
     if hop_limit != HOP_LIMIT or not is_link_local(int.from_bytes(source, "big")):
         return False
+    # Walk the options: none may have the length 0, and the last must end with the message.
     at = _OPTIONS_AT
     while at + 1 < len(message) and message[at + 1]:
         at += 8 * message[at + 1]

@@ -1,4 +1,8 @@
-"""Prioritise DHCPv6 messages under overload: clients that extend a lease, then those that were offered one."""
+"""Prioritise DHCPv6 messages under overload, so that a flood of new clients does not cost others their leases.
+
+The order is: clients that extend a lease, clients that were offered one, new clients, and last any message beyond a
+client's small quota. ``receive_queue`` does the same for DHCPv4.
+"""
 
 from __future__ import annotations
 
@@ -25,22 +29,22 @@ class Backlog:
         self._renewing: _Queue = deque()
         self._requesting: _Queue = deque()
         self._new: _Queue = deque()
-        self._others: _Queue = deque()  # beyond their client's quota
-        self._shares: dict[tuple[int, bytes], int] = {}
+        self._over_quota: _Queue = deque()
+        self._counts: dict[tuple[int, bytes], int] = {}  # messages per type and DUID since the last ``take``
         self.dropped = 0
 
     def __len__(self) -> int:
-        return len(self._renewing) + len(self._requesting) + len(self._new) + len(self._others)
+        return len(self._renewing) + len(self._requesting) + len(self._new) + len(self._over_quota)
 
     def put(self, events: Iterable[Dhcp6Received], now: float) -> None:
         """Queue messages by priority."""
-        shares = self._shares
+        counts = self._counts
         for event in events:
             key = summarise(event.data)
             kind = key[0]
-            taken = shares[key] = shares.get(key, 0) + 1
-            if taken > SHARE:
-                queue = self._others
+            count = counts[key] = counts.get(key, 0) + 1
+            if count > SHARE:
+                queue = self._over_quota
             elif kind in (SOLICIT, INFORMATION_REQUEST) or not self._is_known(event):
                 queue = self._new
             else:
@@ -53,16 +57,18 @@ class Backlog:
     def take(self, now: float, *, is_flooded: bool) -> list[Dhcp6Received]:
         """Pop the next batch, in which every queue has a part. ``is_flooded``: the socket could not be drained."""
         events: list[Dhcp6Received] = []
-        for queue, most in (
+        for queue, limit in (
             (self._renewing, KNOWN_AT_ONCE),
             (self._requesting, KNOWN_AT_ONCE),
             (self._new, AT_ONCE),
-            (self._others, AT_ONCE),
+            (self._over_quota, AT_ONCE),
         ):
-            room = FLOOD_BATCH if is_flooded and queue is not self._renewing else max(FLOOD_BATCH, most - len(events))
+            room = max(FLOOD_BATCH, limit - len(events))  # the higher queues use up the room, except for a minimum
+            if is_flooded and queue is not self._renewing:
+                room = FLOOD_BATCH
             for _ in range(min(len(queue), room)):
-                event, since = queue.popleft()
-                event.waited_s += now - since
+                event, received_at = queue.popleft()
+                event.waited_s += now - received_at
                 events.append(event)
-        self._shares.clear()
+        self._counts.clear()
         return events

@@ -1,7 +1,8 @@
-"""Learn the MAC addresses of DHCPv6 clients on a link.
+"""Learn the MAC addresses of DHCPv6 clients on a link, so that reservations by MAC address also work in DHCPv6.
 
-A UDP socket does not tell a frame's source, and the neighbour table does not know a client before the first reply. So
-a packet socket gets a copy of the headers. The message itself still passes the firewall and the kernel's checks.
+A DHCPv6 message need not contain a MAC address. A UDP socket does not reveal a frame's source, and the neighbour table
+does not know a client before the first reply. So a packet socket gets a copy of the headers. The message itself is
+still read from the UDP socket, and so passes the firewall and the kernel's checks.
 """
 
 from __future__ import annotations
@@ -15,10 +16,13 @@ from ..client_link import enlarge_buffer
 from ..datagrams import Slots
 from ..taps import BYTE, HALF, NEXT_HEADER_AT, PAYLOAD_AT, open_tap
 
-MAX_REMEMBERED: Final = 16384  # in each of two generations; more than the UDP socket's buffer holds
+# The size of each of two dictionaries; when the recent one is full, it replaces the older one. This is more than the
+# UDP socket's buffer holds.
+MAX_REMEMBERED: Final = 16384
 _BATCH: Final = 256
 _SOURCE_ADDRESS: Final = struct.Struct("8x16s")  # the start of an IPv6 header
 _SOURCE_MAC: Final = struct.Struct("12x6s2x")  # struct sockaddr_ll
+# A packet filter: UDP, to port 547, and not from a relay agent.
 _FROM_CLIENTS: Final = (
     (BYTE, NEXT_HEADER_AT, int(socket.IPPROTO_UDP), True),
     (HALF, PAYLOAD_AT + 2, SERVER_PORT, True),

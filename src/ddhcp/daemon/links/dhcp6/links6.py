@@ -1,4 +1,9 @@
-"""Open and close port 547 as client interfaces change, and pass DHCPv6 messages to and from the core."""
+"""Open and close port 547 as client interfaces change, and pass DHCPv6 messages to and from the core.
+
+``Links`` calls :meth:`Links6.refresh` after each change of an interface or of the *policy*, the subnets and other DHCP
+settings. The core is informed of each interface's addresses and their lifetimes. It needs them for a subnet written as
+``::/64``, which *follows* whichever prefix its interface has at the time.
+"""
 
 from __future__ import annotations
 
@@ -37,7 +42,7 @@ from .server_socket import ServerSocket, describe_error
 from .subnets import subnets_on
 
 _RELAYED: Final = bytes((RELAY_FORWARD,))
-_REGISTRATION: Final = bytes((ADDR_REG_INFORM,))
+_REGISTRATION: Final = bytes((ADDR_REG_INFORM,))  # a host reports an address that it has configured itself
 _NO_PREFIX: Final = (
     "this server has no preferred address in a /64 there, which the subnet ::/64 could follow; check the router's "
     "prefix, and that this server takes an address from it"
@@ -65,7 +70,7 @@ class Links6:
         is_known: Callable[[e.Dhcp6Received], bool] = lambda event: False,
     ) -> None:
         self._is_known = is_known
-        self._routes = ReversePathCheck()
+        self._reverse_path = ReversePathCheck()
         self._selector = selector
         self._log = log
         self._feed = feed
@@ -76,29 +81,30 @@ class Links6:
         self._reported: dict[str, e.ClientLink6] = {}  # last state reported to the core
         self._changed: dict[str, e.ClientLink6] = {}  # to be reported in one event
         self._intakes: dict[str, Intake[e.Dhcp6Received]] = {}
-        self._watches: dict[str, AdvertisementWatch] = {}
-        self._ends: Ends = {}  # as of the latest refresh
+        self._router_watches: dict[str, AdvertisementWatch] = {}
+        self._lifetimes: Ends = {}  # of this host's addresses, as of the latest refresh
         self._routed: RawSender | None = None
         self._faults: dict[str, str] = {}  # of the interfaces that are up, but not served
-        self._expected: set[str] = set()  # where such a fault concerns the operator
+        self._needs_dhcp6: set[str] = set()  # the interfaces on which such a fault concerns the operator
 
     def status(self) -> Dhcp6Status:
         """Return the state of the interfaces."""
-        down = {name: why for name, why in self._faults.items() if name in self._expected or not self._sockets}
+        is_all_down = not self._sockets  # then every fault matters
+        down = {name: why for name, why in self._faults.items() if name in self._needs_dhcp6 or is_all_down}
         down = dict(self._without_prefix()) | down
-        unadvertised = {name: watch.fault for name, watch in self._watches.items() if watch.fault}
+        unadvertised = {name: watch.fault for name, watch in self._router_watches.items() if watch.fault}
         return Dhcp6Status(tuple(sorted(self._sockets)), down, unadvertised)
 
     def _without_prefix(self) -> Iterator[tuple[str, str]]:
         """Yield the interfaces of the subnets ``::/64`` that have no prefix to follow, with the cause."""
         policy = self._policy()
-        served = {each.interface for each in policy.subnets6 if not each.is_retired}
+        with_prefix = {each.interface for each in policy.subnets6 if not each.is_retired}
         for follower in policy.followed6:
-            ports = [port.interface for name, port in self._sockets.items() if policy.follower(name) is follower]
+            interfaces = [port.interface for name, port in self._sockets.items() if policy.follower(name) is follower]
             if follower.interface and follower.interface not in self._states.by_name:
                 yield follower.interface, _NO_SUCH_INTERFACE
-            elif not any(each.name in served or self._has_written_subnet(each) for each in ports):
-                yield from [(each.name, _NO_PREFIX) for each in ports]
+            elif not any(each.name in with_prefix or self._has_written_subnet(each) for each in interfaces):
+                yield from [(each.name, _NO_PREFIX) for each in interfaces]
 
     def _has_written_subnet(self, interface: Interface) -> bool:
         """Return whether an interface is in a subnet whose prefix is configured, and not derived from ``::/64``."""
@@ -118,7 +124,7 @@ class Links6:
     def announce(self, now: float) -> None:
         """Report the open interfaces to a new core."""
         self._reported.clear()
-        self._ends = address_ends(now)
+        self._lifetimes = address_ends(now)
         for port in self._sockets.values():
             self._report(port.interface, now)
         self._feed_reports(now)
@@ -126,7 +132,7 @@ class Links6:
     def deadline(self) -> float:
         """Return when :meth:`refresh` is next due."""
         due_at = math.inf
-        for watch in self._watches.values():
+        for watch in self._router_watches.values():
             due_at = min(due_at, watch.due_at)
         return due_at
 
@@ -182,20 +188,22 @@ class Links6:
         feed = self._feed
         for event in intake.take(now):
             if event.data.startswith(_RELAYED):
-                event.astray = self._astray(event, now)
-            elif event.data[:1] == _REGISTRATION and event.link in self._watches:
-                event.is_advertised = self._watches[event.link].prefixes.contain(event.source, now)
+                event.astray = self._misrouted_relays(event, now)
+            elif event.data[:1] == _REGISTRATION and event.link in self._router_watches:
+                event.is_advertised = self._router_watches[event.link].prefixes.contain(event.source, now)
             feed(event, now)
 
-    def _astray(self, event: e.Dhcp6Received, now: float) -> tuple[int, ...]:
+    def _misrouted_relays(self, event: e.Dhcp6Received, now: float) -> tuple[int, ...]:
         """Return the relay addresses in a message that fail the reverse path check.
 
         An address fails if all routes to it use other interfaces than the one on which the message arrived.
         """
         interface = self._sockets[event.link].interface
         indices = [index for index in (interface.index, interface.parent) if index]
-        routable = [x for x in (event.source, *link_addresses(event.data)) if x >> 32 and not is_link_local(x)]
-        return tuple([x for x in routable if all(self._routes.leads_elsewhere(x, index, now) for index in indices)])
+        named = (event.source, *link_addresses(event.data))
+        # An address of at most 32 bits, such as ::, would be looked up as an IPv4 address.
+        routable = [address for address in named if address >> 32 and not is_link_local(address)]
+        return tuple([address for address in routable if all(self._reverse_path.leads_elsewhere(address, index, now) for index in indices)])
 
     # --- interfaces -----------------------------------------------------------------------------
 
@@ -211,13 +219,14 @@ class Links6:
             self._take_down(name, now)
             self._states.by_name.pop(name, None)
         self._faults.clear()
-        self._expected.clear()
-        self._ends = address_ends(now)
-        are_settled = [self._refresh(name, interface, now) for name, interface in interfaces.items()]
+        self._needs_dhcp6.clear()
+        self._lifetimes = address_ends(now)
+        are_settled = [self._refresh_interface(name, interface, now) for name, interface in interfaces.items()]
         self._feed_reports(now)
         return all(are_settled)
 
-    def _refresh(self, name: str, interface: Interface | None, now: float) -> bool:
+    def _refresh_interface(self, name: str, interface: Interface | None, now: float) -> bool:
+        """Open, update or close the socket of one interface. Returns False if that has to be retried."""
         if interface is None or not interface.is_up:
             self._take_down(name, now)
             self._states.note(name, interface_fault(interface))
@@ -225,8 +234,8 @@ class Links6:
         policy = self._policy()
         has_subnet = bool(subnets_on(policy, interface) or (interface.ipv6 and policy.follower(name)))
         if has_subnet or interface.ipv4 is None:
-            self._expected.add(name)
-        if not _has_address(interface):  # netlink tells when it has one
+            self._needs_dhcp6.add(name)
+        if not _has_address(interface):  # no retry is needed: netlink reports a new address
             self._fail(name, diagnose_link_local(name, interface.mtu, user="DHCPv6"), now)
             return True
         port = self._sockets.get(name)
@@ -236,7 +245,7 @@ class Links6:
                 port = self._open(interface)
             self._watch_advertisements(interface, has_subnet and interface.link_local is not None, now)
         except OSError as error:
-            self._expected.add(name)
+            self._needs_dhcp6.add(name)
             self._fail(name, describe_error(error), now)
             return False
         port.interface = interface
@@ -251,12 +260,13 @@ class Links6:
 
     def _watch_advertisements(self, interface: Interface, is_wanted: bool, now: float) -> None:
         name = interface.name
-        watch = self._watches.get(name)
+        watch = self._router_watches.get(name)
         if not is_wanted:
             self._close_watch(name)
             return
         if watch is None:
-            watch = self._watches[name] = AdvertisementWatch(interface, self._log, self._watch, self._unwatch, now)
+            watch = AdvertisementWatch(interface, self._log, self._watch, self._unwatch, now)
+            self._router_watches[name] = watch
         if watch.due_at <= now:
             watch.run(now)
 
@@ -266,17 +276,23 @@ class Links6:
             self._log.write(logging.WARNING, "dhcp6-port-shared", {"interface": interface.name})
         intake = self._intakes[interface.name] = Intake(port, Backlog(self._is_known), self._counters)
         self._watch(port.udp.fileno(), partial(self._on_readable, intake))
-        if port.frames is not None:  # or the frames that a firewall keeps from the port would fill its buffer
+        # The packet socket is read even without UDP traffic. Otherwise, frames that a firewall keeps from the UDP port
+        # would fill its buffer.
+        if port.frames is not None:
             self._watch(port.frames.socket.fileno(), partial(_learn, port.frames))
         return port
 
     def _report(self, interface: Interface, now: float) -> None:
+        """Prepare a link-up event for the core if an interface's addresses, lifetimes or DNS servers changed."""
         link_local = int.from_bytes(interface.link_local or b"", "big")
         answers_at = name_server_addresses6(address for address, _ in interface.ipv6)
-        ends = [(address, *self._ends.get((interface.index, address), (now, now))) for address, _ in interface.ipv6]
-        lifetimes = tuple([(each[0], each[1], each[2]) for each in ends if each[1] < math.inf])
+        lifetimes: list[tuple[int, float, float]] = []
+        for address, _ in interface.ipv6:
+            preferred_until, valid_until = self._lifetimes.get((interface.index, address), (now, now))
+            if preferred_until < math.inf:
+                lifetimes.append((address, preferred_until, valid_until))
         mac = interface.mac or bytes(6)
-        link = e.ClientLink6(interface.name, mac, link_local, interface.ipv6, answers_at, lifetimes)
+        link = e.ClientLink6(interface.name, mac, link_local, interface.ipv6, answers_at, tuple(lifetimes))
         if self._reported.get(link.name) != link:
             self._changed[link.name] = link
 
@@ -304,8 +320,8 @@ class Links6:
         port.close()
 
     def _close_watch(self, name: str) -> None:
-        if name in self._watches:
-            self._watches.pop(name).close()
+        if name in self._router_watches:
+            self._router_watches.pop(name).close()
 
     def _watch(self, descriptor: int, callback: Callback) -> None:
         self._selector.register(descriptor, selectors.EVENT_READ, callback)
@@ -322,7 +338,10 @@ def _send_as_frame(port: ServerSocket, effect: SendDhcp6) -> bool:
     """Answer a host at its MAC address, as no route may lead to its prefix. Returns False if that is not possible."""
     source = port.interface.link_local
     destination = effect.address.to_bytes(16, "big")
-    if source is None or port.frames is None or not (mac := port.frames.mac_of(destination)):
+    if source is None or port.frames is None:
+        return False
+    mac = port.frames.mac_of(destination)
+    if not mac:
         return False
     packet = ipv6_packet(source, destination, socket.IPPROTO_UDP, _datagram(effect))
     port.frames.socket.sendto(packet, (port.interface.name, ETH_P_IPV6, 0, 0, mac))

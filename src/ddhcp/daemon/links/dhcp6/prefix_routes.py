@@ -1,8 +1,11 @@
-"""Keep a kernel route to each delegated prefix while it is leased. Every server that stores the lease does so.
+"""Keep a kernel route to each delegated prefix while it is leased (``dhcp.route-prefixes``).
 
-A prefix is examined when its record changes, when its lease expires, and in a periodic comparison with the kernel's
-routes. The lease table alone then decides whether the prefix gets a route. The routes outlast the daemon, so that a
-restart interrupts no traffic.
+Traffic for a delegated prefix must go to the client's router. Every server that stores the lease adds that route. A
+prefix is queued for examination when its record changes, when its lease expires, and in a periodic comparison with the
+kernel's routes. The lease table alone then decides whether the prefix gets a route. The routes outlast the daemon, so
+that a restart interrupts no traffic.
+
+The lease table is keyed by *slots*: the numbers, from ``FIRST_SLOT`` on, that stand for IPv6 addresses and prefixes.
 """
 
 from __future__ import annotations
@@ -34,9 +37,10 @@ AT_ONCE: Final = 128  # prefixes looked at between two batches of client message
 # A comparison restores the routes that another program has removed. With many routes it is rarer, to bound its cost.
 COMPARE_EVERY_S: Final = 30.0
 COMPARE_EVERY_S_PER_ROUTE: Final = 0.005
-# The shortest interval, for changes of an interface or the policy.
+# A change of an interface or of the policy brings the next comparison forward, but not closer to the last than this.
 REST_S: Final = 1.0
 REST_S_PER_ROUTE: Final = 0.0005
+# The states in which a prefix belongs to a client. "kept": its router has left, but a missing partner may renew it.
 _HELD: Final = ("leased", "kept")
 
 
@@ -59,13 +63,13 @@ class PrefixRoutes:
         self._log = log
         self._held: dict[int, Destination] = {}  # by slot: the prefixes that have a client
         self._installed: dict[Destination, Hop] = {}
-        self._due: dict[Destination, None] = {}
+        self._to_examine: dict[Destination, None] = {}  # an ordered set
         self._expiries: Timers[int] = Timers()  # by slot
-        self._failed: dict[Destination | None, str] = {}  # None: the table could not be read
-        self._links: list[int] = []  # the indices of the client interfaces that are up
-        self._own_links: set[int] = set()  # of all
-        self._link_of: dict[int, int] = {}  # by subnet
-        self._relay_hops: dict[int, Hop | None] = {}  # until the next comparison
+        self._failed: dict[Destination | None, str] = {}  # errors; the key None is for reading the whole table
+        self._up_links: list[int] = []  # the indices of the client interfaces that are up
+        self._client_links: set[int] = set()  # the indices of all client interfaces
+        self._link_by_subnet: dict[int, int] = {}  # the interface index, by position in the IPv6 subnets
+        self._relay_hops: dict[int, Hop | None] = {}  # by relay agent; cached until the next comparison
         self._compared_at = -math.inf
         self._compare_at = math.inf
 
@@ -88,7 +92,7 @@ class PrefixRoutes:
         """If a hook call reports a released prefix, examine it now. Its record changes only once the replicas agree."""
         if arguments[0] == "release6" and "/" in arguments[1]:
             prefix = IPv6Network(arguments[1])
-            self._due[int(prefix.network_address), prefix.prefixlen] = None
+            self._to_examine[int(prefix.network_address), prefix.prefixlen] = None
 
     def note(self, row: StoredLease) -> None:
         """Take note of a new or restored lease record."""
@@ -97,28 +101,29 @@ class PrefixRoutes:
         self._note_slot(row.address)
         binding = row.binding6
         if binding.is_prefix:
-            self._due[binding.address, binding.length] = None
+            self._to_examine[binding.address, binding.length] = None
 
     def _note_slot(self, slot: int) -> None:
         if slot in self._held:
-            self._due[self._held[slot]] = None
+            self._to_examine[self._held[slot]] = None
 
     def follow(self, interfaces: Iterable[Interface], now: float) -> None:
         """Take note of the client interfaces, after a change of any interface or of the policy."""
         policy = self._policy()
-        self._links = []
-        self._own_links = set()
-        self._link_of = {}
+        self._up_links = []
+        self._client_links = set()
+        self._link_by_subnet = {}
         for interface in interfaces:
-            self._own_links.add(interface.index)
+            self._client_links.add(interface.index)
             if interface.is_up:
-                self._links.append(interface.index)
-                self._link_of = dict.fromkeys(subnets_on(policy, interface), interface.index) | self._link_of
+                self._up_links.append(interface.index)
+                for subnet in subnets_on(policy, interface):
+                    self._link_by_subnet.setdefault(subnet, interface.index)
         self._compare_at = max(now, self._compared_at + max(REST_S, REST_S_PER_ROUTE * len(self._held)))
 
     def deadline(self) -> float:
         """Return when :meth:`run` is due."""
-        return 0.0 if self._due else min(self._compare_at, self._expiries.next_at())
+        return 0.0 if self._to_examine else min(self._compare_at, self._expiries.next_at())
 
     def run(self, now: float) -> None:
         """Bring some routes in step with the lease table."""
@@ -127,8 +132,8 @@ class PrefixRoutes:
             self._compare(now)
         while (slot := self._expiries.pop(now)) is not None:
             self._note_slot(slot)
-        for destination in list(islice(self._due, AT_ONCE)):
-            del self._due[destination]
+        for destination in list(islice(self._to_examine, AT_ONCE)):
+            del self._to_examine[destination]
             self._failed.pop(destination, None)
             try:
                 self._update(destination, self._running_binding(destination, now))
@@ -142,6 +147,7 @@ class PrefixRoutes:
         self._table.close()
 
     def _compare(self, now: float) -> None:
+        """Read the kernel's routes, and queue every prefix that has a route, a client or an error."""
         self._compared_at = now
         self._compare_at = now + max(COMPARE_EVERY_S, COMPARE_EVERY_S_PER_ROUTE * len(self._held))
         self._relay_hops.clear()
@@ -152,11 +158,11 @@ class PrefixRoutes:
             self._failed[None] = f"the routing table cannot be read: {_describe(error)}"
             return
         self._installed = {to: hop for to, hop in routes.items() if self._is_ours(to, hop)}
-        self._due |= dict.fromkeys((*self._installed, *self._held.values(), *filter(None, self._failed)))
+        self._to_examine |= dict.fromkeys((*self._installed, *self._held.values(), *filter(None, self._failed)))
 
     def _is_ours(self, destination: Destination, hop: Hop) -> bool:
         """Return whether a route is this daemon's. Another daemon on this host has other interfaces and pools."""
-        if destination in self._installed or hop.interface in self._own_links:
+        if destination in self._installed or hop.interface in self._client_links:
             return True
         plan = self._policy().slots
         return plan is not None and plan.slot_of(*destination) is not None
@@ -178,6 +184,7 @@ class PrefixRoutes:
         return binding
 
     def _update(self, destination: Destination, binding: Binding6 | None) -> None:
+        """Add, change or remove the route to a prefix, to match its lease. Raises OSError."""
         hop = None if binding is None else self._hop_to(binding)
         if hop == self._installed.get(destination):
             return
@@ -193,22 +200,23 @@ class PrefixRoutes:
         address = binding.next_hop
         if not address:
             return None
-        if not is_link_local(address):
+        if not is_link_local(address):  # a relay agent, to which the routing table knows the way
             if address not in self._relay_hops:
                 self._relay_hops[address] = self._table.hop_towards(address)
             return self._relay_hops[address]
         plan = self._policy().slots
+        # A link-local next hop needs an interface: that of its subnet, or the one used so far, or the only one.
         subnet = None if plan is None else plan.subnet_at(binding.network)
-        if subnet is not None and subnet in self._link_of:
-            return Hop(address, self._link_of[subnet])
+        if subnet is not None and subnet in self._link_by_subnet:
+            return Hop(address, self._link_by_subnet[subnet])
         before = self._installed.get((binding.address, binding.length))
         if before is not None and before.address == address:
             return before  # its subnet has left the link or the policy, but the lease runs on
-        if not binding.is_relayed or not self._links:
+        if not binding.is_relayed or not self._up_links:
             return None
-        if len(self._own_links) > 1:
+        if len(self._client_links) > 1:
             raise OSError("the link of its relay agent is unknown; let that send to a global address")
-        return Hop(address, self._links[0])
+        return Hop(address, self._up_links[0])
 
 
 def _describe(error: OSError) -> str:

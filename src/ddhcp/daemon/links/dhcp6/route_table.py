@@ -51,9 +51,9 @@ class RouteTable:
         for _, body in self._kernel.request(_RTM_GETROUTE, _NLM_F_DUMP, query):
             family, length, table, protocol, _ = _ROUTE_INFO.unpack_from(body)
             if (family, table, protocol) == (socket.AF_INET6, _RT_TABLE_MAIN, PROTOCOL):
-                found = dict(read_attributes(body, _ROUTE_INFO.size))
-                if found.get(_RTA_PRIORITY) == _number(METRIC):
-                    routes[int.from_bytes(found.get(_RTA_DST, b""), "big"), length] = _hop(found, 0)
+                attributes = dict(read_attributes(body, _ROUTE_INFO.size))
+                if attributes.get(_RTA_PRIORITY) == _number(METRIC):
+                    routes[int.from_bytes(attributes.get(_RTA_DST, b""), "big"), length] = _hop(attributes, 0)
         return routes
 
     def put(self, destination: Destination, hop: Hop) -> None:
@@ -91,6 +91,7 @@ def _route(destination: Destination) -> bytes:
 
 
 def _hop(attributes: dict[int, bytes], on_link: int) -> Hop:
+    """Read a route's next hop. A route without a gateway leads directly to the address ``on_link``."""
     gateway = int.from_bytes(attributes.get(_RTA_GATEWAY, b""), "big")
     return Hop(gateway or on_link, int.from_bytes(attributes.get(_RTA_OIF, b""), sys.byteorder))
 

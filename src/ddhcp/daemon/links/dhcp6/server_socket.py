@@ -1,4 +1,9 @@
-"""UDP port 547 on one client interface."""
+"""The DHCPv6 server's socket: UDP port 547 on one client interface.
+
+This is the packet path. Datagrams are read and sent in batches (see ``datagrams``), and socket addresses and ancillary
+data are packed by hand. Each received message carries the client's MAC address if that is known, and the time for which
+the message waited in the kernel's queue.
+"""
 
 from __future__ import annotations
 
@@ -27,9 +32,9 @@ _MULTICAST: Final = 0xFF
 _ANY: Final = bytes(16)
 _AF_INET6: Final = socket.htons(socket.AF_INET6)  # only the family of a sockaddr is in host byte order
 # struct sockaddr_in6. The interface to which the socket is bound gives a link-local address its scope.
-_NAME: Final = struct.Struct("!HH4x16s4x")
-_pack_name: Final = _NAME.pack  # compiled code would look up these two for each datagram
-_number: Final = int.from_bytes
+_SOCKADDR: Final = struct.Struct("!HH4x16s4x")
+_pack_sockaddr: Final = _SOCKADDR.pack  # compiled code would look up these two for each datagram
+_int_from_bytes: Final = int.from_bytes
 _SENT_CONTROL_BYTES: Final = socket.CMSG_SPACE(20)
 _PACKET_INFO: Final = struct.Struct(f"@{HEADER.size}s16si")  # the header and in6_pktinfo: own address, interface
 _PACKET_INFO_HEADER: Final = HEADER.pack(_PACKET_INFO.size, int(socket.IPPROTO_IPV6), socket.IPV6_PKTINFO)
@@ -40,7 +45,8 @@ _RECEIVED_BYTES: Final = STAMP.size + _PACKET_INFO.size
 class ServerSocket:
     """Receives and sends DHCPv6 messages in batches. Raises OSError if it cannot be opened.
 
-    ``oversized`` counts the datagrams that were longer than ``MAX_DHCP_BYTES``. ``frames``: None without Ethernet.
+    ``oversized`` counts the datagrams that were longer than ``MAX_DHCP_BYTES``. ``frames`` finds the MAC addresses of
+    clients; it is None on links other than Ethernet.
     """
 
     def __init__(self, interface: Interface) -> None:
@@ -55,10 +61,10 @@ class ServerSocket:
             self.close()
             raise
         self._descriptor = self.udp.fileno()
-        self._incoming = Slots(BATCH, MAX_DHCP_BYTES, _NAME.size, _RECEIVED_INFO.size)
-        self._replies = SendQueue(self.udp, BATCH, MAX_REPLY_BYTES, _NAME.size, _SENT_CONTROL_BYTES)
-        self._asked_at: dict[int, bytes] = {}  # by relay agent: the address of this host to which it last sent
-        self._source = b""
+        self._incoming = Slots(BATCH, MAX_DHCP_BYTES, _SOCKADDR.size, _RECEIVED_INFO.size)
+        self._replies = SendQueue(self.udp, BATCH, MAX_REPLY_BYTES, _SOCKADDR.size, _SENT_CONTROL_BYTES)
+        self._local_by_relay: dict[int, bytes] = {}  # the address to which each relay agent has last sent
+        self._source = b""  # the source address of the queued replies
 
     def _bind(self) -> bool:
         udp = self.udp
@@ -80,12 +86,12 @@ class ServerSocket:
         name = self.interface.name
         frames = self.frames
         received = slots.receive(self._descriptor)
-        sources = slots.socket_addresses(len(received), _NAME)
+        sources = slots.socket_addresses(len(received), _SOCKADDR)
         infos = slots.ancillary_data(len(received), _RECEIVED_INFO)
         events = []
         wall_now = time.clock_gettime(time.CLOCK_REALTIME)  # the clock of kernel timestamps
-        may_be_late = True  # once one datagram is fresh, all later ones are
-        has_learnt = False
+        may_be_late = True  # once a datagram has hardly waited, the later ones have not either
+        has_read_frames = False
         for index, (control_size, flags, length) in enumerate(received):
             if flags & _MSG_TRUNC:
                 self.oversized += 1
@@ -94,46 +100,46 @@ class ServerSocket:
                 _, port, source = sources[index]
                 late_s = 0.0
                 mac = b""
-                sender = _number(source, "big")
-                header, to = infos[index]
+                sender = _int_from_bytes(source, "big")
+                header, sent_to = infos[index]
                 if control_size < _RECEIVED_BYTES or header != _PACKET_INFO_HEADER:
-                    to = _ANY
+                    sent_to = _ANY  # the kernel did not report the destination
                 elif may_be_late:
                     late_s = slots.queueing_delay_s(index, wall_now)
                     may_be_late = late_s >= _FRESH_S
-                is_multicast = to == _ANY or to[0] == _MULTICAST
+                is_multicast = sent_to == _ANY or sent_to[0] == _MULTICAST
                 if data and data[0] == RELAY_FORWARD:
-                    self._note_relay(sender, _ANY if is_multicast else to)
+                    self._note_relay(sender, _ANY if is_multicast else sent_to)
                 elif frames is not None:
-                    if not has_learnt:
+                    if not has_read_frames:
                         frames.learn()
-                        has_learnt = True
+                        has_read_frames = True
                     mac = frames.mac_of(source)
                 events.append(Dhcp6Received(name, data, sender, port, is_multicast, mac, late_s))
         return events
 
-    def _note_relay(self, relay: int, own: bytes) -> None:
-        asked_at = self._asked_at
-        if asked_at.get(relay) != own:
-            asked_at[relay] = own
-            if len(asked_at) > MAX_RELAYS:
-                del asked_at[next(iter(asked_at))]
+    def _note_relay(self, relay: int, local: bytes) -> None:
+        local_by_relay = self._local_by_relay
+        if local_by_relay.get(relay) != local:
+            local_by_relay[relay] = local
+            if len(local_by_relay) > MAX_RELAYS:
+                del local_by_relay[next(iter(local_by_relay))]
 
     def source_for(self, relay: int) -> bytes | None:
         """Return the local unicast address to which a relay agent has sent, or None.
 
         The relay agent's firewall expects the reply from that address.
         """
-        own = self._asked_at.get(relay, _ANY)
-        return None if own == _ANY else own
+        local = self._local_by_relay.get(relay, _ANY)
+        return None if local == _ANY else local
 
     def send(self, effect: SendDhcp6) -> None:
         """Queue a message until :meth:`flush`. Raises OSError."""
-        source = self._asked_at.get(effect.address, _ANY)
+        source = self._local_by_relay.get(effect.address, _ANY)
         if source != self._source:
             self._replies.set_control(_PACKET_INFO.pack(_PACKET_INFO_HEADER, source, self.interface.index))
             self._source = source
-        self._replies.add(effect.payload, _pack_name(_AF_INET6, effect.port, effect.address.to_bytes(16, "big")))
+        self._replies.add(effect.payload, _pack_sockaddr(_AF_INET6, effect.port, effect.address.to_bytes(16, "big")))
 
     def flush(self) -> list[OSError]:
         """Send the queued messages, and return one error per lost message."""

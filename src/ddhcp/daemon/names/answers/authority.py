@@ -30,10 +30,10 @@ def authority(
     """
     hosts = []
     for server in (own, *peers.values()):
-        homes = {each: domains.of(int(each)) for each in server.addresses}
+        domain_by_address = {each: domains.of(int(each)) for each in server.addresses}
         # A server's addresses within a domain come first, since the first name of an address becomes its PTR record.
-        hosts += [(f"{server.label}.{home}", address) for address, home in homes.items() if home]
-        for domain in sorted(domains.all - set(homes.values())):
-            hosts += [(f"{server.label}.{domain}", address) for address in homes]
+        hosts += [(f"{server.label}.{own_domain}", address) for address, own_domain in domain_by_address.items() if own_domain]
+        for domain in sorted(domains.all - set(domain_by_address.values())):
+            hosts += [(f"{server.label}.{domain}", address) for address in domain_by_address]
     name_server = f"{own.label}.{domains.default or min(domains.all, default='invalid')}"
     return Authority(domains.all, networks, hosts, name_server)

@@ -24,7 +24,7 @@ class Listening(NamedTuple):
 
 def resolve(listen: Sequence[tuple[str, int]]) -> Listening:
     """Compare the setting with the machine's addresses. Raises OSError."""
-    found = Listening([], [], [])
+    listening = Listening([], [], [])
     for host, port in listen:
         if (name := followed_interface(host)) is not None:
             named = present = _addresses_of(name)
@@ -33,11 +33,11 @@ def resolve(listen: Sequence[tuple[str, int]]) -> Listening:
             named = [host]
             present = _own_or_successors(host, port)
             fault = f"no interface has {host}"
-        found.named.extend((each, port) for each in named)
-        found.present.extend((each, port) for each in present)
+        listening.named.extend((each, port) for each in named)
+        listening.present.extend((each, port) for each in present)
         if not present:
-            found.faults.append(fault)
-    return found
+            listening.faults.append(fault)
+    return listening
 
 
 def _addresses_of(name: str) -> list[str]:

@@ -27,7 +27,7 @@ def _answer(zones: Zones, query: Query, max_bytes: int) -> bytes:
         return wire.write_response(query, wire.BADVERS)
     if query.rdclass != wire.IN or query.rdtype in (AXFR, IXFR):
         return wire.write_response(query, wire.REFUSED)
-    # While names are loading, SERVFAIL sends a resolver on to the next server; it would cache NXDOMAIN.
+    # While names are loading, SERVFAIL sends a resolver on to the next server, whereas NXDOMAIN would be cached.
     if (authority := zones.authority) is None:
         return wire.write_response(query, wire.SERVFAIL)
     if (records := zones.lookup(query.name)) is None:
@@ -36,10 +36,11 @@ def _answer(zones: Zones, query: Query, max_bytes: int) -> bytes:
         return wire.write_response(query, wire.SERVFAIL)
     answers = []
     authorities = []
-    for rdtype in (SOA, NS, A, AAAA, PTR) if query.rdtype == ANY else (query.rdtype,):
+    rdtypes = (SOA, NS, A, AAAA, PTR) if query.rdtype == ANY else (query.rdtype,)
+    for rdtype in rdtypes:
         for data in _values(query, rdtype, records, authority.name_server):
             answers.append(wire.write_record(wire.point_to(query, query.name), rdtype, TTL_S, data))
-    if not answers:  # RFC 2308 3
+    if not answers:  # a negative answer carries the zone's SOA record (RFC 2308 3)
         zone = wire.point_to(query, records.zone)
         soa = wire.write_soa(authority.name_server, zone, NEGATIVE_TTL_S)
         authorities.append(wire.write_record(zone, SOA, NEGATIVE_TTL_S, soa))

@@ -25,7 +25,7 @@ CPU_SHARE = 0.25  # of one core; beyond that the thread pauses, and the kernel d
 CPU_BURST_S = 0.1
 _TIMEOUT_CHECK_S = 1.0  # while there are TCP connections
 _IP_FREEBIND = 15  # ip(7)
-_CURES = {
+_REMEDIES = {
     errno.EADDRINUSE: f"another program, such as a resolver, has that port; choose another, such as {SUGGESTED_PORT}",
     errno.EACCES: f"ports below 1024 need CAP_NET_BIND_SERVICE; choose a higher one, such as {SUGGESTED_PORT}",
 }
@@ -63,9 +63,9 @@ class DnsServer:
         self._woken, self._waker = socket.socketpair()
         self._selector.register(self._woken, selectors.EVENT_READ, lambda now: self._woken.recv(MAX_QUERY_BYTES))
         self._listeners: dict[tuple[str, int], list[socket.socket]] = {}
-        self._followed = self.addresses
+        self._applied_addresses = self.addresses
         self._connections: dict[socket.socket, _Connection] = {}  # in the order of their timeouts
-        self._queries: dict[bytes, int] = {}  # by packed source address, in the current second
+        self._query_counts: dict[bytes, int] = {}  # by packed source address, in the current second
         self._second_ends_at = self._cpu_repaid_at = 0.0
         for host, port in sorted(self.addresses):
             if reason := self._open(host, port):
@@ -79,8 +79,8 @@ class DnsServer:
             self._listen(host, port, socket.SOCK_STREAM)
         except OSError as error:
             self._close(host, port)
-            cure = _CURES.get(error.errno or 0, "correct names.listen")
-            return f"cannot answer DNS on {join_address(host, port)}: {error.strerror}; {cure}"
+            remedy = _REMEDIES.get(error.errno or 0, "correct names.listen")
+            return f"cannot answer DNS on {join_address(host, port)}: {error.strerror}; {remedy}"
         return ""
 
     def _close(self, host: str, port: int) -> None:
@@ -91,12 +91,12 @@ class DnsServer:
 
     def follow_addresses(self) -> None:
         """Open and close sockets to match ``addresses``. Once :meth:`serve` runs, only its thread may call this."""
-        before = self._followed
-        self._followed = self.addresses
-        for address in before - self._followed:
+        before = self._applied_addresses
+        self._applied_addresses = self.addresses
+        for address in before - self._applied_addresses:
             self._close(*address)
             self.failures = {each: reason for each, reason in self.failures.items() if each != address}
-        for address in sorted(self._followed - before):
+        for address in sorted(self._applied_addresses - before):
             if reason := self._open(*address):
                 self.failures = self.failures | {address: reason}
                 self._warn(reason)
@@ -127,12 +127,14 @@ class DnsServer:
         now = time.monotonic()
         if now >= self._second_ends_at:
             self._second_ends_at = now + 1
-            self._queries.clear()
+            self._query_counts.clear()
             for idle in [each for each, state in self._connections.items() if state.closes_at <= now]:
                 self._disconnect(idle)
         for key, _ in ready:
             with contextlib.suppress(OSError):  # nothing to read after all, or the sender is unreachable
                 key.data(now)
+        # Each second of CPU time must be paid off by 1 / CPU_SHARE seconds of real time. The thread pauses once it owes
+        # more than a burst.
         self._cpu_repaid_at = max(now, self._cpu_repaid_at) + (time.thread_time() - started_at) / CPU_SHARE
         return max(0.0, self._cpu_repaid_at - now - CPU_BURST_S / CPU_SHARE)
 
@@ -149,10 +151,10 @@ class DnsServer:
 
     def _answer(self, query: bytes, source: bytes, *, is_tcp: bool = False) -> bytes | None:
         response = None
-        earlier = self._queries.get(source, 0)
-        has_room = earlier or len(self._queries) < MAX_SOURCES
-        if has_room and earlier < MAX_QUERIES_PER_S and len(query) <= MAX_QUERY_BYTES:
-            self._queries[source] = earlier + 1
+        count = self._query_counts.get(source, 0)
+        has_room = count or len(self._query_counts) < MAX_SOURCES
+        if has_room and count < MAX_QUERIES_PER_S and len(query) <= MAX_QUERY_BYTES:
+            self._query_counts[source] = count + 1
             response = self._respond(query, is_tcp=is_tcp)
         self.counts["dropped" if response is None else "answered"] += 1
         return response
@@ -182,16 +184,19 @@ class DnsServer:
         data = connection.recv(MAX_QUERY_BYTES)
         state.received += data
         while len(state.received) >= 2:
-            size = int.from_bytes(state.received[:2], "big")
+            size = int.from_bytes(state.received[:2], "big")  # each message follows its length
             if len(state.received) < 2 + size:
                 return bool(data) and size <= MAX_QUERY_BYTES
             response = self._answer(bytes(state.received[2 : 2 + size]), state.source, is_tcp=True)
             del state.received[: 2 + size]
+            if response is None:
+                return False
             # Responses are not queued here. If the kernel's send buffer is full, the client has stopped reading.
-            if response is None or connection.send(len(response).to_bytes(2, "big") + response) < 2 + len(response):
+            framed = len(response).to_bytes(2, "big") + response
+            if connection.send(framed) < len(framed):
                 return False
             state.closes_at = now + IDLE_TIMEOUT_S
-            self._connections[connection] = self._connections.pop(connection)
+            self._connections[connection] = self._connections.pop(connection)  # moves it to the end
         return bool(data)
 
     def _disconnect(self, connection: socket.socket) -> None:

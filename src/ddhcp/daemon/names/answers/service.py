@@ -1,4 +1,8 @@
-"""Keep the DNS zones up to date, and own the sockets on which they are served."""
+"""Keep the DNS zones that this daemon answers for up to date, and own the sockets on which they are served.
+
+The names thread passes in the clients' names with ``publish``. The zones also need the served networks and the servers'
+own names; the event loop gathers those in a periodic *survey*. A third thread answers the queries.
+"""
 
 from __future__ import annotations
 
@@ -45,7 +49,7 @@ class DnsAnswers:
         self._sources: object = None  # the inputs from which the current zones were built
         self.survey_at = math.inf
         self._follow_interfaces()
-        self._own = exchange.server_name()
+        self._own_name = exchange.server_name()
         self._domains: Domains | None = None  # at the latest survey that :meth:`publish` asked for
         self.server.follow_addresses()
 
@@ -69,10 +73,10 @@ class DnsAnswers:
             return frozenset()
         return frozenset(
             (str(address), port)
-            for own4, own6 in self._exchange.client_addresses()
+            for interface_ipv4, interface_ipv6 in self._exchange.client_addresses()
             for host, port in self._listening.present
-            if ip_address(host).is_unspecified or ip_address(host) in own4
-            for address in own6
+            if ip_address(host).is_unspecified or ip_address(host) in interface_ipv4
+            for address in interface_ipv6
         )
 
     @property
@@ -94,12 +98,12 @@ class DnsAnswers:
         self._zones.publish(changes)
         with contextlib.suppress(OSError):  # the next call reads the interfaces again
             self._follow_interfaces()
-        before = self._own
-        self._own = self._exchange.server_name()
-        if self._own != before or domains is not self._domains:
+        before = self._own_name
+        self._own_name = self._exchange.server_name()
+        if self._own_name != before or domains is not self._domains:
             self._on_loop(partial(self.survey, now))
             self._domains = domains
-        sources = (domains, self._networks, self._own, dict(sorted(self._peer_names.items())))
+        sources = (domains, self._networks, self._own_name, dict(sorted(self._peer_names.items())))
         if sources != self._sources:
             self._zones.authority = authority(*sources)
         self._sources = sources
@@ -108,12 +112,14 @@ class DnsAnswers:
     def survey(self, now: float) -> None:
         """Read the served networks, and request the peers' names that are due. Runs on the event loop."""
         self.survey_at = now + REFRESH_S
-        self._networks = served_networks(self._node, self._own)
+        self._networks = served_networks(self._node, self._own_name)
         peers = self._node.inspect.peers(now)
-        self._requests = {x.address: self._requests[x.address] for x in peers if x.address in self._requests}
+        known = {peer.address for peer in peers}
+        self._requests = {peer: sent for peer, sent in self._requests.items() if peer in known}
         self._peer_names = {peer: name for peer, name in self._peer_names.items() if peer in self._requests}
-        for peer in (each.address for each in peers if each.reads_memos and each.state == "up"):
-            count, sent_at = self._requests.get(peer, (0, now))
-            if (peer not in self._peer_names and count < FIRST_REQUESTS) or now >= sent_at + SERVER_NAME_INTERVAL_S:
-                self._requests[peer] = (count + 1, now)
-                self._exchange.send(peer, ServerRequest(), now)
+        for address in (peer.address for peer in peers if peer.reads_memos and peer.state == "up"):
+            count, sent_at = self._requests.get(address, (0, now))
+            awaits_first_reply = address not in self._peer_names and count < FIRST_REQUESTS
+            if awaits_first_reply or now >= sent_at + SERVER_NAME_INTERVAL_S:
+                self._requests[address] = (count + 1, now)
+                self._exchange.send(address, ServerRequest(), now)

@@ -101,16 +101,19 @@ def read_query(message: bytes) -> Query:
 def _read_question(message: bytes, query: Query) -> int:
     """Apply the only question to ``query``. Returns where it ends."""
     query.name, at = _read_labels(message.lower(), HEADER.size)  # lower() cannot alter a length byte (at most 63)
-    if message[at]:
+    if message[at]:  # a compression pointer instead of the root label
         raise _Malformed("the first name has nothing to point to")
     query.rdtype, query.rdclass = _QUESTION.unpack_from(message, at + 1)
     end = at + 1 + _QUESTION.size
-    if query.flags & OPCODE != _UPDATE or (query.rdtype, query.rdclass) == (SOA, IN):  # RFC 2136 2.3: it names a zone
+    # In an UPDATE this section must name a zone (RFC 2136 2.3). If it does not, the response does not repeat it.
+    is_update = query.flags & OPCODE == _UPDATE
+    if not is_update or (query.rdtype, query.rdclass) == (SOA, IN):
         query.question = message[HEADER.size : end]
     return end
 
 
 def _skip_name(message: bytes, start: int) -> int:
+    """Return the position after a name, which ends with a pointer of two bytes or a root label of one."""
     at = _read_labels(message, start)[1] if message[start] else start
     return at + (2 if message[at] else 1)
 
@@ -120,8 +123,10 @@ def _read_labels(message: bytes, start: int) -> tuple[Labels, int]:
     labels = []
     at = start
     while 0 < (size := message[at]) <= _MAX_LABEL_BYTES:
-        labels.append(message[at + 1 : (at := at + 1 + size)])
-    if 0 < size < _POINTER >> 8 or at - start >= _MAX_NAME_BYTES:
+        labels.append(message[at + 1 : at + 1 + size])
+        at += 1 + size
+    is_root_or_pointer = size == 0 or size >= _POINTER >> 8
+    if not is_root_or_pointer or at - start >= _MAX_NAME_BYTES:
         raise _Malformed("a label or name is too long")
     return tuple(labels), at
 
@@ -131,6 +136,8 @@ def _read_record(message: bytes, start: int, query: Query, *, is_additional: boo
     at = _skip_name(message, start)
     rdtype, rdclass, ttl, size = _RECORD.unpack_from(message, at)
     if rdtype == OPT:
+        # There may be one OPT record, in the additional section, with the root as its name. Its TTL field holds the
+        # version and flags, and its class field the UDP size.
         query.is_malformed |= not is_additional or bool(message[start]) or query.edns_version >= 0
         query.edns_version = ttl >> 16 & 0xFF
         query.edns_flags = ttl & _DO
@@ -171,5 +178,8 @@ def write_response(
     has_edns = query.edns_version >= 0
     flags |= QR | query.flags & (OPCODE | RD) | rcode & 0xF
     header = HEADER.pack(query.number, flags, bool(query.question), len(answers), len(authorities), has_edns)
-    opt = b"\0" + _RECORD.pack(OPT, MAX_UDP_BYTES, rcode >> 4 << 24 | query.edns_flags, 0) if has_edns else b""
+    opt = b""
+    if has_edns:
+        ttl = (rcode >> 4) << 24 | query.edns_flags  # the header has room for only four bits of the rcode
+        opt = b"\0" + _RECORD.pack(OPT, MAX_UDP_BYTES, ttl, 0)
     return b"".join((header, query.question, *answers, *authorities, opt))

@@ -1,4 +1,7 @@
-"""The forward and reverse DNS zones of the swarm, built from the published names."""
+"""The forward and reverse DNS zones that this daemon answers for, built from the published names.
+
+A domain name is a tuple of labels here, such as ``(b"printer", b"lan")``.
+"""
 
 from __future__ import annotations
 
@@ -51,7 +54,10 @@ class _Hosts:
 
     def remove(self, address: Address) -> None:
         name = self.pointers.pop(labels_of(address.reverse_pointer), None)
-        if name is not None and (others := tuple(each for each in self.addresses.pop(name) if each != address)):
+        if name is None:
+            return
+        others = tuple(each for each in self.addresses.pop(name) if each != address)
+        if others:
             self.addresses[name] = others
 
 
@@ -72,7 +78,9 @@ class Authority:
         self.servers = _Hosts()
         for name, address in servers:
             self.servers.add(labels_of(name), address)
-        self._networks: dict[Labels, list[IPv4Network | IPv6Network]] = {labels_of(x): [] for x in domains}  # by zone
+        # All zones: a reverse zone with the networks in it, a forward zone with none.
+        self._networks: dict[Labels, list[IPv4Network | IPv6Network]] = {labels_of(domain): [] for domain in domains}
+        # The forward zones and all their ancestors.
         self._above_zones = {zone[cut:] for zone in self._networks for cut in range(len(zone))}
         for network in networks:
             for zone in reverse_zones([network]):
@@ -122,7 +130,8 @@ class Zones:
         """Apply changed host names, by address. A name that moves is never seen missing."""
         with self._lock:
             for number, name in changes.items():
-                self._clients.remove(address := ip_address(number))
+                address = ip_address(number)
+                self._clients.remove(address)
                 if name is not None and name.domain:
                     self._clients.add(labels_of(name.fqdn), address)
 

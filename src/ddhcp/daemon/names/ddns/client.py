@@ -66,9 +66,9 @@ class DnsClient:
         rcode = self._exchange(update).rcode()
         if rcode == dns.rcode.NOERROR or rcode in _PREREQUISITE_FAILED:
             return rcode not in _PREREQUISITE_FAILED
-        cure = "allow the key in ddns.key-file to update that zone" if rcode in _REFUSALS else "see that server's log"
+        remedy = "allow the key in ddns.key-file to update that zone" if rcode in _REFUSALS else "see that server's log"
         zone = str(update.origin).removesuffix(".")
-        raise UpdateError(f"{self._host} answered {dns.rcode.to_text(rcode)} to an update of {zone}; {cure}")
+        raise UpdateError(f"{self._host} answered {dns.rcode.to_text(rcode)} to an update of {zone}; {remedy}")
 
     def require_primary(self, name: dns.name.Name) -> None:
         """Raise :class:`NoZone` unless the server accepts updates of ``name``.
@@ -84,6 +84,7 @@ class DnsClient:
             self._writable.add(zone)
 
     def _zone_of(self, name: dns.name.Name) -> dns.name.Name:
+        """Return the zone that contains a name, as the server's SOA record says. Raises :class:`NoZone`."""
         # Starting at the parent keeps a client that is named like a child zone out of that zone.
         domain = name.parent()
         if domain not in self._zones:
@@ -113,6 +114,7 @@ class DnsClient:
         return response
 
     def _exchange(self, request: dns.message.Message) -> dns.message.Message:
+        """Sign and send a request, and return the response. Each failure becomes an error with a remedy."""
         if self._failure is not None:
             raise Unreachable(self._failure)
         if self._key is not None:
@@ -128,11 +130,12 @@ class DnsClient:
             raise UpdateError(f"the clock of {self._host} differs too much for TSIG; synchronise both clocks") from None
         except dns.tsig.PeerError:
             domain = request.question[0].name.to_text(omit_final_dot=True)
-            cure = "check ddns.key-file, and that the zone exists and allows this key"
-            raise UpdateError(f"{self._host} rejected the TSIG key for {domain}; {cure}") from None
+            remedy = "check ddns.key-file, and that the zone exists and allows this key"
+            raise UpdateError(f"{self._host} rejected the TSIG key for {domain}; {remedy}") from None
         except dns.exception.DNSException as error:
             self._disconnect()
-            if self._refuses_unsigned(name := request.question[0].name):
+            name = request.question[0].name
+            if self._refuses_unsigned(name):
                 raise self._no_zone(name) from None
             raise UpdateError(f"{self._host} sent an invalid response ({type(error).__name__})") from None
         is_result = response.rcode() in (dns.rcode.NOERROR, *_PREREQUISITE_FAILED)

@@ -11,7 +11,8 @@ from pathlib import Path
 from .records import Registration, UpdateError
 
 _COLUMNS = "fqdn, address, mac, client_id, forward, reverse"
-_TABLES = {4: "registrations", 6: "registrations6"}  # IPv6 addresses are text, which version 0.3 must not read
+# By IP version. IPv6 addresses are stored as text, which version 0.3 cannot read, so they have a table of their own.
+_TABLES = {4: "registrations", 6: "registrations6"}
 _SCHEMA = f"({_COLUMNS}, PRIMARY KEY ({_COLUMNS})) WITHOUT ROWID"
 
 
@@ -48,8 +49,8 @@ class Journal:
                     database.execute(f"CREATE TABLE IF NOT EXISTS {table} {_SCHEMA}")
                 yield database
         except (OSError, sqlite3.Error) as error:
-            cure = "check the disk, or delete the file if it is damaged"
-            raise UpdateError(f"cannot use {self._path} ({error}); {cure}") from None
+            remedy = "check the disk, or delete the file if it is damaged"
+            raise UpdateError(f"cannot use {self._path} ({error}); {remedy}") from None
 
 
 def _row(registration: Registration) -> tuple[str, tuple[object, ...]]:

@@ -1,7 +1,9 @@
-"""Keep the DNS records in sync with the clients' host names.
+"""Keep the records in an external DNS server in sync with the clients' host names, by dynamic updates.
 
-There is no queue of updates that could overflow or get lost: the backlog is the difference between the names that
-should exist and a journal of those that may exist. A registration is journalled before it is first sent.
+A *registration* is one client's name and address. There is no queue of updates that could overflow or get lost: the
+backlog is the difference between the registrations that should exist (*desired*) and a journal on disk of those that
+may exist. A registration is journalled before it is first sent, and stays there until it has been removed from DNS.
+Registrations that are in DNS are verified again from time to time.
 """
 
 from __future__ import annotations
@@ -23,7 +25,8 @@ BATCH_SIZE = 200  # registrations per connection and journal commit
 MAX_RECONNECT_S = 10.0
 MAX_RETRY_S = 60.0
 MAX_CONFLICT_RETRY_S = 600.0
-MIN_VERIFY_INTERVAL_S = 60.0  # checks repair a restored zone, or a removal by a node beyond a partition
+# Verification brings back records that a restored zone lacks, or that a node beyond a partition has removed.
+MIN_VERIFY_INTERVAL_S = 60.0
 VERIFIED_PER_S = 5  # on average: more names are verified less often
 NO_ZONE_ATTEMPTS = 10  # about five minutes, after which a removal from a missing zone counts as done
 
@@ -78,16 +81,16 @@ class Reconciler:
         self._on_conflict = on_conflict
         self._is_dynamic = is_dynamic
         self._lock = threading.Lock()
-        self._inbox: dict[int, Name | None] = {}
+        self._inbox: dict[int, Name | None] = {}  # the changes that ``publish`` has queued; guarded by the lock
         self._is_complete = False
-        self._desired: dict[int, Registration] = {}
+        self._desired: dict[int, Registration] = {}  # by address
         self._journalled: set[Registration] = set()
         self._by_name: dict[str, set[Registration]] = {}  # the journalled ones with an address record
         self._is_loaded = False
         self._inherited: set[Registration] = set()  # from the previous run, and not yet known to be obsolete
-        self._pending: dict[Registration, _Retry] = {}
+        self._pending: dict[Registration, _Retry] = {}  # to be added if desired, and otherwise to be removed
         self._verified_at: dict[Registration, float] = {}  # oldest first
-        self._outage = _Retry()
+        self._outage = _Retry()  # for a failure that concerns all updates, such as an unreachable server
 
     def publish(self, changes: Mapping[int, Name | None], *, is_complete: bool) -> None:
         """Queue changed host names, by address, for DNS updates. ``is_complete``: all peers have been polled."""
@@ -171,7 +174,8 @@ class Reconciler:
     def _sibling(self, registration: Registration) -> Registration | None:
         """Find the same host's registration for another kind of address, such as IPv4 for an IPv6 address.
 
-        Whichever was registered first has written the name's DHCID. For a removal, an obsolete registration counts too.
+        A name has one DHCID record, which says whose name it is, and whichever was registered first has written it.
+        For a removal, an obsolete registration counts too.
         """
         reach = reach_of(registration.address)
         others = [each for each in self._by_name.get(registration.fqdn, ()) if reach_of(each.address) != reach]
@@ -218,9 +222,11 @@ class Reconciler:
         self._inherited.difference_update(removed)
         for registration in removed:
             del self._pending[registration]
-            self._by_name.get(registration.fqdn, set()).discard(registration)
-            if not self._by_name.get(registration.fqdn, True):
-                del self._by_name[registration.fqdn]
+            namesakes = self._by_name.get(registration.fqdn)
+            if namesakes is not None:
+                namesakes.discard(registration)
+                if not namesakes:
+                    del self._by_name[registration.fqdn]
             # A late removal may have deleted records that the address's new registration shares.
             successor = self._desired.get(registration.address)
             if successor is not None and self._verified_at.pop(successor, None) is not None:
@@ -248,6 +254,7 @@ class Reconciler:
         except UpdateError as error:
             retry.is_conflict = False
             _postpone(retry, now, MAX_RETRY_S, str(error))
+            # If the zone stays missing, its records are gone too, so a removal eventually counts as done.
             return isinstance(error, NoZone) and not is_desired and retry.failures >= NO_ZONE_ATTEMPTS
         return True
 

@@ -1,4 +1,8 @@
-"""The DNS records of one client, their DHCID (RFC 4701), and the ways in which updating them fails."""
+"""The DNS records of one client, and the ways in which updating them fails.
+
+A DHCID record (RFC 4701) beside a name holds a hash of the client's identity, so that DHCP servers can tell whose name
+it is.
+"""
 
 from __future__ import annotations
 

@@ -10,6 +10,7 @@ ALGORITHMS = ("hmac-sha256", "hmac-sha384", "hmac-sha512", "hmac-sha224", "hmac-
 _MD5_SUFFIX = ".sig-alg.reg.int"  # RFC 8945 6
 _COMMENT = re.compile(r"/\*.*?\*/|#[^\n]*|(?:^|(?<=[;{]))[ \t]*//[^\n]*", re.DOTALL | re.MULTILINE)
 _ONE_LINE = re.compile(r"(?:([\w.-]+):)?([\w.-]+):(\S+)")
+# The algorithm, the name and the secret, in BIND's syntax or in Knot's YAML.
 _FIELDS = (
     re.compile(r"""(?<![\w.-])algorithm:?\s+["']?([\w.-]+)"""),
     re.compile(r"""(?<![\w.-])(?:key|id:)\s+["']?([^\s"'{]+)"""),
@@ -31,12 +32,12 @@ def parse_key(text: str) -> TsigKey:
     """Parse the content of a TSIG key file. Raises ValueError, whose message never quotes the file."""
     text = _COMMENT.sub("", text).strip()
     if match := _ONE_LINE.fullmatch(text):
-        algorithm, name, secret = match.groups(ALGORITHMS[0])
+        algorithm, name, secret = match.groups(default=ALGORITHMS[0])  # only the algorithm is optional
     else:
-        found = [pattern.findall(text) for pattern in _FIELDS]
-        if any(len(values) != 1 for values in found):
+        matches = [pattern.findall(text) for pattern in _FIELDS]
+        if any(len(values) != 1 for values in matches):
             raise ValueError("expected exactly one key with a name, an algorithm and a secret")
-        algorithm, name, secret = (values[0] for values in found)
+        algorithm, name, secret = (values[0] for values in matches)
     algorithm = algorithm.lower().removesuffix(".").removesuffix(_MD5_SUFFIX)
     if algorithm not in ALGORITHMS:
         raise ValueError(f"the algorithm is not one of {', '.join(ALGORITHMS)}")

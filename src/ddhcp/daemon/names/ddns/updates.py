@@ -71,15 +71,17 @@ class DnsUpdates:
                 return step(server, registration)
             except UpdateError as error:
                 errors.append(error)
-        if any(all(isinstance(error, kind) for error in errors) for kind in (Unreachable, NoZone)):
-            raise errors[0]
+        # Callers treat these two errors specially, so they are raised only if they apply to every server.
+        for kind in (Unreachable, NoZone):
+            if all(isinstance(error, kind) for error in errors):
+                raise errors[0]
         raise UpdateError(str(next(error for error in errors if not isinstance(error, NoZone))))
 
     def _add_forward(self, server: DnsClient, registration: Registration, *, sibling: Registration | None) -> None:
         name = dns.name.from_text(registration.fqdn)
         address = _address_record(registration)
         dhcid = _find_dhcid(server, name, registration, sibling)
-        if dhcid is None:  # RFC 4703 5.3.1
+        if dhcid is None:  # the name is not this client's yet; take it if it is unused (RFC 4703 5.3.1)
             update = server.new_update(name)
             update.absent(name)
             update.add(name, self._ttl_s, address)
@@ -88,14 +90,16 @@ class DnsUpdates:
                 return
             dhcid = _find_dhcid(server, name, registration, sibling)  # another node may just have added it
         reach = reach_of(registration.address)
-        rivals = [x for x in server.lookup(name, address.rdtype) if reach_of(int(ip_address(x.to_text()))) == reach]
-        if rivals == [address]:
+        # A name may have one global and one unique local IPv6 address. Only records of the same kind compete.
+        records = server.lookup(name, address.rdtype)
+        existing = [record for record in records if reach_of(int(ip_address(record.to_text()))) == reach]
+        if existing == [address]:
             return
-        if dhcid is not None:  # RFC 4703 5.3.2
+        if dhcid is not None:  # the name is this client's; replace its address (RFC 4703 5.3.2)
             update = server.new_update(name)
             update.present(name, dhcid)
-            for each in rivals:
-                update.delete(name, each)
+            for obsolete in existing:
+                update.delete(name, obsolete)
             update.add(name, self._ttl_s, address)
             if server.commit(update):
                 return
@@ -138,7 +142,9 @@ class DnsUpdates:
         update.absent(name, A)
         update.absent(name, AAAA)
         update.delete(name, DHCID)
-        if not server.commit(update) and sibling is not None and dhcid.to_digestable() not in sibling.dhcids():
+        has_address_left = not server.commit(update)
+        if has_address_left and sibling is not None and dhcid.to_digestable() not in sibling.dhcids():
+            # The name passes to the host's other registration.
             update = server.new_update(name)
             update.present(name, dhcid)
             update.present(name, _address_record(sibling))
