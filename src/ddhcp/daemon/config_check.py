@@ -32,7 +32,7 @@ from .names.config import names_config
 from .process.open_directories import open_directory_warnings
 from .process.privileges import find_identity
 from .process.service_user import Service, acting_as, service_of
-from .shared_config.manager import is_sharing_enabled, build_strictly
+from .shared_config.manager import build_strictly, is_sharing_enabled
 from .shared_config.overlay import standing_alone
 from .shared_config.records import EMPTY, RecordMap
 from .shared_config.storage import ConfigFile

@@ -244,7 +244,9 @@ def by_name(settings: Settings, problems: Iterable[Problem]) -> Iterator[Problem
     return _with_entry_names(settings, problems, lambda entry: entry.is_shared)
 
 
-def _with_entry_names(settings: Settings, problems: Iterable[Problem], wanted: Callable[[Entry], bool]) -> Iterator[Problem]:
+def _with_entry_names(
+    settings: Settings, problems: Iterable[Problem], wanted: Callable[[Entry], bool]
+) -> Iterator[Problem]:
     """Prefix each problem about a ``wanted`` subnet, class or reservation with that entry's name."""
     by_place = {
         entry.place: (table, entry) for table in TABLES.values() for entry in settings.all_of(table) if wanted(entry)

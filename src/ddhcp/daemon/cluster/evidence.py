@@ -387,12 +387,15 @@ class Evidence:
             for network, given in options.items()
         ]
         links = dict.fromkeys(Link(name, subnet.is_ipv6) for subnet in served for name in subnet.links)
-        routers = [(name, router) for subnet in served for name in subnet.links for router in options[subnet.network].routers]
+        routers = [
+            (name, router) for subnet in served for name in subnet.links for router in options[subnet.network].routers
+        ]
         resolvers = dict.fromkeys(address for each in offered for address in each.dns_servers)
 
         def conclude(results: Results) -> Trial:
             self._trial_answers = {
-                link: (results.began_at, [Answer(*sender) for sender in senders]) for link, senders in results.answers.items()
+                link: (results.began_at, [Answer(*sender) for sender in senders])
+                for link, senders in results.answers.items()
             }
             self._due_at = min(self._due_at, now + TRIAL_S)  # when the peers' trials are over too
             asked = [Resolver(*each) for each in results.resolvers.items()]

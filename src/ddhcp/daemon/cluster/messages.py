@@ -607,8 +607,7 @@ def write(message: Message) -> bytes:
     """Encode a management message."""
     kind, _, encoder = _CODECS[type(message)]
     name = _SLOT_FIELDS.get(type(message), "")
-    slot = getattr(message, name) if name else 0
-    if slot > LOW_HALF:
+    if name and (slot := getattr(message, name)) > LOW_HALF:
         return _WIDE + _NUMBER.pack(slot >> 32) + write(replace(message, **{name: slot & LOW_HALF}))
     return bytes((kind,)) + encoder(message)
 

@@ -77,7 +77,11 @@ class OwnAddresses:
     def of_clients(self) -> tuple[OwnAddress, ...]:
         """Return the present and former addresses of the client interfaces."""
         self.refresh()  # the set of client interfaces changes without a notification
-        gone = [OwnAddress(name, address, is_gone=True) for address, name in self._former.items() if address not in self._of_machine]
+        gone = [
+            OwnAddress(name, address, is_gone=True)
+            for address, name in self._former.items()
+            if address not in self._of_machine
+        ]
         return (*self._present, *gone)
 
     def close(self) -> None:

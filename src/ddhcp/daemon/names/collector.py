@@ -198,7 +198,9 @@ class NameCollector:
         """Ask whether the holders of contested names are still present, the longest overdue first."""
         queries = list(self._table.presence_queries(now))
         self.awaits_presence = any(result is None for _, result in queries)
-        self._last_queries = {query.address: self._last_queries.get(query.address, _NO_QUERY_YET) for query, _ in queries}
+        self._last_queries = {
+            query.address: self._last_queries.get(query.address, _NO_QUERY_YET) for query, _ in queries
+        }
         due: list[tuple[float, int, PresenceQuery]] = []
         for query, result in queries:
             asked_at, unanswered = self._last_queries[query.address]

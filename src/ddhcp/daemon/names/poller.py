@@ -79,7 +79,9 @@ class PeerPoller:
         messages: list[list[Ranking]] = []
         for is_ipv6 in (False, True):
             of_family = [each for each in rankings if (each.address >= FIRST_IPV6) == is_ipv6]
-            messages += [of_family[start : start + RANKINGS_PER_MEMO] for start in range(0, len(of_family), RANKINGS_PER_MEMO)]
+            messages += [
+                of_family[start : start + RANKINGS_PER_MEMO] for start in range(0, len(of_family), RANKINGS_PER_MEMO)
+            ]
         for peer in asked:
             failures, _ = self._backoff.pop(peer, (0, 0))
             if peer in listings:

@@ -272,7 +272,9 @@ class NameTable:
         winners = {domain: _winners(ordered) for domain, ordered in by_domain.items()}
         self._rankings.pop(label, None)
         self._contenders.pop(label, None)
-        contenders = [_contenders(ordered) for domain, ordered in by_domain.items() if len(ordered) > len(winners[domain])]
+        contenders = [
+            _contenders(ordered) for domain, ordered in by_domain.items() if len(ordered) > len(winners[domain])
+        ]
         if contenders or len(winners) > 1:
             self._contenders[label] = contenders
             crc = zlib.crc32(label.encode())

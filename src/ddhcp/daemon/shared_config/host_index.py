@@ -22,7 +22,13 @@ from .entries import DENY, RESERVATION, try_parse
 from .records import EMPTY, IPV6, RecordMap, Values
 
 Claim = bytes | int | str  # an identifier of any kind, an IPv4 address, or a configuration key without its " #2"
-_BINARY_IDENTIFIERS: Final = (dhcp.HOST_MAC, dhcp.HOST_DUID, dhcp.HOST_CLIENT_ID, dhcp.HOST_CIRCUIT_ID, dhcp.HOST_REMOTE_ID)
+_BINARY_IDENTIFIERS: Final = (
+    dhcp.HOST_MAC,
+    dhcp.HOST_DUID,
+    dhcp.HOST_CLIENT_ID,
+    dhcp.HOST_CIRCUIT_ID,
+    dhcp.HOST_REMOTE_ID,
+)
 
 
 def claims_of(key: str, fields: Mapping[str, Any]) -> set[Claim]:

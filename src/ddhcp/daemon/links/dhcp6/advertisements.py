@@ -40,7 +40,9 @@ _HEADER: Final = struct.Struct("!4xHxB16s16s")  # of IPv6: payload length, hop l
 _MANAGED_OR_OTHER: Final = 0xC0
 _ALL_ROUTERS: Final = b"\xff\x02" + bytes(13) + b"\x02"
 _ICMP6_FILTER: Final = 1  # RFC 3542 3.2; in Linux a set bit blocks its type
-_ALL_BUT_ADVERTISEMENTS: Final = struct.pack("@8I", *(~(1 << _ADVERTISEMENT) >> at & 0xFFFFFFFF for at in range(0, 256, 32)))
+_ALL_BUT_ADVERTISEMENTS: Final = struct.pack(
+    "@8I", *(~(1 << _ADVERTISEMENT) >> at & 0xFFFFFFFF for at in range(0, 256, 32))
+)
 _ADVERTISEMENTS: Final = (
     (BYTE, NEXT_HEADER_AT, int(socket.IPPROTO_ICMPV6), True),
     (BYTE, PAYLOAD_AT, _ADVERTISEMENT, True),

@@ -203,7 +203,13 @@ class Links6:
         named = (event.source, *link_addresses(event.data))
         # An address of at most 32 bits, such as ::, would be looked up as an IPv4 address.
         routable = [address for address in named if address >> 32 and not is_link_local(address)]
-        return tuple([address for address in routable if all(self._reverse_path.leads_elsewhere(address, index, now) for index in indices)])
+        return tuple(
+            [
+                address
+                for address in routable
+                if all(self._reverse_path.leads_elsewhere(address, index, now) for index in indices)
+            ]
+        )
 
     # --- interfaces -----------------------------------------------------------------------------
 

@@ -32,7 +32,9 @@ def authority(
     for server in (own, *peers.values()):
         domain_by_address = {each: domains.of(int(each)) for each in server.addresses}
         # A server's addresses within a domain come first, since the first name of an address becomes its PTR record.
-        hosts += [(f"{server.label}.{own_domain}", address) for address, own_domain in domain_by_address.items() if own_domain]
+        hosts += [
+            (f"{server.label}.{own_domain}", address) for address, own_domain in domain_by_address.items() if own_domain
+        ]
         for domain in sorted(domains.all - set(domain_by_address.values())):
             hosts += [(f"{server.label}.{domain}", address) for address in domain_by_address]
     name_server = f"{own.label}.{domains.default or min(domains.all, default='invalid')}"
