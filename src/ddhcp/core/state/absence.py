@@ -1,4 +1,8 @@
-"""The causes of this node's absences, in which peers may have carried on without it, and a record of them."""
+"""The causes of this node's absences, in which peers may have carried on without it, and a record of them.
+
+Example: this node is suspended for an hour. Its partner declares it down and leases its free addresses, so this node
+must not trust its tables when it resumes. ``failover/absences.py`` acts on these facts.
+"""
 
 from __future__ import annotations
 
@@ -24,10 +28,10 @@ class Absence:
 
     def __init__(self) -> None:
         self.ended_at = LONG_AGO  # the end of the last absence of any cause
-        self.clock_stopped_s = 0.0  # the sum of all clock stops; it only grows
-        self.clock_resumed_at = LONG_AGO  # the end of the last one
+        self.clock_stopped_s = 0.0  # the total time for which the monotonic clock has stood still; it only grows
+        self.clock_resumed_at = LONG_AGO  # when the clock last resumed
         self.bypassed_until = LONG_AGO  # until when peers may claim blocks without asking this node
-        self.client_heard_at = LONG_AGO  # without clients, this node may be the one that is unplugged
+        self.client_heard_at = LONG_AGO  # the last client message; a node that hears no clients may be unplugged
         self.broadcast_heard_at = LONG_AGO  # the last client message that was meant for the partners too
         self.loss_noticed_at = LONG_AGO  # when a peer showed that the lease store was lost or rolled back
 

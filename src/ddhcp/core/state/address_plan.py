@@ -1,8 +1,12 @@
 """Map addresses to subnets, ranges and reservations, from the configuration alone.
 
+The lease table and the allocator ask the plan which clients may get an address. Each change of the configuration or of
+the links' networks builds a new plan.
+
 A *scope* is a set of addresses that serve the same clients: a subnet, a class's ranges in a subnet, or an IPv6 pool. A
-*slot* is the number that stands for an IPv6 address or delegated prefix; it is above all IPv4 addresses. The *home
-prefix* is the part of the pool that ``network`` (``-N``) names.
+*slot* is the number that stands for an IPv6 address or delegated prefix; it is above all IPv4 host addresses. The *home
+prefix* is the part of the pool that ``network`` (``-N``) names. An address is *dynamic* if it may be leased to a client
+without a reservation.
 """
 
 from __future__ import annotations
@@ -30,9 +34,10 @@ _HOST: Final = 32  # prefix length of a single address
 class Scope:
     """Addresses that serve the same clients: a subnet, or a class's ranges in a subnet.
 
-    ``network``: the number of its subnet's scope. ``subnet``: None outside the subnets. ``ranges``: as configured;
-    empty for all addresses. ``only``: the classes that get dynamic addresses; empty for all. ``is_dynamic``: false if
-    it serves only reservations.
+    ``network``: the scope number of the whole subnet; for a subnet's scope, that is its own number.
+    ``subnet``: None outside the subnets. ``ranges``: as configured; empty for all addresses.
+    ``only``: the classes that get dynamic addresses; empty for all. ``is_dynamic``: false if it serves only
+    reservations.
     """
 
     network: ScopeNumber
@@ -45,10 +50,13 @@ class Scope:
 class AddressPlan:
     """Maps each address to its scope, and to the clients that may lease it.
 
-    Scopes are numbered: the policy's subnets from 1, then ``networks`` (of client links), then class ranges. Scope 0 is
-    the rest of ``prefix``, which is the pool's home prefix unless a reload changed ``network``. A link network around
-    ``prefix`` is no subnet; its reserved addresses belong to scope 0. From ``ipv4_scopes`` on, the scopes are the
-    pools of ``slots``, and their addresses are slots.
+    The scopes are numbered in this order:
+
+    * 0: what the subnets leave of ``prefix``. That is the pool's home prefix, unless a reload has changed ``network``.
+    * From 1: the policy's subnets, then the client links' ``networks``, then the classes' ranges.
+    * From ``ipv4_scopes``: the IPv6 pools of ``slots``.
+
+    A link network that encloses ``prefix`` gets no scope of its own. Its reserved addresses belong to scope 0.
     """
 
     def __init__(
@@ -62,13 +70,16 @@ class AddressPlan:
         self.slots = policy.slots
         reserved_slots = {} if self.slots is None else self.slots.reserved
         self._reserved = policy.hosts.by_address | reserved_slots if reserved_slots else policy.hosts.by_address
+        # The addresses of relay agents, routers and boot servers are never leased dynamically.
         self._infrastructure = frozenset((*_relays(policy), *_routers(policy), *_boot_servers(policy)))
-        self._excepted: dict[BlockIndex, list[Address]] = {}  # these and the reserved slots, by block
+        # By block: the infrastructure addresses and reserved slots, which the host table does not list.
+        self._excluded: dict[BlockIndex, list[Address]] = {}
         for address in sorted({*reserved_slots, *self._infrastructure}):
             if address not in policy.hosts.by_address:
-                self._excepted.setdefault(pool.index_of(address), []).append(address)
-        ranges = self._common_ranges(self.prefix)
-        self.scopes = [Scope(HOME_SCOPE, None, ranges, (), bool(ranges) or not policy.ranges)]
+                self._excluded.setdefault(pool.index_of(address), []).append(address)
+        ranges = self._global_ranges_in(self.prefix)
+        is_home_dynamic = bool(ranges) or not policy.ranges  # global ranges leave all other addresses unused
+        self.scopes = [Scope(HOME_SCOPE, None, ranges, is_dynamic=is_home_dynamic)]
         self._class_scopes: dict[ScopeNumber, list[ScopeNumber]] = {}  # by network
         self._add_scopes()
         self.ipv4_scopes = len(self.scopes)
@@ -81,22 +92,25 @@ class AddressPlan:
         self._firsts = [first for first, _, _ in self._segments]
         self._dynamic = AddressSet([span for spans in self._dynamic_spans for span in spans])
         self._sizes = self._count_sizes()
-        self._longer = self._longer_leases(is_ipv6=False)
-        self._longer6 = self._longer_leases(is_ipv6=True) if self.slots is not None else {}
+        self._class_lease_s = self._class_lease_times(is_ipv6=False)
+        self._class_lease6_s = self._class_lease_times(is_ipv6=True) if self.slots is not None else {}
         self.digest = plan_digest(policy)
 
     def _encloses_prefix(self, network: Network) -> bool:
+        """Return whether a network is larger than the served home prefix, and contains it."""
         is_larger = network.prefix_len < self.prefix.prefix_len
         return self._policy.serves_prefix and is_larger and self.prefix.prefix in network
 
-    def _common_ranges(self, network: Network) -> tuple[AddressRange, ...]:
+    def _global_ranges_in(self, network: Network) -> tuple[AddressRange, ...]:
+        """Return the policy's global ranges that overlap a network."""
         return tuple(each for each in self._policy.ranges if each.first <= network.last and network.prefix <= each.last)
 
     def _add_scopes(self) -> None:
+        """Add a scope for each subnet and link network, and then one for each class's ranges in each of those."""
         subnets = [*self._policy.subnets, *(Subnet(each) for each in self.networks if not self._encloses_prefix(each))]
         for subnet in subnets:
-            ranges = subnet.ranges or self._common_ranges(subnet.network)
-            is_configured = len(self.scopes) <= len(self._policy.subnets)
+            ranges = subnet.ranges or self._global_ranges_in(subnet.network)
+            is_configured = len(self.scopes) <= len(self._policy.subnets)  # rather than derived from a link
             is_dynamic = subnet.is_dynamic and (is_configured or bool(ranges) or not self._policy.ranges)
             if not ranges and self._encloses_prefix(subnet.network):
                 ranges = (AddressRange(self.prefix.prefix + 1, self.prefix.last - 1),)
@@ -110,16 +124,20 @@ class AddressPlan:
                     by_network.setdefault(ScopeNumber(position + 1), []).append(addresses)
                 elif self._policy.serves_prefix and addresses.first in self.prefix:
                     by_network.setdefault(HOME_SCOPE, []).append(addresses)
-            for network, found in by_network.items():
+            for network, ranges_there in by_network.items():
                 self._class_scopes.setdefault(network, []).append(ScopeNumber(len(self.scopes)))
-                self.scopes.append(Scope(network, self.scopes[network].subnet, tuple(found), (client_class.name,)))
+                scope = Scope(network, self.scopes[network].subnet, tuple(ranges_there), only=(client_class.name,))
+                self.scopes.append(scope)
 
     def _make_segments(self) -> list[tuple[int, int, ScopeNumber]]:
-        """Assign each address to one scope: a class's ranges first, then a subnet, then the rest of the pool."""
+        """Return (first address, last address, scope) for the parts of all IPv4 scopes, ascending.
+
+        An address belongs to a class's range if it is in one, else to its subnet, else to the home prefix.
+        """
         segments: list[tuple[int, int, ScopeNumber]] = []
         numbered = [(ScopeNumber(number), scope) for number, scope in enumerate(self.scopes)]
         for number, scope in numbered:
-            if scope.network != number:
+            if scope.network != number:  # a class's scope
                 segments += [(first, last, number) for first, last in _as_set(scope.ranges).spans]
         taken = AddressSet([(first, last) for first, last, _ in segments])
         for number, scope in numbered:
@@ -128,10 +146,12 @@ class AddressPlan:
                 segments += [(first, last, number) for first, last in taken.gaps(network.prefix, network.last)]
         if self._policy.serves_prefix:
             taken = AddressSet([(first, last) for first, last, _ in segments])
+            # Scope 0 also gets the reserved addresses that lie outside the home prefix, but in a link network around
+            # it.
             around = AddressSet([each.span for each in self.networks if self._encloses_prefix(each)])
             outside = [gap for first, last in around.spans for gap in AddressSet([self.prefix.span]).gaps(first, last)]
-            beside = [(x, x) for first, last in outside for x in self._policy.hosts.addresses_in(first, last)]
-            for low, high in AddressSet([self.prefix.span, *beside]).spans:
+            reserved_outside = [(x, x) for first, last in outside for x in self._policy.hosts.addresses_in(first, last)]
+            for low, high in AddressSet([self.prefix.span, *reserved_outside]).spans:
                 segments += [(first, last, HOME_SCOPE) for first, last in taken.gaps(low, high)]
         return sorted(segments)
 
@@ -140,6 +160,7 @@ class AddressPlan:
         if self.slots is None:
             return []
         for pool, spans in zip(self.slots.pools, self.slots.dynamic, strict=True):
+            # A pool without a length holds the reservations outside all pools.
             profile = self.slots.subnets[pool.subnet].profile if pool.length else self._policy.everyone
             subnet = Subnet(Network(Address(FIRST_SLOT)), profile=profile)
             self.scopes.append(Scope(ScopeNumber(len(self.scopes)), subnet, (), pool.only, bool(spans)))
@@ -147,6 +168,7 @@ class AddressPlan:
         return [(run.first, run.last, ScopeNumber(self.ipv4_scopes + run.pool)) for run in self.slots.runs]
 
     def _make_dynamic_spans(self, segments: list[tuple[int, int, ScopeNumber]]) -> list[list[Span]]:
+        """Return, for each scope, the parts of its segments that lie in its configured ranges."""
         allowed = [self._allowed(ScopeNumber(scope)) for scope in range(len(self.scopes))]
         spans: list[list[Span]] = [[] for _ in self.scopes]
         for first, last, number in segments:
@@ -154,6 +176,7 @@ class AddressPlan:
         return spans
 
     def _allowed(self, scope: ScopeNumber) -> AddressSet:
+        """Return a scope's configured ranges without the addresses of its routers."""
         subnet = self.subnet(scope)
         routers = AddressSet([(address, address) for address in (subnet.routers if subnet is not None else ())])
         return AddressSet([gap for first, last in self.configured_spans(scope) for gap in routers.gaps(first, last)])
@@ -197,41 +220,43 @@ class AddressPlan:
         longest_s = max(
             profile.lease_time_s or default_s, profile.max_lease_s or self._policy.everyone.max_lease_s or 0
         )
-        longer = self._longer if scope < self.ipv4_scopes else self._longer6
+        longer = self._class_lease_s if scope < self.ipv4_scopes else self._class_lease6_s
         return max(longest_s, longer.get(None, 0), longer.get(self.scopes[scope].network, 0))
 
-    def _longer_leases(self, *, is_ipv6: bool) -> dict[ScopeNumber | None, int]:
-        """Return the longest dynamic lease of any class or host, by subnet; None for every subnet."""
+    def _class_lease_times(self, *, is_ipv6: bool) -> dict[ScopeNumber | None, int]:
+        """Return the longest dynamic lease that any class or host gets, by subnet. The key None means every subnet."""
+        hosts = [host for host in self._policy.hosts.special if _sets_dynamic_time(host, is_ipv6)]
         groups = [(each.profile, each.subnets, each.subnets6) for each in self._policy.classes]
-        groups += [
-            (x.profile, x.subnets, x.subnets6) for x in self._policy.hosts.special if _sets_dynamic_time(x, is_ipv6)
-        ]
-        found: dict[ScopeNumber | None, int] = {}
+        groups += [(host.profile, host.subnets, host.subnets6) for host in hosts]
+        longest: dict[ScopeNumber | None, int] = {}
         for profile, networks, networks6 in groups:
-            # A network that is no subnet here may enclose several.
+            # A class or host may be limited to certain networks. Its lease time counts for those alone only if each is
+            # exactly a subnet, since another network may enclose several subnets.
             scopes = [self.network_at(network.prefix) for network in networks]
             is_exact = not (is_ipv6 and networks6) and all(
                 self.network_of(scope or HOME_SCOPE) == each for scope, each in zip(scopes, networks, strict=True)
             )
             for scope in scopes if scopes and is_exact else [None]:
-                found[scope] = max(found.get(scope, 0), profile.lease_time_s or 0, profile.max_lease_s or 0)
-        return found
+                longest[scope] = max(longest.get(scope, 0), profile.lease_time_s or 0, profile.max_lease_s or 0)
+        return longest
 
     def _count_sizes(self) -> list[int]:
+        """Count the dynamic addresses of each scope, without visiting each address."""
         sizes = [0] * self.scope_count
         for scope, spans in enumerate(self._dynamic_spans):
             for first, last in spans:
+                # The addresses of the span that end in .0, plus those that end in .255.
                 edges = (last >> 8) - ((first - 1) >> 8) + ((last + 1) >> 8) - (first >> 8)
                 sizes[scope] += last - first + 1 - (edges if self._skips_edges and first < FIRST_SLOT else 0)
                 sizes[scope] -= self._policy.hosts.count(first, last, skips_edges=self._skips_edges)
-        for addresses in self._excepted.values():
+        for addresses in self._excluded.values():
             for address in addresses:
                 if address in self._dynamic and not self._is_edge(address):
                     sizes[self.scope_at(address) or HOME_SCOPE] -= 1
         return sizes
 
     def changed_reservations(self, before: AddressPlan) -> set[Address] | None:
-        """Return the addresses that only one of the two address plans reserves; None if they differ in more."""
+        """Return the addresses that only one of the two plans reserves or excludes; None if more has changed."""
         if self.scopes != before.scopes or self._segments != before._segments or self.prefix != before.prefix:
             return None
         if self._dynamic_spans != before._dynamic_spans:
@@ -296,8 +321,8 @@ class AddressPlan:
     def reserved_in(self, index: BlockIndex) -> list[Address]:
         """Return the reserved addresses of block ``index``."""
         first = self.pool.first_address(index)
-        found = self._policy.hosts.addresses_in(first, first + self.pool.block_size - 1)
-        return found + [address for address in self._excepted.get(index, ()) if address in self._reserved]
+        reserved = self._policy.hosts.addresses_in(first, first + self.pool.block_size - 1)
+        return reserved + [address for address in self._excluded.get(index, ()) if address in self._reserved]
 
     def dynamic_addresses(self, index: BlockIndex) -> dict[Address, None]:
         """Return the dynamically leasable addresses of block ``index``, ascending."""
@@ -306,7 +331,7 @@ class AddressPlan:
         free: dict[Address, None] = {}
         for low, high in self._dynamic.within(first, last):
             free.update(dict.fromkeys(addresses_between(low, high)))
-        for address in (*self._policy.hosts.addresses_in(first, last), *self._excepted.get(index, ())):
+        for address in (*self._policy.hosts.addresses_in(first, last), *self._excluded.get(index, ())):
             free.pop(address, None)
         for address in (first, last):  # a block never crosses a multiple of 256
             if self._is_edge(address):
@@ -320,7 +345,7 @@ class AddressPlan:
         return address in self._dynamic
 
     def binding6(self, slot: Address, identity: bytes) -> Binding6 | None:
-        """Return the binding of a slot to an IA whose location is unknown; None if the slot is in no pool."""
+        """Return the binding of a slot to an IA, without the client's location; None if the slot is in no pool."""
         run = None if self.slots is None else self.slots.run_at(slot)
         return None if run is None else NOWHERE.of(identity, run.address_at(slot), run.length)
 
@@ -329,11 +354,15 @@ class AddressPlan:
         return address in self._dynamic
 
     def _is_edge(self, address: Address) -> bool:
+        """Return whether an address is skipped because it ends in .0 or .255."""
         return self._skips_edges and is_edge(address) and address < FIRST_SLOT
 
 
 def _sets_dynamic_time(host: Reservation, is_ipv6: bool) -> bool:
-    """Return whether a host's lease time applies to dynamic addresses, and so to the waits for all of them."""
+    """Return whether a reservation's lease time may apply to a dynamic address.
+
+    If so, the partners must allow for leases of that length on all dynamic addresses when a server fails.
+    """
     has_fixed = host.address is not None or host.address6 is not None or host.prefix6 is not None
     if has_fixed and host.profile.lease_time_s == INFINITE_LEASE_S:
         return False

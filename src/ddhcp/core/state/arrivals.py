@@ -1,4 +1,8 @@
-"""Record when clients' messages arrive on each link and through each relay agent. Affects no decision."""
+"""Record when clients' messages arrive on each link and through each relay agent.
+
+The status compares these times between partners, to find a server that misses messages. No DHCP decision depends on
+them.
+"""
 
 from __future__ import annotations
 
@@ -13,9 +17,11 @@ APART_S: Final = 1.0  # messages closer together may be lost together
 
 
 class Arrival:
-    """The messages of one path that every server of the subnet should get: broadcasts, and relayed DISCOVERs.
+    """The messages of one link or relay that every server of the subnet should get: broadcasts, and relayed DISCOVERs.
 
-    ``at``: the latest. ``thrice_since``: the start of the last three that were ``APART_S`` apart.
+    ``at``: when the latest message arrived.
+    ``thrice_since``: three messages, at least ``APART_S`` apart, have arrived since this time. A partner that has heard
+    none since then has not merely lost a packet.
     ``informed_at``: when this node last answered a request for options alone, which ``ddhcpctl check`` sends.
     """
 
@@ -48,14 +54,14 @@ class Arrivals:
 
     def on_link(self, name: str) -> Arrival:
         """Return the record of a client interface."""
-        found = self.links.get(name)
-        if found is None:
-            found = self.links[name] = Arrival()
-        return found
+        arrival = self.links.get(name)
+        if arrival is None:
+            arrival = self.links[name] = Arrival()
+        return arrival
 
     def note_relayed(self, subnet: int, relay: int, now: float) -> None:
         """Record a message that an accepted relay agent has forwarded for a subnet."""
         key = (subnet, relay)
-        found = self.relays.get(key) or Arrival()
-        found.note(now)
-        remember(self.relays, key, found, MAX_RELAY_PATHS)
+        arrival = self.relays.get(key) or Arrival()
+        arrival.note(now)
+        remember(self.relays, key, arrival, MAX_RELAY_PATHS)

@@ -11,16 +11,21 @@ from .subnet_leases import SubnetLeases
 
 
 class BlockLeases:
-    """One address block of the lease table.
+    """One address block of the lease table (``leases.py``), which keeps these fields consistent.
 
-    By offset from address ``first``: ``bindings``, ``generations`` (0 without a record) and ``allocators``.
-    ``free``: the addresses that this node may allocate, least recently used first; ``free_elsewhere``: those of other
-    nodes, with their allocators. ``subnet``: None if the block spans several scopes.
+    Three lists are indexed by the offset from address ``first``:
+    ``bindings``: each address's latest binding. ``generations``: its record's version, 0 without a record.
+    ``allocators``: the one node that may assign the address while it is free. At first that is the ``founder``, the
+    node that claimed the block.
 
-    ``doubts``: the addresses that a silent node may have leased, with the beginning of its silence.
-    ``known_to``: a set that was found to contain all of ``free``, so that a search for others skips the block.
-    ``is_own``: this node announces the block. ``is_open``: its free addresses are counted and offered; this
-    follows the block's state in ``authority/``.
+    ``free``: the addresses that this node may assign, least recently used first.
+    ``free_elsewhere``: the free addresses that other nodes may assign, each with that node.
+    ``subnet``: the indices of the block's subnet or class range; None if the block spans several.
+    ``doubts``: the addresses that a silent node may have leased, each with the time at which that node fell silent.
+    ``known_to``: a cache for ``FreeAddresses.some_free``: a caller's set that contains all of ``free``.
+    ``is_own``: this node announces the block's claim.
+    ``is_open``: ``authority/`` lets this node assign addresses here, so ``free`` is counted and offered.
+    ``offered``, ``leased``: counts of bindings in these states. ``taken``: the count of all that are not free.
     """
 
     __slots__ = (

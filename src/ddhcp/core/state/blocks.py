@@ -1,4 +1,10 @@
-"""The address block table: block states, their transitions, and claim expiry."""
+"""The address block table: block states, their transitions, and claim expiry.
+
+A block is an aligned run of addresses with at most one owner. A node that wants a FREE block multicasts INQUIRE three
+times (state CLAIMING; TENTATIVE at its peers). If nobody objects, the node owns the block (OURS; CLAIMED at its peers),
+and repeats its *claim* in UPDATECLAIM messages before that claim expires. ``ownership/`` decides which event applies
+when; this file holds the table.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +23,7 @@ from ..pool import Pool
 from .limits import remember
 
 MAX_OUTSIDE = 1 << 18  # blocks tracked outside the pool, in subnets that only peers have
-_SCAN_BELOW = 16  # ranges are scanned if fewer than one in so many random draws hit a free block
+_SCAN_BELOW = 16  # all ranges are scanned if fewer than about one in this many random draws hit a free block
 
 ZERO_ID = bytes(8)
 UNKNOWN_ADDRESS: Final = NodeIdentity(bytes(16))
@@ -60,110 +66,110 @@ class BlockEvent(enum.Enum):
     LAPSED = "its time ran out, but leases in it may still run"
     WE_INQUIRE = "this node wants it"
     WE_ADOPT = "this node adopts it at once, because somebody else wants it"
-    UNCONTESTED = "three inquiries, t passed, nobody objected"
+    UNCONTESTED = "three inquiries were sent, the tentative timeout has passed, and nobody objected"
     WE_RESUME = "restored from the store with a valid claim"
     WE_TAKE_OVER = "taken over from another member of its replica set"
     WE_RELEASE = "this node gives it up or abandons the claim"
 
 
-_F = BlockState.FREE
-_T = BlockState.TENTATIVE
-_D = BlockState.CLAIMED
-_C = BlockState.CLAIMING
-_O = BlockState.OURS
-_B = BlockState.BLOCKED
-_X = BlockState.ORPHAN
+_FREE = BlockState.FREE
+_TENTATIVE = BlockState.TENTATIVE
+_CLAIMED = BlockState.CLAIMED
+_CLAIMING = BlockState.CLAIMING
+_OURS = BlockState.OURS
+_BLOCKED = BlockState.BLOCKED
+_ORPHAN = BlockState.ORPHAN
 _E = BlockEvent
 
 # A missing pair is a programming error. Unlike in ddhcpd, an INQUIRE never weakens a known claim, and an objection
 # counts until the moment of ownership.
 TRANSITIONS: dict[tuple[BlockState, BlockEvent], BlockState] = {
-    (_F, _E.INQUIRED_BY_STRONGER): _T,
-    (_F, _E.INQUIRED_BY_WEAKER): _T,
-    (_F, _E.CLAIMED_BY_STRONGER): _D,
-    (_F, _E.CLAIMED_BY_WEAKER): _D,
-    (_F, _E.RELEASED): _F,
-    (_F, _E.WE_INQUIRE): _C,
-    (_F, _E.WE_RESUME): _O,
-    (_F, _E.WE_TAKE_OVER): _O,
-    (_T, _E.INQUIRED_BY_STRONGER): _T,
-    (_T, _E.INQUIRED_BY_WEAKER): _T,
-    (_T, _E.CLAIMED_BY_STRONGER): _D,
-    (_T, _E.CLAIMED_BY_WEAKER): _D,
-    (_T, _E.RELEASED): _F,
-    (_T, _E.TIMED_OUT): _F,
-    (_T, _E.LAPSED): _X,  # an inquired orphan was not claimed
-    (_T, _E.WE_TAKE_OVER): _O,
-    (_D, _E.INQUIRED_BY_STRONGER): _D,
-    (_D, _E.INQUIRED_BY_WEAKER): _D,
-    (_D, _E.CLAIMED_BY_STRONGER): _D,
-    (_D, _E.CLAIMED_BY_WEAKER): _D,
-    (_D, _E.RELEASED): _F,
-    (_D, _E.TIMED_OUT): _F,
-    (_D, _E.LAPSED): _X,
-    (_D, _E.WE_ADOPT): _O,  # the owner is unreachable, and a classic node inquires the block
-    (_D, _E.WE_TAKE_OVER): _O,
-    (_C, _E.INQUIRED_BY_STRONGER): _T,
-    (_C, _E.INQUIRED_BY_WEAKER): _C,
-    (_C, _E.CLAIMED_BY_STRONGER): _D,
-    (_C, _E.CLAIMED_BY_WEAKER): _D,
-    (_C, _E.RELEASED): _C,
-    (_C, _E.UNCONTESTED): _O,
-    (_C, _E.WE_ADOPT): _O,
-    (_C, _E.WE_TAKE_OVER): _O,
-    (_C, _E.WE_RELEASE): _F,
-    (_O, _E.INQUIRED_BY_STRONGER): _O,
-    (_O, _E.INQUIRED_BY_WEAKER): _O,
-    (_O, _E.CLAIMED_BY_STRONGER): _D,
-    (_O, _E.CLAIMED_BY_WEAKER): _O,
-    (_O, _E.RELEASED): _O,
-    (_O, _E.TIMED_OUT): _C,  # fencing: inquire again before serving
-    (_O, _E.WE_TAKE_OVER): _O,
-    (_O, _E.WE_RELEASE): _F,
-    (_B, _E.INQUIRED_BY_STRONGER): _B,
-    (_B, _E.INQUIRED_BY_WEAKER): _B,
-    (_B, _E.CLAIMED_BY_STRONGER): _B,
-    (_B, _E.CLAIMED_BY_WEAKER): _B,
-    (_B, _E.RELEASED): _B,
-    (_X, _E.INQUIRED_BY_STRONGER): _X,
-    (_X, _E.INQUIRED_BY_WEAKER): _X,
-    (_X, _E.CLAIMED_BY_STRONGER): _D,
-    (_X, _E.CLAIMED_BY_WEAKER): _D,
-    (_X, _E.RELEASED): _F,  # the owner has returned
-    (_X, _E.TIMED_OUT): _F,
-    (_X, _E.WE_INQUIRE): _C,  # to adopt it
-    (_X, _E.WE_ADOPT): _O,
-    (_X, _E.WE_TAKE_OVER): _O,
+    (_FREE, _E.INQUIRED_BY_STRONGER): _TENTATIVE,
+    (_FREE, _E.INQUIRED_BY_WEAKER): _TENTATIVE,
+    (_FREE, _E.CLAIMED_BY_STRONGER): _CLAIMED,
+    (_FREE, _E.CLAIMED_BY_WEAKER): _CLAIMED,
+    (_FREE, _E.RELEASED): _FREE,
+    (_FREE, _E.WE_INQUIRE): _CLAIMING,
+    (_FREE, _E.WE_RESUME): _OURS,
+    (_FREE, _E.WE_TAKE_OVER): _OURS,
+    (_TENTATIVE, _E.INQUIRED_BY_STRONGER): _TENTATIVE,
+    (_TENTATIVE, _E.INQUIRED_BY_WEAKER): _TENTATIVE,
+    (_TENTATIVE, _E.CLAIMED_BY_STRONGER): _CLAIMED,
+    (_TENTATIVE, _E.CLAIMED_BY_WEAKER): _CLAIMED,
+    (_TENTATIVE, _E.RELEASED): _FREE,
+    (_TENTATIVE, _E.TIMED_OUT): _FREE,
+    (_TENTATIVE, _E.LAPSED): _ORPHAN,  # a peer has inquired about an orphan, but has not claimed it
+    (_TENTATIVE, _E.WE_TAKE_OVER): _OURS,
+    (_CLAIMED, _E.INQUIRED_BY_STRONGER): _CLAIMED,
+    (_CLAIMED, _E.INQUIRED_BY_WEAKER): _CLAIMED,
+    (_CLAIMED, _E.CLAIMED_BY_STRONGER): _CLAIMED,
+    (_CLAIMED, _E.CLAIMED_BY_WEAKER): _CLAIMED,
+    (_CLAIMED, _E.RELEASED): _FREE,
+    (_CLAIMED, _E.TIMED_OUT): _FREE,
+    (_CLAIMED, _E.LAPSED): _ORPHAN,
+    (_CLAIMED, _E.WE_ADOPT): _OURS,  # the owner is unreachable, and a classic node inquires the block
+    (_CLAIMED, _E.WE_TAKE_OVER): _OURS,
+    (_CLAIMING, _E.INQUIRED_BY_STRONGER): _TENTATIVE,
+    (_CLAIMING, _E.INQUIRED_BY_WEAKER): _CLAIMING,
+    (_CLAIMING, _E.CLAIMED_BY_STRONGER): _CLAIMED,
+    (_CLAIMING, _E.CLAIMED_BY_WEAKER): _CLAIMED,
+    (_CLAIMING, _E.RELEASED): _CLAIMING,
+    (_CLAIMING, _E.UNCONTESTED): _OURS,
+    (_CLAIMING, _E.WE_ADOPT): _OURS,
+    (_CLAIMING, _E.WE_TAKE_OVER): _OURS,
+    (_CLAIMING, _E.WE_RELEASE): _FREE,
+    (_OURS, _E.INQUIRED_BY_STRONGER): _OURS,
+    (_OURS, _E.INQUIRED_BY_WEAKER): _OURS,
+    (_OURS, _E.CLAIMED_BY_STRONGER): _CLAIMED,
+    (_OURS, _E.CLAIMED_BY_WEAKER): _OURS,
+    (_OURS, _E.RELEASED): _OURS,
+    (_OURS, _E.TIMED_OUT): _CLAIMING,  # the claim has expired: inquire again before serving
+    (_OURS, _E.WE_TAKE_OVER): _OURS,
+    (_OURS, _E.WE_RELEASE): _FREE,
+    (_BLOCKED, _E.INQUIRED_BY_STRONGER): _BLOCKED,
+    (_BLOCKED, _E.INQUIRED_BY_WEAKER): _BLOCKED,
+    (_BLOCKED, _E.CLAIMED_BY_STRONGER): _BLOCKED,
+    (_BLOCKED, _E.CLAIMED_BY_WEAKER): _BLOCKED,
+    (_BLOCKED, _E.RELEASED): _BLOCKED,
+    (_ORPHAN, _E.INQUIRED_BY_STRONGER): _ORPHAN,
+    (_ORPHAN, _E.INQUIRED_BY_WEAKER): _ORPHAN,
+    (_ORPHAN, _E.CLAIMED_BY_STRONGER): _CLAIMED,
+    (_ORPHAN, _E.CLAIMED_BY_WEAKER): _CLAIMED,
+    (_ORPHAN, _E.RELEASED): _FREE,  # the owner has returned
+    (_ORPHAN, _E.TIMED_OUT): _FREE,
+    (_ORPHAN, _E.WE_INQUIRE): _CLAIMING,  # to adopt it
+    (_ORPHAN, _E.WE_ADOPT): _OURS,
+    (_ORPHAN, _E.WE_TAKE_OVER): _OURS,
 }
 
 _OWNED: Final = (BlockState.CLAIMED, BlockState.OURS, BlockState.ORPHAN)
-_LAPSING: Final = (BlockState.TENTATIVE, BlockState.CLAIMED, BlockState.OURS, BlockState.ORPHAN)
+_EXPIRING: Final = (BlockState.TENTATIVE, BlockState.CLAIMED, BlockState.OURS, BlockState.ORPHAN)
 
 
 @dataclass(slots=True, eq=False)
 class Block:
     """The state of one address block that is not FREE.
 
-    ``expires_at``: when the state times out; for an own block, the claim expiry.
+    ``expires_at``: when the state times out; for this node's block, the claim expiry.
     ``owner_id``, ``owner_address``: zeros if unknown.
     ``announced_at``, ``timeout_s``, ``claim_expires_at``: time, lifetime and expiry of the last announcement.
-    ``is_relayed``: the claim was relayed or restored from the store.
-    ``clock_stopped_s``: how long the local clock has been stopped since the announcement.
-    ``slack_s``: by how long a claim from the store or a third party may outlast the announced one.
+    ``is_relayed``: the claim is known from a third node or from the store, not from its owner.
+    ``clock_stopped_s``: for how long the local clock has stood still since the announcement.
+    ``slack_s``: by how much a claim from the store or a third node may overstate the announced expiry.
     ``orphan_until``: when the last lease of an unreachable owner can end, else 0.
 
     While CLAIMING:
     ``claimed_since``, ``was_free``: when the claim began, and whether the block was FREE then.
     ``claim_count``, ``next_inquiry_at``, ``inquiry_gap_s``: number and schedule of the inquiries.
-    ``is_forfeited``: the claim expired during a clock stop, and needs consent again.
+    ``is_forfeited``: this node's claim expired while its clock stood still, so the peers must consent again.
     ``consents``: the peers that have consented to the claim or adoption.
 
     While OURS:
     ``is_saved``: ownership is persisted.
     ``is_resumed``: ownership was restored from the store, which may be outdated.
-    ``former_owner``: the node from which it was adopted.
-    ``empty_since``: when it was last in use.
-    ``objected_at``, ``objection_wait_s``: the backoff of objections to weaker claims.
+    ``former_owner``: the node from which the block was adopted.
+    ``empty_since``: when the block was last in use.
+    ``objected_at``, ``objection_wait_s``: the backoff of this node's objections to weaker claims.
     """
 
     index: BlockIndex
@@ -206,7 +212,10 @@ class Block:
         return self.state is BlockState.CLAIMED and self.owner_address == address
 
     def is_certainly_valid(self, now: float) -> bool:
-        """Return whether a peer's block claim cannot have expired. A third node's report may overstate it."""
+        """Return whether a peer's claim cannot have expired.
+
+        A second-hand claim qualifies only if it is known by how much the report may overstate the expiry.
+        """
         return (not self.is_relayed or self.slack_s > 0) and self.certain_until > now
 
     @property
@@ -217,7 +226,7 @@ class Block:
     @property
     def certain_until(self) -> float:
         """The earliest time at which a peer's block claim can expire, allowing for message delay and clock drift."""
-        transits = 2 if self.is_relayed else 1
+        transits = 2 if self.is_relayed else 1  # a relayed claim has travelled twice
         return (
             self.claim_expires_at
             - self.clock_stopped_s
@@ -255,21 +264,22 @@ class FreeBlocks:
         """Draw up to ``wanted`` different free address blocks from ``ranges``, and at least one if there is any."""
         size = sum(map(len, ranges))
         drawn = [_nth(ranges, position) for position in rng.sample(range(size), min(size, wanted))]
-        found = [index for index in drawn if index not in self._taken]
+        free = [index for index in drawn if index not in self._taken]
         if size <= wanted or not len(self):
-            return found
-        if len(found) >= min(wanted, 3 + wanted // _SCAN_BELOW):
-            return found
-        found = [BlockIndex(index) for blocks in ranges for index in blocks if index not in self._taken]
-        return rng.sample(found, min(len(found), wanted))
+            return free
+        if len(free) >= min(wanted, 3 + wanted // _SCAN_BELOW):
+            return free
+        # Few blocks are free, so the random draws may have missed them.
+        free = [BlockIndex(index) for blocks in ranges for index in blocks if index not in self._taken]
+        return rng.sample(free, min(len(free), wanted))
 
 
 def _nth(ranges: list[range], position: int) -> BlockIndex:
     """Return the element at ``position`` of the concatenated ranges of address block indices."""
-    for each in ranges:
-        if position < len(each):
-            return BlockIndex(each[position])
-        position -= len(each)
+    for blocks in ranges:
+        if position < len(blocks):
+            return BlockIndex(blocks[position])
+        position -= len(blocks)
     raise IndexError(position)
 
 
@@ -282,13 +292,13 @@ class BlockTable:
         self.free = FreeBlocks(pool)
         self.ours: dict[BlockIndex, Block] = {}
         self.claiming: dict[BlockIndex, Block] = {}
-        self.changed: list[BlockIndex] = []  # blocks with another state or owner
+        self.changed: list[BlockIndex] = []  # the blocks whose state or owner has changed, until ``take_changed``
         self.counts = [0] * len(BlockState)
         self.freed: OrderedDict[BlockIndex, None] = OrderedDict()  # previously owned FREE blocks, oldest first
         self.claims_of: dict[NodeIdentity, int] = {}  # how many blocks are CLAIMED by the node at each address
-        # Heap of (expiry, index). A refresh leaves the old entry, which is requeued when it surfaces.
+        # A heap of (expiry, index). A refreshed claim keeps its old entry, which is requeued when it reaches the top.
         self._timeouts: list[tuple[float, BlockIndex]] = []
-        self._queued_at: dict[BlockIndex, float] = {}
+        self._queued_at: dict[BlockIndex, float] = {}  # by block: the time of its one valid heap entry
 
     def grow(self, pool: Pool) -> None:
         """Switch to a pool that has more address blocks."""
@@ -354,7 +364,8 @@ class BlockTable:
     ) -> None:
         """Record the owner and lifetime of a peer's block claim. ``is_relayed``: it was relayed or restored."""
         self.set_owner(block, node_id, address)
-        # A relayed time includes quarantine; the maximum timeout prevents adding it again.
+        # A relayed lifetime already includes the time for the owner's last leases. With the maximum timeout, that time
+        # is not added again when the claim expires.
         block.timeout_s = MAX_TIMEOUT_S if is_relayed else timeout_s
         if block.clock_stopped_s:  # the claim may have counted as expired
             self.changed.append(block.index)
@@ -391,7 +402,7 @@ class BlockTable:
                 continue  # superseded by an earlier entry
             del self._queued_at[index]
             block = self.known.get(index)
-            if block is None or block.state not in _LAPSING:
+            if block is None or block.state not in _EXPIRING:
                 continue
             if block.expires_at <= now:
                 return block
@@ -403,7 +414,7 @@ class BlockTable:
         while self._timeouts and self._timeouts[0][0] <= now + LOOK_AHEAD_S:
             at, index = self._timeouts[0]
             block = self.known.get(index)
-            if block is None or block.state not in _LAPSING or self._queued_at.get(index) != at:
+            if block is None or block.state not in _EXPIRING or self._queued_at.get(index) != at:
                 return  # left to pop_timed_out
             if block.expires_at <= at:
                 return

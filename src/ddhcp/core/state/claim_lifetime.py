@@ -1,4 +1,9 @@
-"""Compute block claim lifetimes and refresh intervals. The parity of a lifetime signals whether a block has leases."""
+"""Compute block claim lifetimes and refresh intervals.
+
+A claim must outlast every lease in its block, so a block with leases is claimed for longer than an empty one. The
+message format of ddhcpd has no flag for that. The lifetime's parity tells it instead: an even number above the block
+timeout means that the block has leases.
+"""
 
 from __future__ import annotations
 
@@ -31,9 +36,10 @@ def empty_timeout_s(context: Context, free_count: int) -> int:
     block_timeout_s = context.config.block_timeout_s
     if ABUNDANCE * free_count < context.pool.block_count or not context.has(PROMISE):
         return block_timeout_s
+    # No longer than the claim of a block with leases outlasts those leases.
     spare_s = beyond_leases_s(context, full_timeout_s(context))
     longest_s = int(min(spare_s, EMPTY_PERIODS * block_timeout_s, MAX_TIMEOUT_S - 1))
-    return max(block_timeout_s, longest_s - 1 + longest_s % 2)
+    return max(block_timeout_s, longest_s - 1 + longest_s % 2)  # rounded down to an odd number
 
 
 def signals_leases(timeout_s: int, block_timeout_s: int) -> bool:
@@ -44,7 +50,8 @@ def signals_leases(timeout_s: int, block_timeout_s: int) -> bool:
 def beyond_leases_s(context: Context, timeout_s: int) -> float:
     """Return by how many seconds a ddhcp node's claim outlasts the longest lease in the address block."""
     has_leases = signals_leases(timeout_s, context.config.block_timeout_s)
-    return timeout_s - (min(context.longest_lease_s, timeout_s / 2) if has_leases else 0.0)
+    lease_s = min(context.longest_lease_s, timeout_s / 2) if has_leases else 0.0
+    return timeout_s - lease_s
 
 
 def longest_period_s(context: Context, timeout_s: int, *, is_classic: bool) -> float:

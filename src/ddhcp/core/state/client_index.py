@@ -1,4 +1,9 @@
-"""Index the bindings of a scope by client identity and hardware address."""
+"""Index the bindings of one subnet or class range by client identity and hardware address.
+
+An *identity* is a client's key: its client identifier, or else its hardware address (``dhcp/keys.py``). A binding is
+*current* if its state is in ``ASSIGNED``: offered, leased, or ended but not yet free (KEPT). A binding that is over
+stays in the index, so that a returning client gets its former address.
+"""
 
 from __future__ import annotations
 
@@ -19,23 +24,27 @@ class ClientIndex:
     messages. A client has one binding, except that it keeps its old one while another address is on offer.
     """
 
-    __slots__ = ("_by_chaddr", "_by_identity", "_overused_macs", "_several", "_shared_macs")
+    __slots__ = ("_by_chaddr", "_by_identity", "_overused_macs", "_shared_identities", "_shared_macs")
 
     def __init__(self) -> None:
         self._by_identity: dict[bytes, Lease] = {}
         self._by_chaddr: dict[bytes, Lease] = {}
         # The current bindings of identities that have several, the latest last.
-        self._several: dict[bytes, dict[Address, Lease]] = {}
+        self._shared_identities: dict[bytes, dict[Address, Lease]] = {}
         # The current bindings of MACs that have several, least recently used first.
         self._shared_macs: dict[bytes, dict[Address, Lease]] = {}
-        self._overused_macs: dict[bytes, None] = {}
+        self._overused_macs: dict[bytes, None] = {}  # the MACs with at least ``MANY_BINDINGS`` current bindings
 
     # --- queries ----------------------------------------------------------------------------------
 
     def of(self, identity: bytes, chaddr: bytes) -> Lease | None:
-        """Return this client's binding, of any state."""
+        """Return this client's binding, of any state.
+
+        A current binding wins over one that is over. Otherwise a match by identity wins over one by hardware address.
+        """
         lease = self._with_identifier(identity, chaddr)
         if lease is not None and relation(lease, identity, chaddr) is OTHER_HARDWARE:
+            # Two machines send this identifier. The second one may have a binding under a key of its own.
             return self._by_identity.get(keys.for_clone(identity, chaddr), lease)
         if lease is not None and lease.state in ASSIGNED:
             return lease
@@ -45,6 +54,7 @@ class ClientIndex:
         return latest if lease is None or latest.state in ASSIGNED else lease
 
     def _with_identifier(self, identity: bytes, chaddr: bytes) -> Lease | None:
+        """Find a binding by identity, also if the client used the same identifier on other hardware."""
         lease = self._with_key(identity)
         if lease is not None and lease.state in ASSIGNED:
             return lease
@@ -54,22 +64,24 @@ class ClientIndex:
         return moved if lease is None or moved.state in ASSIGNED else lease
 
     def _with_key(self, identity: bytes) -> Lease | None:
+        """Find the latest binding with exactly this identity, preferring a running lease to a KEPT one."""
         key = keys.canonical(identity)
         lease = self._by_identity.get(key)
         if lease is not None and lease.state is KEPT:
             # Replicas and the store may bring a client's former address after its present one.
-            return next((each for each in self._several.get(key, {}).values() if each.state is LEASED), lease)
+            current = self._shared_identities.get(key, {}).values()
+            return next((binding for binding in current if binding.state is LEASED), lease)
         return lease
 
     def all_of(self, identity: bytes, chaddr: bytes) -> dict[Address, Lease]:
         """Return all bindings with this identity or hardware address, by address."""
         identity = keys.canonical(identity)
-        found = dict(self._several.get(identity, ()))
-        found.update(self._shared_macs.get(chaddr, ()))
+        bindings = dict(self._shared_identities.get(identity, ()))
+        bindings.update(self._shared_macs.get(chaddr, ()))
         for lease in (self._by_identity.get(identity), self._by_chaddr.get(chaddr)):
             if lease is not None:
-                found[lease.address] = lease
-        return found
+                bindings[lease.address] = lease
+        return bindings
 
     def leases(self) -> list[Lease]:
         """Return all indexed bindings, some of them twice."""
@@ -78,7 +90,7 @@ class ClientIndex:
     def other_binding(self, address: Address, identity: bytes) -> Lease | None:
         """Return a binding of this identity to an address other than ``address``, preferring leases to offers."""
         identity = keys.canonical(identity)
-        several = self._several.get(identity)
+        several = self._shared_identities.get(identity)
         if several is None:
             lease = self._by_identity.get(identity)
             return lease if lease is not None and lease.address != address else None
@@ -115,19 +127,22 @@ class ClientIndex:
         chaddr = lease.chaddr
         is_assigned = lease.state in ASSIGNED
         before = self._by_identity.get(identity)
+        # The binding becomes the identity's latest, unless it is over and the indexed one is current.
         if before is None or before is lease or is_assigned or before.state not in ASSIGNED:
             if is_assigned and before is not None and before is not lease and before.state in ASSIGNED:
-                self._several.setdefault(identity, {before.address: before})
+                self._shared_identities.setdefault(identity, {before.address: before})
             self._by_identity[identity] = lease
-        if is_assigned and self._several and (several := self._several.get(identity)) is not None:
-            several.pop(lease.address, None)
-            several[lease.address] = lease
+        if is_assigned and self._shared_identities:
+            several = self._shared_identities.get(identity)
+            if several is not None:
+                several.pop(lease.address, None)  # moves the binding to the end
+                several[lease.address] = lease
         if chaddr == keys.NO_CHADDR:
             return
         latest = self._by_chaddr.get(chaddr)
         if latest is None or latest is lease or latest.state not in ASSIGNED:
             self._by_chaddr[chaddr] = lease
-        elif is_assigned:
+        elif is_assigned:  # a second current binding of this MAC
             self._by_chaddr[chaddr] = lease
             bindings = self._shared_macs.setdefault(chaddr, {latest.address: latest})
             bindings.pop(lease.address, None)
@@ -148,12 +163,12 @@ class ClientIndex:
     def ended(self, lease: Lease) -> None:
         """Stop counting a binding as current. It can still be found as the client's previous address."""
         identity = keys.canonical(lease.identity)
-        several = self._several.get(identity)
+        several = self._shared_identities.get(identity)
         if several is not None and several.pop(lease.address, None) is not None:
             if self._by_identity.get(identity) is lease:
                 self._by_identity[identity] = next(reversed(several.values()))
             if len(several) == 1:
-                del self._several[identity]
+                del self._shared_identities[identity]
         bindings = self._shared_macs.get(lease.chaddr)
         if bindings is not None and bindings.pop(lease.address, None) is not None:
             self._by_chaddr[lease.chaddr] = next(reversed(bindings.values()))

@@ -1,4 +1,4 @@
-"""Describe the clients of both families in log lines."""
+"""Describe DHCPv4 and DHCPv6 clients in log lines."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ def client_fields6(leased: str, duid: bytes, iaid: int, mac: bytes) -> dict[str,
 
 def lease_fields(lease: Lease, plan: AddressPlan) -> dict[str, object]:
     """Return the log fields of a binding."""
-    if lease.address < FIRST_SLOT:
+    if lease.address < FIRST_SLOT:  # IPv4; higher numbers stand for IPv6 addresses and prefixes
         return {"address": dotted(lease.address), "mac": mac_text(lease.chaddr)}
     binding = lease.ipv6 or plan.binding6(lease.address, lease.identity) or lease.binding6
     return client_fields6(binding.text, binding.duid, binding.iaid, binding.mac)

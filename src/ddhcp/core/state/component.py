@@ -22,21 +22,25 @@ from .timers import Timed
 
 
 class State:
-    """The tables of one node: blocks (``table``), leases, peers, replica sets, request outcomes and waiting clients."""
+    """The tables of one node, which all its components share."""
 
     def __init__(self, config: NodeConfig, rng: random.Random) -> None:
         context = self.context = Context(config, rng)
-        self.table = BlockTable(context.pool)
+        self.table = BlockTable(context.pool)  # who claims which block
         self.leases = LeaseTable(AddressPlan(context.pool, config.policy))
         self.peers = Peers(lambda: context.silence_s)
-        self.replica_sets = ReplicaSets(context, self.leases, self.peers)
+        self.replica_sets = ReplicaSets(context, self.leases, self.peers)  # which nodes store each block's leases
+        # Translation for peers of version 0.4.
         self.narrow = NarrowPeers(context, self.table, self.peers, self.replica_sets)
+        # The claims of nodes with another block size.
         self.other_sizes = OtherSizes(context, self.leases, self.peers, self.replica_sets)
+        # The addresses that a silent node may be leasing.
         self.silences = Silences(context, self.leases, self.peers, self.other_sizes)
-        self.ledger = Ledger(context.incarnation)
+        self.ledger = Ledger(context.incarnation)  # the partners' lease times, and which partners are lost
+        # How long a lost server's leases can run.
         self.times = FailoverTimes(context, self.leases, self.peers, self.ledger)
-        self.decisions = Decisions()
-        self.demand = Demand()
+        self.decisions = Decisions()  # each client's recent outcomes, for the operator
+        self.demand = Demand()  # the clients that wait for an address
 
 
 class Component(Timed):

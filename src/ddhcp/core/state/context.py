@@ -1,6 +1,9 @@
 """A node's identity, configuration, counters and outgoing effects.
 
-An *effect* is an action that the core asks its driver to take, such as sending a packet or writing to the store.
+Every component uses the node's one ``Context`` to read settings, count, log and send. An *effect* is an action that the
+core asks its driver to take, such as sending a packet or writing to the store. A *durable* message is sent only after
+the preceding writes are on disk. An *envelope* is a header that names the sender's identity, for a node that is reached
+by a route or has changed its address. A *locator* is the address at which a peer is reached.
 """
 
 from __future__ import annotations
@@ -36,7 +39,7 @@ from .peer_authentication import Authenticator
 ENVELOPED_CLAIMS_PER_PACKET = 160  # with authentication and an envelope, within an MTU of 1280
 CLAIM_SLACK_S: Final = 100  # a block with leases is claimed for twice the lease time plus this
 
-# Counter names of the extension messages.
+# The counter name of each extension message type: its class name in snake case, without "Message".
 _KINDS: dict[type, str] = {
     kind: "".join(f"_{x.lower()}" if x.isupper() else x for x in kind.__name__.removesuffix("Message")).lstrip("_")
     for kind in get_args(ExtensionMessage)
@@ -85,15 +88,17 @@ class Context:
 
     ``address``: this node's 16-byte identity. ``incarnation``: 8 random bytes that identify this run.
     ``link_up``, ``link_up_at``: whether and since when the server link counts as up.
-    ``has_carrier``: the link really works. With ``has_partner`` it counts as up regardless, since a dead partner takes
-        down the carrier of a direct cable.
+    ``has_carrier``: the link really works. A node with ``has_partner`` counts the link as up even without carrier,
+        since a dead partner takes down the carrier of a direct cable.
     ``has_remote_peer``: a routed peer shares no client link with this node.
+    ``can_commit``: writes to the lease store succeed.
     ``served``: the client links advertised in HELLO.
     ``served_addresses``, ``ever_served``: the subnets with clients now, and at any time since the start.
-    ``nodes``: the peers to reach by unicast instead of multicast; ``has_node_list``: the registry's list is current.
+    ``nodes``: the peers to reach by unicast instead of multicast; ``has_node_list``: etcd's list of them is current.
     ``lease_time_s``: the current default lease time.
-    ``longest_term_s``: the longest dynamic lease that may be running. ``longest_grant_s``: the same, with the reserved
-        addresses; ``longest_lease_s``: that time, capped to fit a claim.
+    ``longest_term_s``: the longest lease of a dynamic address that may be running.
+    ``longest_grant_s``: the longest lease of any address, also of a reserved one.
+    ``longest_lease_s``: ``longest_grant_s``, capped at what a block's claim can cover.
     ``previous_claims_until``: when claims from before the last restart expire at the latest.
     ``counters``: by name, without the values in ``tally``; see :meth:`statistics`.
     """
@@ -182,7 +187,9 @@ class Context:
     def outranks_us(self, node_id: bytes, source: NodeIdentity, *, is_claim: bool = False) -> bool:
         """Return whether a peer wins a block dispute with this node: by higher node id, then higher address.
 
-        Without the tie-break, as in ddhcpd, nodes with equal ids both yield to a claim and neither to an inquiry.
+        With etcd, the registry decides instead, and an unauthenticated peer never wins. The simulator can switch the
+        tie-break by address off. As in ddhcpd, nodes with equal ids then both yield to a claim, and neither to an
+        inquiry.
         """
         if self.config.has_registry or self.authenticator.is_unauthenticated(source):
             return False
@@ -199,13 +206,14 @@ class Context:
 
     @property
     def _peer_down_after_s(self) -> int | None:
-        # Between sites there are no beacons, so a cut cannot be told from a death.
+        # Partners on one client link can see there whether the other still runs. Remote peers cannot tell a cut line
+        # from a dead server, so by default only the operator declares them down.
         configured_s = self.config.peer_down_after_s
         return NEVER if configured_s is None and self.has_remote_peer else configured_s
 
     @property
     def is_muted(self) -> bool:
-        """Whether this node is silent because it cannot commit, so that its partners treat it as dead (Durability)."""
+        """Whether this node sends nothing because it cannot commit, so that its partners take over from it."""
         return not self.can_commit and self.has_partner
 
     def down_after_s(self, lease_s: int) -> int:
@@ -214,7 +222,7 @@ class Context:
         return grace_period_s(lease_s) if configured_s is None else configured_s
 
     def exclusion_s(self, lease_s: int) -> int:
-        """Return for how long a node that does not store a silent peer's leases stays out of its address blocks."""
+        """Return for how long a node that does not store a silent peer's leases stays out of that peer's blocks."""
         return min(NEVER, max(grace_period_s(lease_s), (self._peer_down_after_s or 0) + lease_s))
 
     @property
@@ -228,7 +236,10 @@ class Context:
         return 4 * self.longest_term_s + 3600
 
     def cover_lease(self, lease_s: float, *, is_dynamic: bool = True) -> None:
-        """Raise the longest known lease time, so that block claims cover it. Waits follow only dynamic leases."""
+        """Raise the longest known lease time, so that block claims cover it.
+
+        Only leases of dynamic addresses lengthen the time for which addresses are withheld after a server's loss.
+        """
         if lease_s > self.longest_grant_s:
             self.longest_grant_s = min(math.ceil(lease_s), NEVER)
             self.longest_lease_s = min(math.ceil(lease_s), LONGEST_GRANT_S)
@@ -244,7 +255,7 @@ class Context:
         self.counters[name] = self.counters.get(name, 0) + amount
 
     def count_for(self, address: Address, name: str) -> None:
-        """Add to a counter of DHCPv4 or, if ``address`` is a slot, of DHCPv6."""
+        """Add to a counter of DHCPv4 or, if ``address`` stands for an IPv6 address or prefix, of DHCPv6."""
         self.count(f"dhcp.{name}" if address < FIRST_SLOT else f"dhcp6.{name}")
 
     def statistics(self) -> dict[str, int]:
@@ -261,7 +272,7 @@ class Context:
         self.effects += block_lines(self.pool, level, event, fields)
 
     def log_client(self, level: int, event: str, client: dict[str, object], **fields: object) -> None:
-        """Emit a log line about a client. DHCPv6 has events of its own, since readers of the others expect IPv4."""
+        """Emit a log line about a client. DHCPv6 events get a prefix, as log readers otherwise expect IPv4."""
         self.effects.append(Log(level, f"dhcp6-{event}" if "duid" in client else event, client | fields))
 
     def multicast(self, data: bytes, kind: str, durable: bool = False, *, for_ddhcp: bool = False) -> None:
@@ -295,7 +306,11 @@ class Context:
     def unicast(
         self, data: bytes, destination: NodeIdentity, kind: str, durable: bool = False, binding: Address | None = None
     ) -> None:
-        """Send a datagram to one peer; ``kind`` names the message in the statistics."""
+        """Send a datagram to one peer.
+
+        ``kind`` names the message in the statistics. With ``binding``, a durable message waits only for that address's
+        row.
+        """
         if (self.link_up and not self.has_carrier) or self.is_muted:
             return
         self.count(f"direct.send_{kind}")

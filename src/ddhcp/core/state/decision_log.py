@@ -13,7 +13,7 @@ from .outcomes import Outcomes
 MAX_CLIENTS: Final = 4096  # the least recently seen client is evicted first
 KEPT_PER_CLIENT: Final = 8  # decisions; some 150 bytes each, so that all together stay below 6 MB
 MAX_NAME_BYTES: Final = 64
-DISCOVERED_WITHIN_S: Final = 60.0  # a selection follows its DISCOVER sooner
+DISCOVERED_WITHIN_S: Final = 60.0  # a client's REQUEST for an offer follows its DISCOVER within this time
 
 
 @dataclass(slots=True, init=False, unsafe_hash=True)  # not frozen: created on the packet path
@@ -87,8 +87,8 @@ class Decisions:
         decision = Decision(at, message, outcome, reason, address)
         decision.lease_s = lease_s
         decision.length_reason = length_reason
-        kept = latest.get(chaddr)
-        if kept is None:
+        history = latest.get(chaddr)
+        if history is None:
             latest[chaddr] = [decision]
             if len(latest) > MAX_CLIENTS:
                 evicted = latest.popitem(False)[0]
@@ -96,17 +96,17 @@ class Decisions:
                     del self._names[evicted]
             return
         latest.move_to_end(chaddr)
-        last = kept[-1]
+        last = history[-1]
         if address == last.address and message == last.message and outcome == last.outcome and reason == last.reason:
             decision.times = last.times + 1
-            kept[-1] = decision
+            history[-1] = decision
             return
-        kept.append(decision)
-        if len(kept) > KEPT_PER_CLIENT:
-            del kept[0]
+        history.append(decision)
+        if len(history) > KEPT_PER_CLIENT:
+            del history[0]
 
     def note_scope(self, chaddr: bytes, wanted_in: Address) -> None:
-        """Add to a client's latest outcome the scope in which it got no address, identified by ``wanted_in``."""
+        """Add to a client's latest outcome where it got no address: in the subnet or range of ``wanted_in``."""
         self._latest[chaddr][-1].wanted_in = wanted_in
 
     def note_name(self, chaddr: bytes, name: bytes) -> None:
@@ -125,8 +125,8 @@ class Decisions:
 
     def latest(self, chaddr: bytes) -> Decision | None:
         """Return the outcome of a client's most recent request, if any."""
-        kept = self._latest.get(chaddr)
-        return kept[-1] if kept else None
+        history = self._latest.get(chaddr)
+        return history[-1] if history else None
 
     def is_discovering(self, chaddr: bytes, now: float) -> bool:
         """Return whether a client's latest message was a recent DISCOVER or Solicit."""
@@ -135,7 +135,7 @@ class Decisions:
 
     def since(self, at: float) -> list[tuple[bytes, Decision]]:
         """Return the latest outcome of each client that was heard since ``at``, the most recent first."""
-        return [(chaddr, kept[-1]) for chaddr, kept in self._latest.items() if kept[-1].at >= at][::-1]
+        return [(chaddr, history[-1]) for chaddr, history in self._latest.items() if history[-1].at >= at][::-1]
 
     def of(self, chaddr: bytes) -> list[Decision]:
         """Return the recorded request outcomes for a client, oldest first."""
@@ -143,5 +143,10 @@ class Decisions:
 
     def about(self, address: Address) -> list[tuple[bytes, Decision]]:
         """Return the latest request outcomes for an address with their clients, oldest first. Scans the whole table."""
-        found = [(chaddr, entry) for chaddr, kept in self._latest.items() for entry in kept if entry.address == address]
-        return sorted(found, key=lambda each: each[1].at)[-KEPT_PER_CLIENT:]
+        entries = [
+            (chaddr, decision)
+            for chaddr, history in self._latest.items()
+            for decision in history
+            if decision.address == address
+        ]
+        return sorted(entries, key=lambda entry: entry[1].at)[-KEPT_PER_CLIENT:]

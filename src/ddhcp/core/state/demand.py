@@ -1,4 +1,8 @@
-"""Measure the demand for addresses: waiting clients, and the rate at which new ones arrive."""
+"""Measure the demand for addresses: waiting clients, and the rate at which new ones arrive.
+
+A node uses both to claim address blocks before its free addresses run out. A *scope* is a set of addresses that serve
+the same clients, such as a subnet.
+"""
 
 from __future__ import annotations
 
@@ -9,9 +13,10 @@ from ...primitives.identifiers import ScopeNumber
 from ..instants import LONG_AGO
 
 BURST_WINDOW_S: Final = 0.5
-MIN_BURST: Final = 16  # clients within the window; fewer are served from the spares
-BURST_GROWTH: Final = 8  # clients expected for each one within the window, as supply lags by a claim and a probe
-MAX_BURST: Final = 4096  # clients expected at most: more than a node can serve during that lag
+MIN_BURST: Final = 16  # new clients within the window; fewer are served from the spare addresses
+# Further clients to expect for each one in the window, since claiming a block and probing take time.
+BURST_GROWTH: Final = 8
+MAX_BURST: Final = 4096  # the most clients to expect; a node cannot serve more in that time
 
 
 class DecayingCount:
@@ -53,9 +58,10 @@ class BurstDetector(DecayingCount):
 class Demand:
     """Counts the clients that wait for an address.
 
-    ``total``: in all scopes. ``at_home``: in scope 0, outside the subnets. ``is_at_home``: whether this node's own
-    links serve that scope. ``full``: scopes that had too few free blocks when some were last needed.
-    ``floating``: scopes in which this node has only the router's address, which may move to a partner (VRRP).
+    ``total``: in all scopes. ``at_home``: in scope 0, the part of the pool outside the subnets.
+    ``is_at_home``: this node's own links serve scope 0.
+    ``full``: the scopes that had too few free blocks when some were last needed.
+    ``floating``: the scopes in which this node has only the router's address, which may move to a partner (VRRP).
     """
 
     __slots__ = ("_by_scope", "at_home", "floating", "full", "is_at_home", "total")

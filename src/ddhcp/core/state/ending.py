@@ -1,6 +1,11 @@
-"""Track how far a binding has come towards its end (Ending): whether it was released, and who has agreed.
+"""Track how far a binding has come towards its end: whether it was released, and which replicas have agreed.
 
-One replica set member *proposes* the end, and each other member that accepts casts a *vote*.
+Any node that stores a lease (a *member* of the block's replica set) may renew it, so none may free the address alone.
+One member *proposes* the end, and each other member that accepts casts a *vote*.
+
+A RELEASE frees the address before the lease's expiry, unless the client has returned. Example: a client releases at
+node A, and a second later gets the same address from node B. A's release is then void. If B cannot prove that it has
+granted nothing since the release, the release is *doubted*, and the address is freed only at the expiry.
 """
 
 from __future__ import annotations
@@ -18,7 +23,7 @@ class Release(enum.Enum):
 
     NONE = "the binding ends at its expiry"
     STANDING = "this node has received a release, and knows of no later grant"
-    DOUBTED = "the same, but a member cannot rule out that it has granted the address since"
+    DOUBTED = "this node has received a release, but a member cannot rule out that it has granted the address since"
     REPORTED = "another member has received one, and does not say when"
 
 
@@ -36,7 +41,7 @@ class Ending:
         self.release = release
         self.released_at = released_at  # counts only if ``is_released_here``
         self.votes = votes  # the members that have accepted this node's proposal; None unless ``is_proposed``
-        self.has_agreed = has_agreed  # this node has accepted a member's proposal, and grants nothing; stored
+        self.has_agreed = has_agreed  # this node has accepted a member's proposal, and renews no more; persisted
 
     @property
     def is_released(self) -> bool:
@@ -77,7 +82,7 @@ class Ending:
         return Ending(Release.DOUBTED, self.released_at, None, self.has_agreed)
 
     def reasserted(self) -> Ending:
-        """``DOUBTED`` to ``STANDING``, to tell a member that has missed the release. All members vote again."""
+        """Change ``DOUBTED`` to ``STANDING``, to tell a member that has missed the release. All members vote again."""
         return self.released(self.released_at) if self.release is Release.DOUBTED else self
 
     def reported(self) -> Ending:
@@ -85,7 +90,7 @@ class Ending:
         return self if self.is_released else Ending(Release.REPORTED, LONG_AGO, self.votes, self.has_agreed)
 
     def superseded(self) -> Ending:
-        """Any state to ``NONE``, because the client has returned. This ends the proposal."""
+        """Forget any release, because the client has returned. This also ends the proposal."""
         return NOT_ENDING.agreed(self.has_agreed)
 
     # --- the agreement ----------------------------------------------------------------------------

@@ -1,4 +1,9 @@
-"""The index of free addresses, by scope, block and the node that may assign them."""
+"""The index of free addresses, by scope, block and the node that may assign them.
+
+Several nodes store a block, but each free address has one *allocator*: the only node that may assign it. This node's
+own free addresses are offered only while their block is *open*, which ``authority/`` decides. A *scope* is a set of
+addresses that serve the same clients, such as a subnet.
+"""
 
 from __future__ import annotations
 
@@ -21,10 +26,12 @@ _crc32: Final = zlib.crc32  # compiled code would look it up at every call
 class FreeAddresses:
     """Base class of the lease table that holds its blocks and indexes their free dynamic addresses.
 
-    Blocked addresses (network, broadcast, server, router) and reserved ones are never free. A *marked* address may be
-    in use without a lease, and is probed before it is offered. A *doubted* address may have been leased by a silent
-    node, and is used after the *trusted* ones (``silences.py``). ``changed_scopes``: the scopes whose free addresses
-    have changed.
+    Excluded addresses (``_blocked``: network, broadcast, server, router) and reserved ones are never free.
+    A *marked* address may be in use without a lease, and is probed before it is offered.
+    A *doubted* address may have been leased by a silent node. It is used only after all others, which are *trusted*
+    (``silences.py``).
+
+    ``changed_scopes``: the scopes whose free addresses have changed, so that the partners' shares need rebalancing.
     """
 
     def __init__(self, plan: AddressPlan) -> None:
@@ -32,7 +39,7 @@ class FreeAddresses:
         self._pool = plan.pool
         self._subnets = [SubnetLeases(scope) for scope in plan.scope_numbers]
         self._blocks: dict[BlockIndex, BlockLeases] = {}
-        self._recent: BlockLeases | None = None  # the last one found; a request looks at its address dozens of times
+        self._recent: BlockLeases | None = None  # the block last found; a request looks its address up dozens of times
         self._blocked: set[Address] = set()
         self._to_probe: set[Address] = set()
         self.changed_scopes: dict[ScopeNumber, None] = {}
@@ -60,6 +67,7 @@ class FreeAddresses:
         return self._subnet_of(self._block_at(address), address)
 
     def _assign_subnet(self, block: BlockLeases) -> None:
+        """Link a block to the indices of its scope, if it lies in only one."""
         scopes = self.plan.scopes_in(block.index)
         block.subnet = self._subnets[scopes[0]] if len(scopes) == 1 else None
 
@@ -72,7 +80,7 @@ class FreeAddresses:
         addresses = self.plan.dynamic_addresses(block.index)
         is_new = not block.taken and not block.is_open and block.allocators.count(SELF) == len(block.allocators)
         if is_new and addresses and block.subnet is not None and self._blocked.isdisjoint(addresses):
-            # the same as below, for a block that was just claimed
+            # A shortcut for a block that was just claimed, with the same result as the loop below.
             block.free = addresses
             block.known_to = None
             self.changed_scopes[block.subnet.scope] = None
@@ -105,7 +113,8 @@ class FreeAddresses:
             block.free_elsewhere[address] = allocator
             subnet.count_free_at(allocator, 1)
             return
-        block.free[address] = block.known_to = None
+        block.free[address] = None
+        block.known_to = None
         if block.is_open:
             self._count_free(block, subnet, address, 1)
 
@@ -116,7 +125,7 @@ class FreeAddresses:
             subnet.count_free(block.index, change)
 
     def set_doubt(self, address: Address, since: float) -> None:
-        """Record since when a node is silent that may have leased an address, or ``TRUSTED``."""
+        """Record that a node which is silent ``since`` then may have leased an address; ``TRUSTED`` if none can."""
         block = self._block_at(address)
         if block.doubts.get(address, TRUSTED) == since:
             return
@@ -244,7 +253,7 @@ class FreeAddresses:
         return self._blocks[index].doubts
 
     def count_next_in_order(self, scope: ScopeNumber) -> int:
-        """Return among how many addresses :meth:`pick_free` and :meth:`some_free` choose."""
+        """Count the safest free addresses, among which :meth:`pick_free` and :meth:`some_free` choose."""
         return self.trusted_in_scope(scope) or len(self._longest_doubted(scope))
 
     def is_next_in_order(self, address: Address) -> bool:
@@ -256,7 +265,11 @@ class FreeAddresses:
         return not subnet.with_free and block.doubts[address] == self.oldest_doubt(subnet.scope)
 
     def free_without_block(self, index: BlockIndex) -> int:
-        """Count the equally safe addresses that would remain without an open block, in the scope that needs it most."""
+        """Return how many free addresses would remain if this node gave up an open block.
+
+        Only addresses that are as safe as the block's most doubted one count. If the block spans several scopes, the
+        result is that of the scope with the fewest.
+        """
         block = self._blocks[index]
         since = max([block.doubts.get(address, TRUSTED) for address in block.free], default=TRUSTED)
         counts = Counter([self._subnet_of(block, address).scope for address in block.free])
@@ -288,6 +301,7 @@ class FreeAddresses:
         A hash of the client's identity proposes an address in that block, so that a server without its store is likely
         to choose the same again. If that address has been used before, the least recently used one is chosen instead.
         """
+        # The loop runs at most once: it only takes the first block.
         for index in self._subnets[scope].with_free:
             block = self._blocks[index]
             free = self._trusted_in(block, scope)
@@ -299,13 +313,14 @@ class FreeAddresses:
         return next(iter(self._longest_doubted(scope)), None)
 
     def some_free(self, scope: ScopeNumber, count: int, known: set[Address]) -> list[Address]:
-        """Return up to ``count`` free addresses that are not ``known``, in the order of use.
+        """Return up to ``count`` free addresses that are not in the caller's set ``known``, in the order of use.
 
-        Remove addresses from ``known`` only with :meth:`make_unknown`.
+        A block remembers that all its addresses are in ``known``, and is then skipped. So remove an address from
+        ``known`` only with :meth:`make_unknown`.
         """
-        found: list[Address] = []
+        addresses: list[Address] = []
         if not self._subnets[scope].with_free:
-            found = [x for x in islice(self._longest_doubted(scope), len(known) + count) if x not in known]
+            addresses = [x for x in islice(self._longest_doubted(scope), len(known) + count) if x not in known]
         for index in self._subnets[scope].with_free:
             block = self._blocks[index]
             if block.known_to is known:  # as are most blocks in a burst
@@ -313,10 +328,10 @@ class FreeAddresses:
             unknown = [address for address in self._trusted_in(block, scope) if address not in known]
             if not unknown:
                 block.known_to = known
-            found += unknown
-            if len(found) >= count:
+            addresses += unknown
+            if len(addresses) >= count:
                 break
-        return found[:count]
+        return addresses[:count]
 
     def make_unknown(self, address: Address, known: set[Address]) -> None:
         """Remove an address from a set that :meth:`some_free` is given."""

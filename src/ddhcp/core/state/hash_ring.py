@@ -1,7 +1,8 @@
 """Consistent hashing of nodes.
 
-Each node has several points on a ring, derived from its address. A position belongs to the nodes whose points precede
-it most closely. ``ring_placement.py`` maps blocks and clients to positions.
+With it, all nodes agree without a message on who is responsible for a block or a client, and few responsibilities move
+when a node joins or leaves. Each node has several points on a ring, derived from its address. A position belongs to the
+nodes whose points precede it most closely. ``ring_placement.py`` maps blocks and clients to positions.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ from ...primitives.digests import blake2b
 from ...primitives.identifiers import NodeIdentity
 from ..identity.peer import MAX_PEERS
 
-POINTS: Final = 8  # per node; keeps most shares within a third of the mean
+POINTS: Final = 8  # per node; with this many, most nodes get within a third of the average share of the ring
 RING_BITS: Final = 32
 RING: Final = 1 << RING_BITS  # number of positions
 _ADDRESS_BITS: Final = 128
@@ -65,24 +66,24 @@ class HashRing:
 
     def arcs(self, address: NodeIdentity) -> list[tuple[int, int]]:
         """Return the (start, end) arcs of the hash ring that belong to a node. The last may end beyond ``RING``."""
-        found = []
+        arcs = []
         for point in points(address):
             following = bisect_left(self._points, (point + 1) << _ADDRESS_BITS)
             end = self._points[following % len(self._points)] >> _ADDRESS_BITS
-            found.append((point, end if following < len(self._points) else end + RING))
-        return found
+            arcs.append((point, end if following < len(self._points) else end + RING))
+        return arcs
 
     def before(self, place: int, count: int, is_eligible: Callable[[NodeIdentity], bool]) -> tuple[NodeIdentity, ...]:
         """Return the first ``count`` nodes that satisfy ``is_eligible``, walking the ring backwards from ``place``."""
-        found: list[NodeIdentity] = []
-        passed: set[NodeIdentity] = set()
+        eligible: list[NodeIdentity] = []
+        visited: set[NodeIdentity] = set()
         start = bisect_left(self._points, (place + 1) << _ADDRESS_BITS)
-        for number in range(1, len(self._points) + 1):
-            if len(found) >= count or len(passed) == len(self._nodes):
+        for steps in range(1, len(self._points) + 1):
+            if len(eligible) >= count or len(visited) == len(self._nodes):
                 break
-            address = self._owners[start - number]
-            if address not in passed:
-                passed.add(address)
+            address = self._owners[start - steps]
+            if address not in visited:
+                visited.add(address)
                 if is_eligible(address):
-                    found.append(address)
-        return tuple(found)
+                    eligible.append(address)
+        return tuple(eligible)

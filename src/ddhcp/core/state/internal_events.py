@@ -20,7 +20,7 @@ class AddressesFree:
 
 @dataclass(slots=True, unsafe_hash=True)  # not frozen: created on the packet path
 class BlockSettled:
-    """The wait for address block ``index`` is over: it has an owner again, or will not get one soon."""
+    """Block ``index`` has an owner again, or will not get one soon, so the requests that waited for it can resume."""
 
     index: BlockIndex
 
@@ -34,7 +34,7 @@ class UnknownLeasesExpired:
 
 @dataclass(slots=True)
 class NoBlockToClaim:
-    """``scope`` needs more free addresses, and has no block that this node could claim."""
+    """A subnet or class range (``scope``) needs more free addresses, and has no block that this node could claim."""
 
     scope: ScopeNumber
 
@@ -70,14 +70,14 @@ class OtherServerChosen:
     source: int  # this node's IPv4 address on that link
     device: bytes  # the client's MAC address, or else its identifier
     name: bytes
-    has_discovered: bool  # this node heard it ask for offers just before; a roaming client may have asked elsewhere
+    has_discovered: bool  # this node has just heard its DISCOVER; a roaming client may have sent that elsewhere
 
 
 @dataclass(slots=True)
 class IdentitySettled:
     """The server link is up, and this node may speak under its identity, which may be a new one."""
 
-    may_be_clone: bool = False  # nobody has answered its check, but the link may not pass packets yet
+    may_be_clone: bool = False  # no other process has claimed the identity, but the link may not pass packets yet
 
 
 @dataclass(slots=True)
@@ -94,7 +94,10 @@ class Continuation:
 
 @dataclass(slots=True, unsafe_hash=True)  # not frozen: created on the packet path
 class UnknownPartnerServes:
-    """A client has chosen another server's offer from the ranges of this node, which has lost its store."""
+    """A client has chosen another server's offer from this node's ranges.
+
+    This node has lost its store, so that server may be a partner that it has forgotten.
+    """
 
 
 @dataclass(slots=True, unsafe_hash=True)  # not frozen: created on the packet path

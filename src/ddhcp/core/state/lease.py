@@ -1,4 +1,7 @@
-"""One address's binding to a client, and the states that it goes through."""
+"""One address's binding to a client, and the states that it goes through.
+
+The *members* of a block's replica set are the nodes that store its leases. Each may renew them.
+"""
 
 from __future__ import annotations
 
@@ -13,8 +16,10 @@ from .ending import NOT_ENDING
 
 SELF: Final = NO_PEER  # this node, wherever a node's address is expected
 MAX_UINT32: Final = 0xFFFFFFFF
-TAKE_OVER: Final = 1024  # a step of generations that outranks what a member did unseen before it was declared down
-UNIDENTIFIED: Final = b"\xff" * 6  # stands for the sender of an echo reply; no client can have it
+# A record's version grows by this much when a node takes a free address from a member that is down. The large step wins
+# over whatever that member did unseen before.
+TAKE_OVER: Final = 1024
+UNIDENTIFIED: Final = b"\xff" * 6  # the MAC address recorded for a device that answered a ping; no client can have it
 FREE_ROW: Final = "free"  # the stored state of an address without a client
 
 
@@ -53,13 +58,13 @@ def is_taken(state: LeaseState | None) -> bool:
 class Lease:
     """The binding of one address to a client. Persisted fields are described in :class:`StoredLease`.
 
-    ``expires_at``: the end of the offer, lease or probation.
-    ``granted_s``, ``held_until``: the renewals that the stored row covers, 0 for none. For an offer, ``granted_s``
-        limits the first lease, unless it is 0.
+    ``expires_at``: the end of the offer, lease or quarantine.
+    ``granted_s``, ``held_until``: a renewal needs no write to the store if it is at most ``granted_s`` long and ends by
+    ``held_until``. A ``held_until`` of 0 forces a write. For an offer, a ``granted_s`` above 0 limits the first lease.
     ``since``: when the binding began, None if unknown.
-    ``renewed_at``, ``granted_at``: the last grant by any member, and by this process.
+    ``renewed_at``: the last grant by any member. ``granted_at``: the last grant by this process.
     ``place``, ``moved_at``: the node at which the client last renewed (b"" for this one), and since when.
-    ``ending``: whether it was released, and who has agreed to its end.
+    ``ending``: whether the binding was released, and who has agreed to its end.
     """
 
     __slots__ = (
@@ -92,7 +97,7 @@ class Lease:
 
     @property
     def binding6(self) -> Binding6:
-        """For a slot: the IPv6 address or prefix, the IA, and where its client is."""
+        """For an IPv6 binding: the address or prefix, the IA, and where its client is."""
         return self.ipv6 or NOWHERE.of(self.identity)
 
     def was_renewed(self) -> bool:
@@ -110,7 +115,7 @@ class Lease:
         if ipv6 is not None and ipv6 != self.ipv6:
             self.ipv6 = ipv6
             self.mark_unsaved()
-        if 0 <= fqdn_flags != self.fqdn_flags:
+        if fqdn_flags >= 0 and fqdn_flags != self.fqdn_flags:
             self.fqdn_flags = fqdn_flags
             self.mark_unsaved()
         if term_s > self.term_s:
@@ -120,13 +125,14 @@ class Lease:
     def stored(self, generation: int = 0, allocator: NodeIdentity = SELF) -> StoredLease:
         """Return this binding as a row of the lease store."""
         is_leased = self.state is LEASED
-        # By position, since every grant comes here: keywords take almost three times as long when interpreted.
+        released_at = self.ending.released_at if self.state is KEPT and self.ending.is_released_here else None
+        # The arguments are positional, since every grant comes here and keywords take almost three times as long.
         return StoredLease(
             self.address, self.identity, self.chaddr, self.state._value_, self.expires_at, self.hostname,
-            self.granted_s if is_leased else 0, self.held_until if is_leased else 0.0, 0, generation, allocator,
-            self.term_s, self.is_pending, self.ending.has_agreed, self.relay_info, self.fqdn_flags,
-            self.ending.released_at if self.state is KEPT and self.ending.is_released_here else None, self.ipv6,
-            self.stamp, self.peer_stamps,
+            self.granted_s if is_leased else 0, self.held_until if is_leased else 0.0,
+            0,  # kept_s
+            generation, allocator, self.term_s, self.is_pending, self.ending.has_agreed, self.relay_info,
+            self.fqdn_flags, released_at, self.ipv6, self.stamp, self.peer_stamps,
         )  # fmt: skip
 
     def mark_unsaved(self) -> None:

@@ -1,4 +1,10 @@
-"""The lease table: one record per address of each block that this node stores, its own or a replica."""
+"""The lease table: one record per address of each block that this node stores, its own or a replica.
+
+The table only keeps its indices and counters consistent; ``bindings/`` decides what changes. An address's *record* has
+a version (*generation*), the node that may assign it while it is free (*allocator*), and its latest binding, which may
+be over. A block is this node's *own* if this node announces its claim. A *scope* is a set of addresses that serve the
+same clients, such as a subnet. The groups of states (``HELD``, ``TAKEN`` and so on) are in ``lease.py``.
+"""
 
 from __future__ import annotations
 
@@ -36,7 +42,7 @@ from .limits import remember
 from .relation import relation
 from .subnet_leases import SubnetLeases
 
-MAX_FORMER: Final = 16384  # former clients whose address was reassigned; about 2 MB
+MAX_FORMER: Final = 16384  # remembered clients whose address has gone to another client; about 2 MB
 SHORTEST_GRANT_S: Final = 10  # a shorter lease would keep the client renewing constantly
 
 
@@ -53,10 +59,11 @@ class LeaseTable(FreeAddresses):
         self._size = 0
         self.usage_version = 0  # changes whenever a binding changes own_in_scope()
         self.block_moves = 0  # counts the blocks that this node has begun or ceased to announce
-        self.strays_version = 0  # changes whenever a binding does whose slot is in no pool
-        # MACs of established clients whose address was reassigned.
+        self.strays_version = 0  # changes with each IPv6 binding that lies outside all configured pools
+        # The MACs of clients that had renewed a lease, and whose address has since gone to another client.
         self._former: OrderedDict[bytes, None] = OrderedDict()
-        self._displaced: dict[Address, Lease] = {}  # by offered address: its last client
+        # By offered address: its last client's binding, in case the offer lapses.
+        self._displaced: dict[Address, Lease] = {}
         self._expiries = ExpiryQueue(self.at)
         self._is_restoring = False
         self.own_indices: set[BlockIndex] = set()
@@ -77,18 +84,29 @@ class LeaseTable(FreeAddresses):
         """
         changed_reservations = plan.changed_reservations(self.plan)
         if changed_reservations is not None:
-            blocks = [self._blocks[x] for x in set(map(self._pool.index_of, changed_reservations)) if x in self._blocks]
-            for block in blocks:
-                self._tally_block(block, -1)
-            self.plan = plan
-            self._pool = plan.pool
-            for block in blocks:
-                self._tally_block(block, 1)
-            for address in changed_reservations:
-                self._reindex_free(address)
+            self._follow_reservations(plan, changed_reservations)
             return False
-        probation = {
-            x.address: self._subnet_at(x.address).end_quarantine(x.address) for x in self if x.state is DECLINED
+        self._rebuild_indices(plan)
+        return True
+
+    def _follow_reservations(self, plan: AddressPlan, changed: set[Address]) -> None:
+        """Switch to a plan that differs only in whether the ``changed`` addresses are dynamic."""
+        blocks = [self._blocks[index] for index in set(map(self._pool.index_of, changed)) if index in self._blocks]
+        for block in blocks:
+            self._tally_block(block, -1)
+        self.plan = plan
+        self._pool = plan.pool
+        for block in blocks:
+            self._tally_block(block, 1)
+        for address in changed:
+            self._reindex_free(address)
+
+    def _rebuild_indices(self, plan: AddressPlan) -> None:
+        """Switch to a plan with other scopes, and index all bindings anew."""
+        next_probe_at = {
+            lease.address: self._subnet_at(lease.address).end_quarantine(lease.address)
+            for lease in self
+            if lease.state is DECLINED
         }
         self.plan = plan
         self._pool = plan.pool
@@ -107,8 +125,7 @@ class LeaseTable(FreeAddresses):
             if lease.state is OFFERED:
                 subnet.offers[lease.address] = None
             elif lease.state is DECLINED:
-                subnet.quarantine(lease.address, probation[lease.address])
-        return True
+                subnet.quarantine(lease.address, next_probe_at[lease.address])
 
     # --- blocks ---------------------------------------------------------------------------------
 
@@ -143,7 +160,7 @@ class LeaseTable(FreeAddresses):
         self._tally_block(block, -1)
         block.is_own = is_own
         self._tally_block(block, 1)
-        self.usage_version = usage_version
+        self.usage_version = usage_version  # such a move is signalled by ``block_moves`` instead
         self.block_moves += 1
 
     def set_founder(self, index: BlockIndex, founder: NodeIdentity) -> None:
@@ -245,17 +262,17 @@ class LeaseTable(FreeAddresses):
 
     def of(self, identity: bytes, chaddr: bytes) -> Lease | None:
         """Return a client's binding in any scope, preferring a current lease."""
-        found = self.all_of(identity, chaddr)
-        return next((lease for lease in found if lease.state in HELD), found[0] if found else None)
+        leases = self.all_of(identity, chaddr)
+        return next((lease for lease in leases if lease.state in HELD), leases[0] if leases else None)
 
     def all_of(self, identity: bytes, chaddr: bytes) -> list[Lease]:
         """Return this client's bindings, at most one in each subnet."""
-        found = []
+        leases = []
         for subnet in self._subnets:
             lease = subnet.clients.of(identity, chaddr)
             if lease is not None:
-                found.append(lease)
-        return found
+                leases.append(lease)
+        return leases
 
     def all_leases(self, identity: bytes, chaddr: bytes) -> list[Lease]:
         """Return all leases with this identity or hardware address, most recently renewed first."""
@@ -264,10 +281,10 @@ class LeaseTable(FreeAddresses):
 
     def with_client_id(self, client_id: bytes) -> list[Lease]:
         """Return the leases of a client identifier. A client without one has the usual identifier (RFC 2132 9.14)."""
-        found = self.all_leases(keys.for_client_id(client_id), keys.NO_CHADDR)
+        leases = self.all_leases(keys.for_client_id(client_id), keys.NO_CHADDR)
         if client_id:
-            found += self.all_leases(keys.hardware_identity(client_id[0], client_id[1:]), keys.NO_CHADDR)
-        return sorted(found, key=attrgetter("renewed_at", "expires_at"), reverse=True)
+            leases += self.all_leases(keys.hardware_identity(client_id[0], client_id[1:]), keys.NO_CHADDR)
+        return sorted(leases, key=attrgetter("renewed_at", "expires_at"), reverse=True)
 
     def in_scope(self, scope: ScopeNumber, identity: bytes, chaddr: bytes) -> Lease | None:
         """Return this client's binding in one subnet (RFC 2131 2.1: an address is bound to a client in a subnet)."""
@@ -278,14 +295,17 @@ class LeaseTable(FreeAddresses):
         return self._subnet_at(address).clients.other_binding(address, identity)
 
     def is_reservation_holder(self, lease: Lease, identity: bytes, chaddr: bytes) -> bool:
-        """Return whether a reserved address is bound to the host of a client that matches the reservation."""
+        """Return whether a reserved address is bound to the same host as this client, which matches the reservation."""
         reservation = self.plan.reservation(lease.address)
         if reservation is None or lease.state not in ASSIGNED:
             return False
         return relation(lease, identity, chaddr, reservation).is_same_host
 
     def is_unbound(self, address: Address) -> bool:
-        """Return whether ``address`` is free at this node or reserved and unused, even in a block that is not open."""
+        """Return whether ``address`` is unused, and either this node's to assign or reserved.
+
+        Unlike :meth:`is_free`, this holds also while this node may not allocate in the block.
+        """
         block = self._find_block(address) if address in self._pool else None
         if block is None:
             return False
@@ -364,12 +384,13 @@ class LeaseTable(FreeAddresses):
             self._put(address, lease)
             self._count(lease, None, state)
         else:
+            # Another client, or another identity of the same host.
             if lease.identity != identity or lease.chaddr != chaddr:
                 clients.forget(lease)
                 if lease.was_renewed():
                     remember(self._former, lease.chaddr, None, MAX_FORMER)
                 if lease.state not in ASSIGNED or not relation(lease, identity, chaddr).is_same_host:
-                    lease.hostname = lease.relay_info = b""  # the same host does not repeat them in a renewal
+                    lease.hostname = lease.relay_info = b""  # but a host that stays does not repeat them in a renewal
                 lease.identity = identity
                 lease.chaddr = chaddr
                 lease.granted_s = 0
@@ -377,7 +398,7 @@ class LeaseTable(FreeAddresses):
                 lease.ipv6 = None
                 lease.fqdn_flags = -1
                 lease.renewed_at = LONG_AGO
-            if not is_taken(lease.state):
+            if not is_taken(lease.state):  # a new binding begins
                 lease.granted_at = LONG_AGO
                 lease.term_s = 0
                 lease.stamp = 0
@@ -498,7 +519,7 @@ class LeaseTable(FreeAddresses):
             self._expiries.add(lease)
 
     def close_proposals(self, index: BlockIndex) -> None:
-        """Discard the replicas' collected agreements to end bindings in an address block."""
+        """Discard this node's proposals to end bindings in a block, with the votes that the replicas have cast."""
         for lease in self.in_block(index):
             lease.ending = lease.ending.withdrawn()
 
@@ -554,7 +575,7 @@ class LeaseTable(FreeAddresses):
             require(all(self.at(x.address) is x for x in subnet.clients.leases()), "only current bindings are found")
 
     def _count(self, lease: Lease, old: LeaseState | None, new: LeaseState | None) -> None:
-        """Update the lease table's counters and indices for a binding's change of state."""
+        """Update the counters and indices for a binding's change of state. None stands for no binding."""
         if old is new:
             return
         address = lease.address
@@ -588,6 +609,7 @@ class LeaseTable(FreeAddresses):
     def _tally(
         self, block: BlockLeases, subnet: SubnetLeases, address: Address, state: LeaseState | None, change: int
     ) -> None:
+        """Add (``change`` 1) or remove (-1) one binding in the counters of its block, its scope and the table."""
         if not is_taken(state):
             return
         block.taken += change

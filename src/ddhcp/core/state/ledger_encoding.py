@@ -1,4 +1,15 @@
-"""Encode the ledger for a partner or for the store. Instants become offsets from ``now``, so clocks need not agree."""
+"""Encode the ledger for a partner or for the store.
+
+The *ledger* (``ledger.py``) has one row for each lease store of each partner: the lease times (*terms*) under which it
+grants, and whether and when it was lost. Instants are written as offsets from ``now``, so clocks need not agree.
+
+The format, compressed with zlib, is three lists, each after a 32-bit count:
+
+* the rows, that of the ledger's holder first. Each is ``_ROW`` followed by three lists: the IDs of the rows that it has
+  met (*witnesses*), its terms, and its former terms.
+* the holder's terms as all partners have stored them; empty in a message.
+* the addresses that were reserved too recently for all partners to know, with the time; empty in a message.
+"""
 
 from __future__ import annotations
 
@@ -13,16 +24,19 @@ from .ledger import MAX_ROWS, OVERRULED, Ledger, Loss, Row
 from .terms import Seconds
 
 MAX_SIZE: Final = 16 << 20  # before compression; a row takes 42 bytes for each subnet
-_MAX_OFFSET_S: Final = 1e11
-_KEY_SIZE: Final = 17
+_MAX_OFFSET_S: Final = 1e11  # a larger offset is corrupt
+_KEY_SIZE: Final = 17  # of a term's key, which combines its kind and its subnet
 
 _COUNT: Final = struct.Struct("!I")
+# ID, node, flags, certainty of the loss, three instants of the loss, digest of the reservations, when those were known,
+# name.
 _ROW: Final = struct.Struct("!8s16sBBdddId64s")
 _WITNESS: Final = struct.Struct("!8s")
-_TERM: Final = struct.Struct("!17sI")
-_FORMER_TERM: Final = struct.Struct("!17sId")
-_RESERVED: Final = struct.Struct("!Qd")
+_TERM: Final = struct.Struct("!17sI")  # key, seconds
+_FORMER_TERM: Final = struct.Struct("!17sId")  # key, seconds, until when the term still counts
+_RESERVED: Final = struct.Struct("!Qd")  # address, when it was reserved
 
+# The flags of a row, named after the fields of ``Row`` and ``Loss``.
 _IS_LOST: Final = 1
 _LACKS_COPY: Final = 2
 _IS_REPLACED: Final = 4
@@ -33,18 +47,19 @@ _HAS_OUR_SHARE: Final = 64
 
 
 def write_ledger(ledger: Ledger, holder: NodeIdentity, now: float, hosts_known_at: float | None = None) -> bytes:
-    """Encode a ledger.
+    """Encode the ledger that node ``holder`` keeps.
 
     ``hosts_known_at`` is given only for the store: all servers know the reservations made up to that time.
     """
     is_for_store = hosts_known_at is not None
     rows = [ledger.own, *[row for row in ledger.rows.values() if is_for_store or not row.is_stand_in]]
-    known = {row.identifier for row in rows}
+    row_ids = {row.identifier for row in rows}
     reserved: list[bytes] = []
     if hosts_known_at is not None and hosts_known_at < ledger.hosts_edited_at:
-        reserved = [_RESERVED.pack(x, at - now) for x, at in ledger.reserved_at.items() if at > hosts_known_at]
+        recent = [(address, at) for address, at in ledger.reserved_at.items() if at > hosts_known_at]
+        reserved = [_RESERVED.pack(address, at - now) for address, at in recent]
     parts = [
-        _counted([_write_row(row, holder, known, now) for row in rows]),
+        _counted([_write_row(row, holder, row_ids, now) for row in rows]),
         _write_seconds(ledger.agreed if is_for_store else {}),
         _counted(reserved),
     ]
@@ -59,7 +74,8 @@ def _write_seconds(seconds: Seconds) -> bytes:
     return _counted([_TERM.pack(key.to_bytes(_KEY_SIZE, "big"), value) for key, value in seconds.items()])
 
 
-def _write_row(row: Row, holder: NodeIdentity, known: set[bytes], now: float) -> bytes:
+def _write_row(row: Row, holder: NodeIdentity, row_ids: set[bytes], now: float) -> bytes:
+    """Encode one row. Of its witnesses, only those are written whose own rows (``row_ids``) are written too."""
     loss = row.loss or Loss(LONG_AGO)
     flags = _IS_LOST * (row.loss is not None) | _LACKS_COPY * loss.lacks_copy | _IS_REPLACED * row.is_replaced
     flags |= _HAS_STOPPED * row.has_stopped | _IS_PARTNER * row.is_partner
@@ -81,7 +97,7 @@ def _write_row(row: Row, holder: NodeIdentity, known: set[bytes], now: float) ->
         for key, (seconds, ends_at) in row.terms.former.items()
         if ends_at > now
     ]
-    return head + _counted(sorted(row.witnesses & known)) + _write_seconds(row.terms.seconds) + _counted(former)
+    return head + _counted(sorted(row.witnesses & row_ids)) + _write_seconds(row.terms.seconds) + _counted(former)
 
 
 def read_ledger(data: bytes, reader: NodeIdentity, now: float) -> Ledger | None:
@@ -95,6 +111,8 @@ def read_ledger(data: bytes, reader: NodeIdentity, now: float) -> Ledger | None:
 
 
 class _Reader:
+    """Decodes a decompressed ledger from front to back. Raises ``struct.error`` or ``ValueError`` for bad data."""
+
     def __init__(self, data: bytes, reader: NodeIdentity, now: float) -> None:
         self._data = data
         self._reader = reader
@@ -130,10 +148,11 @@ class _Reader:
         row.is_partner = bool(flags & _IS_PARTNER)
         row.is_stand_in = bool(flags & _IS_STAND_IN)
         row.has_our_share = bool(flags & _HAS_OUR_SHARE)
-        row.name = "".join([chr(x) if 32 <= x < 127 else "?" for x in name.rstrip(b"\0")])
+        # Printable ASCII only.
+        row.name = "".join([chr(byte) if 32 <= byte < 127 else "?" for byte in name.rstrip(b"\0")])
         row.hosts_digest = hosts_digest
         row.hosts_known_at = self._instant(hosts_s)
-        row.witnesses = {each[0] for each in self._many(_WITNESS)}
+        row.witnesses = {witness[0] for witness in self._many(_WITNESS)}
         row.terms.seconds = self._seconds()
         for key, seconds, ends_s in self._many(_FORMER_TERM):
             row.terms.former[int.from_bytes(key, "big")] = seconds, self._instant(ends_s)
@@ -143,7 +162,7 @@ class _Reader:
         return {int.from_bytes(key, "big"): seconds for key, seconds in self._many(_TERM)}
 
     def _instant(self, offset_s: float) -> float:
-        if not offset_s < _MAX_OFFSET_S:
+        if not offset_s < _MAX_OFFSET_S:  # also true for NaN
             raise ValueError("an instant is a number, and not in the far future")
         return self._now + offset_s
 

@@ -48,7 +48,8 @@ class RateLimiter:
             tokens = self._burst
             bucket = self._buckets.get(key)
             if bucket is not None:
-                tokens = min(tokens, bucket[0] + (now - bucket[1]) * self._per_s)
+                left, counted_at = bucket
+                tokens = min(tokens, left + (now - counted_at) * self._per_s)
             is_allowed = tokens >= 1
             remember(self._buckets, key, (tokens - 1 if is_allowed else tokens, now), MAX_BUCKETS)
             if not is_allowed:

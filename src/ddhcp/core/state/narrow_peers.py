@@ -1,4 +1,4 @@
-"""Share the blocks of IPv6 slots with peers that run ddhcp 0.4.
+"""Share the blocks of IPv6 slots with peers that run ddhcp 0.4, as during an upgrade.
 
 A *slot* is the 62-bit number that stands for an IPv6 address or prefix. Version 0.4 is *narrow*: it knows only the low
 32 bits, and this node restores the high half. Where two blocks have the same low half, such a peer takes them for the
@@ -20,7 +20,7 @@ from .context import Context
 from .peers import Peers
 from .replica_sets import ReplicaSets
 
-_FEW_PEERS: Final = 2  # looking at so many takes less time than translating a slot
+_FEW_PEERS: Final = 2  # up to this many peers, checking their versions is faster than translating a slot
 
 
 class NarrowPeers:
@@ -43,11 +43,13 @@ class NarrowPeers:
         return False
 
     def _find(self, low: int) -> list[Address]:
+        """Return the slots of the pool that have this low half."""
         if self._slots.pool is not self._context.pool:
             self._slots = SlotsByLowHalf(self._context.pool)
         return self._slots.find(low)
 
     def _is_in_use(self, slot: Address) -> bool:
+        """Return whether any node claims the block of a slot, or has claimed it."""
         index = self._context.pool.index_of(slot)
         replicas = self._replica_sets.get(index)
         return index in self._table.known or (replicas is not None and replicas.epoch != 0)
@@ -56,10 +58,10 @@ class NarrowPeers:
         """Return the slot that a 32-bit slot stands for. Other numbers, and ambiguous slots, are returned unchanged."""
         if not is_narrow(address):
             return address
-        found = self._find(address)
-        if len(found) > 1:
-            found = [slot for slot in found if self._is_in_use(slot)]
-        return found[0] if len(found) == 1 else address
+        slots = self._find(address)
+        if len(slots) > 1:
+            slots = [slot for slot in slots if self._is_in_use(slot)]
+        return slots[0] if len(slots) == 1 else address
 
     def _widen_index(self, index: BlockIndex) -> BlockIndex:
         pool = self._context.pool
@@ -79,20 +81,21 @@ class NarrowPeers:
     def packets(
         self, indices: Sequence[BlockIndex], limit: int, encode: Callable[[list[BlockIndex]], bytes], now: float
     ) -> list[tuple[bytes, bool]]:
-        """Encode claims or inquiries, ``limit`` to a packet. Each packet comes with whether it is for ddhcp alone.
+        """Encode claims or inquiries, at most ``limit`` to a packet. Returns (packet, whether ddhcpd must not get it).
 
-        Classic nodes know only the home prefix, and ddhcp 0.4 needs its own copy of a packet with slots.
+        ddhcpd knows only the blocks of the home prefix (``-N``), and ddhcp 0.4 needs its own copy of a packet with
+        slots.
         """
         pool = self._context.pool
-        found = []
+        packets = []
         home = [index for index in indices if pool.is_home(index)]
-        beyond = [index for index in indices if not pool.is_home(index) and index <= LOW_HALF]
+        other_ipv4 = [index for index in indices if not pool.is_home(index) and index <= LOW_HALF]
         slots = [index for index in indices if index > LOW_HALF]
-        for group in (home, beyond, slots):
+        for group in (home, other_ipv4, slots):
             count = per_message(limit, group)
             for start in range(0, len(group), count):
                 data = encode(group[start : start + count])
-                found.append((data, group is not home))
+                packets.append((data, group is not home))
                 if group is slots and self.are_present(now):
-                    found.append((without_high_halves(data), True))
-        return found
+                    packets.append((without_high_halves(data), True))
+        return packets

@@ -1,7 +1,8 @@
-"""The claims of nodes that lease from this node's pool with another block size.
+"""Track the claims of nodes that lease from this node's pool with another block size.
 
-Such nodes cannot be peers, so one side is misconfigured. The smaller side *yields*: it keeps off the other's claims.
-The larger side only uses those blocks last, so that one wrong node cannot stop a mesh.
+Such nodes cannot be peers, so one of the two groups is misconfigured. The group with fewer nodes *yields*: it keeps off
+the blocks that the other group claims. The larger group merely uses the other's blocks last, so that one misconfigured
+node cannot stop a whole mesh.
 """
 
 from __future__ import annotations
@@ -19,14 +20,14 @@ from .peers import Peers
 from .replica_sets import ReplicaSets
 from .timers import Timed, Timers
 
-MAX_BLOCKS: Final = 1 << 16  # of this node's size; further claims are ignored
-RECOUNT_S: Final = 5.0  # between two comparisons of the sides
+MAX_BLOCKS: Final = 1 << 16  # the most blocks tracked, in this node's block size; further claims are ignored
+RECOUNT_S: Final = 5.0  # between two counts of both groups
 
 
 class OtherSizes(Timed):
     """Tracks the nodes with another block size, and the blocks that they claim.
 
-    ``nodes``: until when each of them counts. ``yields``: this node's side gives way to them.
+    ``nodes``: those nodes, each with the time until which it is counted. ``yields``: this node's group gives way.
     """
 
     def __init__(self, context: Context, leases: LeaseTable, peers: Peers, replica_sets: ReplicaSets) -> None:
@@ -34,14 +35,14 @@ class OtherSizes(Timed):
         self._leases = leases
         self._peers = peers
         self._replica_sets = replica_sets
-        self._claims: Timers[BlockIndex] = Timers()
+        self._claims: Timers[BlockIndex] = Timers()  # by block: when the other group's last lease there ends
         self._recount_at = math.inf
-        self._is_newcomer = False
+        self._is_newcomer = False  # this node had no leases when it first heard the other group
         self.nodes: OrderedDict[NodeIdentity, float] = OrderedDict()
         self.yields = False
 
     def is_claimed(self, index: BlockIndex) -> bool:
-        """Return whether the other side may have leases in a block."""
+        """Return whether the other group may have leases in a block."""
         return index in self._claims
 
     def is_left_to_them(self, index: BlockIndex) -> bool:
@@ -49,7 +50,7 @@ class OtherSizes(Timed):
         return self.yields and index in self._claims
 
     def note_claim(self, indices: list[BlockIndex], timeout_s: int, now: float) -> None:
-        """Record a claim that overlaps these blocks. The leases of a classic node outlast its claim."""
+        """Record a claim that overlaps these blocks, plus a lease time, since ddhcpd's leases outlast its claims."""
         until = now + timeout_s + self._context.longest_lease_s
         for index in indices:
             if index in self._claims or len(self._claims) < MAX_BLOCKS:
@@ -57,7 +58,7 @@ class OtherSizes(Timed):
                 self._review(index)
 
     def note_node(self, node: NodeIdentity, now: float) -> None:
-        """Count a node for the other side until it has missed several announcements."""
+        """Count a node for the other group until it has missed several announcements."""
         if not self.nodes:
             self._is_newcomer = not self._leases.leased_count and not self._leases.replica_count
         is_new = node not in self.nodes
@@ -70,13 +71,13 @@ class OtherSizes(Timed):
         self.nodes.pop(node, None)
 
     def deadline(self) -> float:
-        """Return when a claim expires, or the sides are compared again."""
+        """Return when a claim expires, or the groups are counted again."""
         return min(self._claims.next_at(), self._recount_at)
 
     def run(self, now: float) -> None:
-        """Forget expired claims, and decide which side yields.
+        """Forget expired claims, and decide which group yields.
 
-        If both have equally many nodes, this node yields if it had no leases when it first heard the other side.
+        If both have equally many nodes, this node yields if it had no leases when it first heard the other group.
         """
         while (index := self._claims.pop(now)) is not None:
             self._review(index)
@@ -94,5 +95,6 @@ class OtherSizes(Timed):
                 self._review(replicas.index)
 
     def _review(self, index: BlockIndex) -> None:
+        """If this node stores a block, have it check again whether it may serve there."""
         if self._replica_sets.get(index) is not None:
             self._replica_sets.to_review[index] = None

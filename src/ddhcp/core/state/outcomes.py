@@ -1,4 +1,8 @@
-"""Track the clients that fail to get an address, and those that share one. Affects no decision."""
+"""Track the clients that fail to get an address, and the pairs of clients that hold the same address.
+
+The status reports both to the operator. No DHCP decision depends on them. The input is the decision log's entries
+(``decision_log.py``), with their names for outcomes and reasons.
+"""
 
 from __future__ import annotations
 
@@ -10,12 +14,14 @@ from ..instants import LONG_AGO
 from .limits import remember
 
 MAX_CLIENTS: Final = 4096  # per table; the least recently seen client is evicted first
-REMEMBERED_S: Final = 330.0  # between the attempts of one series; dhclient and Windows pause for five minutes
+# After a longer pause, a client's count starts anew; dhclient and Windows pause for five minutes.
+REMEMBERED_S: Final = 330.0
 SAME_ATTEMPT_S: Final = 1.0  # one message leads to several decisions, and may arrive through several relays
 
-# Reasons for silence towards a client that is entitled to an answer. The others are policy, or errors of the client.
+# The reasons for which a client that is entitled to an answer gets none. Any other silence is due to the policy, or to
+# an error of the client.
 _UNANSWERED: Final = frozenset({"too-many-waiting", "not-promised", "owner-unknown", "discover-rate", "request-rate"})
-_PENDING: Final = frozenset({"asking", "checking"})
+_PENDING: Final = frozenset({"asking", "checking"})  # outcomes after which a reply may still follow
 
 
 class Attempts:
@@ -33,7 +39,7 @@ class Attempts:
         self.silent_at = self.refused_at = LONG_AGO  # when each was last counted
         self.is_offer_refused = False  # this node refused an address that it had offered
         self.reason = ""  # of the latest failure
-        self.address = 0  # requested in vain since the latest offer
+        self.address = 0  # the address that the client has requested in vain since the latest offer, or 0
 
     def on_offer(self, address: Address) -> None:
         """Record an offer, and forget earlier failures unless the client's request for the previous offer failed."""
@@ -91,16 +97,18 @@ class Outcomes:
 
     def __init__(self) -> None:
         self.attempts: OrderedDict[bytes, Attempts] = OrderedDict()  # the most recently seen client last
-        self.contests: OrderedDict[bytes, Contest] = OrderedDict()  # under both of its clients
+        # By chaddr; each contest is listed under both of its clients.
+        self.contests: OrderedDict[bytes, Contest] = OrderedDict()
         self.served_at: deque[float] = deque(maxlen=MAX_CLIENTS)  # when clients accepted an offer, of any server
 
     def note(self, chaddr: bytes, now: float, message: str, outcome: str, reason: str, address: Address) -> None:
         """Record a decision about a client; the arguments are those of the decision log."""
         if self.contests:
-            self._settle(chaddr, outcome, address)
+            self._end_contest(chaddr, outcome, address)
         if outcome == "granted":
-            found = self._end(chaddr)
-            if message == "DISCOVER" or (found is not None and found.offered):
+            attempts = self._end(chaddr)
+            # Rapid Commit, or an accepted offer.
+            if message == "DISCOVER" or (attempts is not None and attempts.offered):
                 self.served_at.append(now)
         elif reason == "other-server-chosen":
             self._end(chaddr)
@@ -108,42 +116,48 @@ class Outcomes:
         elif message not in ("DISCOVER", "REQUEST"):
             return
         elif outcome == "offered":
-            self._of(chaddr, now).on_offer(address)
+            self._attempts_of(chaddr, now).on_offer(address)
         elif outcome == "refused" or reason == "nak-rate":
-            self._of(chaddr, now).on_refusal(reason if outcome == "refused" else "", address, now)
+            self._attempts_of(chaddr, now).on_refusal(reason if outcome == "refused" else "", address, now)
         elif outcome == "waiting" or outcome in _PENDING or reason in _UNANSWERED:
             requested = address if message == "REQUEST" else NO_ADDRESS
-            self._of(chaddr, now).on_silence(reason, requested, now, is_pending=outcome in _PENDING)
+            self._attempts_of(chaddr, now).on_silence(reason, requested, now, is_pending=outcome in _PENDING)
         else:
-            self._end(chaddr)
+            self._end(chaddr)  # the client is ignored on purpose
 
     def _end(self, chaddr: bytes) -> Attempts | None:
-        found = self.attempts.get(chaddr)
-        if found is not None:
+        """Forget a client's attempts, and return them."""
+        attempts = self.attempts.get(chaddr)
+        if attempts is not None:
             del self.attempts[chaddr]  # OrderedDict.pop takes twice as long, also for a missing key
-        return found
+        return attempts
 
-    def _of(self, chaddr: bytes, now: float) -> Attempts:
-        found = self.attempts.get(chaddr)
-        if found is None or now > found.at + REMEMBERED_S:
-            found = Attempts(now)
-        found.at = now
-        remember(self.attempts, chaddr, found, MAX_CLIENTS)
-        return found
+    def _attempts_of(self, chaddr: bytes, now: float) -> Attempts:
+        """Return a client's attempts, beginning a new series after a long pause."""
+        attempts = self.attempts.get(chaddr)
+        if attempts is None or now > attempts.at + REMEMBERED_S:
+            attempts = Attempts(now)
+        attempts.at = now
+        remember(self.attempts, chaddr, attempts, MAX_CLIENTS)
+        return attempts
 
     def contest(self, address: Address, clients: tuple[bytes, bytes], until: float, now: float) -> None:
         """Record that two clients hold ``address``, both at least ``until`` then."""
-        found = Contest(address, clients, now, until)
+        contest = Contest(address, clients, now, until)
         for chaddr in clients:
-            remember(self.contests, chaddr, found, MAX_CLIENTS)
+            remember(self.contests, chaddr, contest, MAX_CLIENTS)
 
-    def _settle(self, chaddr: bytes, outcome: str, address: Address) -> None:
+    def _end_contest(self, chaddr: bytes, outcome: str, address: Address) -> None:
         """End a client's contest if this decision shows that it no longer uses the address."""
-        found = self.contests.get(chaddr)
-        if found is None:
+        contest = self.contests.get(chaddr)
+        if contest is None:
             return
         # A DISCOVER alone does not tell: the client that keeps the lease is offered the address again.
-        if outcome in (("refused", "ended") if address == found.address else ("offered", "waiting", "granted")):
-            for client in found.clients:
-                if self.contests.get(client) is found:
+        if address == contest.address:
+            has_left_address = outcome in ("refused", "ended")
+        else:
+            has_left_address = outcome in ("offered", "waiting", "granted")
+        if has_left_address:
+            for client in contest.clients:
+                if self.contests.get(client) is contest:
                     del self.contests[client]

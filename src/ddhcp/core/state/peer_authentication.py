@@ -1,14 +1,16 @@
 """Authenticate peers with the swarm key, and reject replayed or delayed messages.
 
-Each run of a node is an epoch with its own sequence numbers, which receivers check against a sliding window (as in RFC
-4303 3.4.3). The sender of an unknown epoch must answer a challenge. Its response names the oldest fresh sequence
-number, so that messages buffered meanwhile can be accepted.
+Each message is *sealed*: it carries a tag made with the key, a sequence number and a timestamp (``stamp``). Each run of
+a node is an *epoch* with its own sequence numbers, which receivers check against a sliding window (as in RFC 4303
+3.4.3). The sender of an unknown epoch must answer a challenge. Its response, the *proof*, names the oldest fresh
+sequence number (the *floor*), so that messages buffered meanwhile can be accepted.
 
 The response also yields the offset between the two monotonic clocks. A message with an old timestamp triggers a new
 challenge, so wall clocks need not agree.
 
 A machine that is reverted to a snapshot of its memory repeats sequence numbers, timestamps and nonces. No receiver can
-tell its messages from recorded ones, so a window never moves back. Instead that node begins a new epoch.
+tell its messages from recorded ones, so a window never moves back. Instead the receiver reports the highest number that
+it has seen, and the reverted node begins a new epoch.
 """
 
 from __future__ import annotations
@@ -44,16 +46,16 @@ CHALLENGE_INTERVAL_S = 0.5  # one peer is challenged at most this often
 ANSWER_WITHIN_S = 3.0  # timeout for a challenge response, and for the messages buffered until then
 FLOOR_S: Final = 1.0  # sequence numbers from the last one or two such intervals are reported as fresh
 FRESH_S = 5.0  # maximum message age, allowing for a slow disk and a busy mesh
-MAX_HELD = 8  # messages buffered per sender during a challenge
+MAX_BUFFERED = 8  # messages buffered per sender during a challenge
 PROOF_LASTS_S = 8 * 3600.0  # less than half the timestamp cycle; clock drift stays below FRESH_S
 UNSTAMPED_PROOF_LASTS_S = 600.0  # for senders without timestamps
-FORMER_EPOCHS: Final = 8  # remembered per sender, which may be reverted to a snapshot of one
+FORMER_EPOCHS: Final = 8  # epochs remembered per sender, since a sender may be reverted to a snapshot of one
 NO_NONCE = bytes(NONCE_SIZE)
 _ALL_SEEN = (1 << WINDOW) - 1
 
 
 @dataclass(slots=True)
-class _Held:
+class _Buffered:
     """A peer message that is buffered until its sender answers an authentication challenge."""
 
     opened: Opened
@@ -78,19 +80,23 @@ class _Session:
     nonce: bytes = NO_NONCE
     challenged_at: float = -CHALLENGE_INTERVAL_S
     locator: bytes = b""  # where its latest datagram came from, and challenges go
-    held: list[_Held] = field(default_factory=list)
+    buffered: list[_Buffered] = field(default_factory=list)
     former: dict[bytes, int] = field(default_factory=dict)  # ``highest`` of earlier epochs, the oldest first
-    reported_at: float = -math.inf  # when it was last told that it repeats sequence numbers
+    reported_at: float = -math.inf  # when the sender was last told that it repeats sequence numbers
 
     def accept(self, number: int) -> bool:
         """Record a peer message's sequence number. Returns False if it is a replay or below the anti-replay window."""
+        # Bit n of ``seen`` stands for the sequence number ``highest - 1 - n``.
         ahead = number - self.highest
         if ahead > 0:
             self.seen = (self.seen << ahead | 1 << (ahead - 1)) & _ALL_SEEN if ahead <= WINDOW else 0
             self.highest = number
             return True
-        bit = 1 << (-ahead - 1) if 0 < -ahead <= WINDOW else 0
-        if not bit or self.seen & bit:
+        behind = -ahead
+        if not 0 < behind <= WINDOW:
+            return False
+        bit = 1 << (behind - 1)
+        if self.seen & bit:
             return False
         self.seen |= bit
         return True
@@ -106,7 +112,7 @@ class _Session:
             self.highest = number
             self.seen = 0
         fresh = max(0, min(WINDOW, self.highest - floor))
-        self.seen |= _ALL_SEEN >> fresh << fresh
+        self.seen |= _ALL_SEEN >> fresh << fresh  # all numbers below the floor count as seen
 
     def is_recent(self, stamp: int, now: float) -> bool:
         """Return whether a message's timestamp is fresh and the sender's last challenge response is still valid."""
@@ -123,6 +129,7 @@ class _Session:
         return stamp != 0 and now < self.proved_at + PROOF_LASTS_S and self._late_s(stamp, now) < -FRESH_S
 
     def _late_s(self, stamp: int, now: float) -> float:
+        """Return by how much a message is later than its timestamp predicts. Timestamps wrap at ``MAX_STAMP``."""
         return (now - stamp - self.ahead_s + MAX_STAMP / 2) % MAX_STAMP - MAX_STAMP / 2
 
 
@@ -152,6 +159,7 @@ class Authenticator:
         self._count = count
         self.on_trusted: Callable[[NodeIdentity, bytes, float], None] = lambda address, locator, now: None
         self._sessions: OrderedDict[NodeIdentity, _Session] = OrderedDict()
+        # The first sequence number sent in the previous and in the present interval of ``FLOOR_S``.
         self._floors = (1, 1)
         self._floor_at = 0.0
 
@@ -187,7 +195,8 @@ class Authenticator:
     def start_over(self, evidence: bytes) -> None:
         """Authenticate anew with every peer, in both directions, because this machine was paused or reverted.
 
-        ``evidence`` of that determines the new epoch; a reverted machine would draw the same random numbers again.
+        The new epoch is derived from ``evidence``, such as the datagram that revealed the revert. A random epoch would
+        not do, since a reverted machine draws the same random numbers again.
         """
         if self._sealer is not None:
             self._sealer.begin_epoch(evidence)
@@ -217,7 +226,7 @@ class Authenticator:
     # --- receiving ------------------------------------------------------------------------------
 
     def open_without_session(self, data: bytes, source: NodeIdentity) -> bytes:
-        """Verify a multicast whose content guards against replay. Raises ``DecodeError``."""
+        """Verify only the tag of a multicast whose content guards against replay by itself. Raises ``DecodeError``."""
         return data if self._sealer is None else self._sealer.open(data, source, MULTICAST_GROUP).data
 
     def incoming(
@@ -239,28 +248,30 @@ class Authenticator:
         except DecodeError as error:
             self._count(f"swarm.drop.{error.reason}")
             return []
+        locator = locator or source
         session = self._session(source)
-        is_known = session.epoch == opened.epoch
+        is_known = session.epoch == opened.epoch  # the sender has answered a challenge in this epoch
         is_repeated = is_known and not session.accept(opened.number)
         is_early = is_known and not is_repeated and session.is_early(opened.stamp, now)
-        if is_early or self._reports_unsent_number(opened):
+        if is_early or self._reports_unsent_number(opened):  # this machine was paused or reverted
             self.start_over(data)
-            session.locator = session.locator or locator or source
+            session.locator = session.locator or locator
             self._challenge(session, source, now)
         if is_repeated or not is_known:
             self._report_highest(session, source, opened, now)
         if is_repeated:
             self._count("swarm.drop.replayed")
             return []
-        session.locator = locator or source
+        session.locator = locator
         is_recent = is_known and session.is_recent(opened.stamp, now)
         if command_of(opened.data) == CHALLENGE:
             return self._on_challenge(session, source, opened, is_recent, now)
+        # A proof is renewed after half its lifetime, so that no message has to wait for the next one.
         if not is_recent or now >= session.proved_at + _lasts_s(opened.stamp) / 2:
             self._challenge(session, source, now)
         if is_recent:
             return [(opened.data, is_multicast)]
-        self._hold(session, _Held(opened, is_multicast, now + ANSWER_WITHIN_S))
+        self._buffer(session, _Buffered(opened, is_multicast, now + ANSWER_WITHIN_S))
         return []
 
     def _report_highest(self, session: _Session, source: NodeIdentity, opened: Opened, now: float) -> None:
@@ -296,11 +307,11 @@ class Authenticator:
             remember(self._sessions, source, session, MAX_PEERS)
         return session
 
-    def _hold(self, session: _Session, message: _Held) -> None:
-        if len(session.held) >= MAX_HELD:
+    def _buffer(self, session: _Session, message: _Buffered) -> None:
+        if len(session.buffered) >= MAX_BUFFERED:
             self._count("swarm.drop.unproved-epoch")
-            del session.held[0]
-        session.held.append(message)
+            del session.buffered[0]
+        session.buffered.append(message)
 
     def _challenge(self, session: _Session, source: NodeIdentity, now: float) -> None:
         if now - session.challenged_at >= CHALLENGE_INTERVAL_S:
@@ -313,7 +324,8 @@ class Authenticator:
         challenge = _read_challenge(opened.data)
         if challenge is None:
             return []
-        is_proof = challenge.answer == session.nonce != NO_NONCE and now <= session.challenged_at + ANSWER_WITHIN_S
+        answers_our_nonce = challenge.answer == session.nonce and session.nonce != NO_NONCE
+        is_proof = answers_our_nonce and now <= session.challenged_at + ANSWER_WITHIN_S
         if challenge.nonce != NO_NONCE:
             nonce = NO_NONCE if is_recent or is_proof else self._nonce(session, now)
             self._send_challenge(Challenge(nonce, challenge.nonce, self._floors[0]), session, source)
@@ -328,23 +340,24 @@ class Authenticator:
         session.proved_at = now
         session.ahead_s = now - opened.stamp
         session.nonce = NO_NONCE
-        held = session.held
-        session.held = []
+        buffered = session.buffered
+        session.buffered = []
         accepted = [
             (message.opened.data, message.is_multicast)
-            for message in held
+            for message in buffered
             if message.opened.epoch == opened.epoch
             and message.opened.number >= floor
             and message.until > now
             and (not is_new or session.accept(message.opened.number))
         ]
-        if len(held) > len(accepted):
+        if len(buffered) > len(accepted):
             self._count("swarm.drop.replayed")
         if is_new:
             self.on_trusted(source, session.locator, now)
         return accepted
 
     def _nonce(self, session: _Session, now: float) -> bytes:
+        """Return the nonce with which to challenge a peer. A recent one that is unanswered is used again."""
         assert self._sealer is not None
         if session.nonce == NO_NONCE or now - session.challenged_at >= CHALLENGE_INTERVAL_S:
             session.nonce = self._sealer.nonce()
@@ -363,10 +376,11 @@ def _lasts_s(stamp: int) -> float:
 
 
 def _read_challenge(data: bytes) -> Challenge | None:
+    """Decode a message if it is a valid challenge or response; else return None."""
     if command_of(data) != CHALLENGE:
         return None
     try:
-        message = read_extension(Extension(CHALLENGE, data[15], data[16:]))
+        message = read_extension(Extension(CHALLENGE, data[15], data[16:]))  # the header's last byte, and the body
     except DecodeError:
         return None
     return message if isinstance(message, Challenge) else None

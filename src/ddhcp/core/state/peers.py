@@ -1,4 +1,14 @@
-"""The peer table: identity, capabilities and liveness of the other nodes."""
+"""The peer table: identity, capabilities and liveness of the other nodes.
+
+Three words describe whether a peer runs:
+
+* *alive*: it was heard within about the interval at which it announces its block claims.
+* *missing*: it is overdue, but its claims are still valid. It may be off, or serving beyond a partition.
+* *active*: it has valid claims, or was heard so recently that it may have leases.
+
+Active peers are on the *hash ring* (``hash_ring.py``), which gives each node a share of the free blocks. A *pinned*
+peer replicates leases with this node, and is never evicted from the table. A *classic* peer runs ddhcpd.
+"""
 
 from __future__ import annotations
 
@@ -27,19 +37,20 @@ class Peers:
     def __init__(self, claim_lifetime_s: Callable[[], float] = lambda: KNOWN_FOR_S) -> None:
         self._silence_s = claim_lifetime_s
         self._peers: dict[NodeIdentity, Peer] = {}
-        self._sharing: dict[NodeIdentity, Peer] = {}  # peers to be added to the hash ring
-        self._sharing_until = math.inf  # lower bound for the next removal from the ring
+        self._ring_joiners: dict[NodeIdentity, Peer] = {}  # peers to be added to the hash ring
+        self._next_ring_expiry = math.inf  # lower bound for the next removal from the ring
         self._scanned_at = LONG_AGO
-        self._has_evicted_member = False
+        self._has_evicted_member = False  # a peer on the ring has been removed from the table since the last scan
         self._identified: dict[NodeIdentity, Peer] = {}  # newly identified ddhcp peers
         self._classic = ClassicPresence()
         self.older = OlderPeers(self._running_ddhcp)
-        self._none_missing = (-math.inf, math.inf)  # interval in which no peer can be missing
+        self._none_missing = (-math.inf, math.inf)  # from when until when no peer can be missing; a cache
         self.partners: dict[NodeIdentity, Peer] = {}
-        self.retired: dict[NodeIdentity, float] = {}  # since when, by identity; until that node is heard again
+        # The peers that are down for good, and since when; until they are heard again.
+        self.retired: dict[NodeIdentity, float] = {}
         self._names: dict[str, int] = {}  # number of peers by name
-        self.other_homes: dict[NodeIdentity, Peer] = {}  # the peers whose home prefix differs
-        self.unconfirmed: dict[NodeIdentity, Peer] = {}  # those that have not seen this node's current pool
+        self.other_homes: dict[NodeIdentity, Peer] = {}  # the peers whose home prefix (``-N``) differs from this node's
+        self.unconfirmed: dict[NodeIdentity, Peer] = {}  # the peers that have not seen this node's current pool
 
     def __len__(self) -> int:
         return len(self._peers)
@@ -83,7 +94,7 @@ class Peers:
         return any(peer.differences for peer in self.partners.values() if not peer.is_unreachable)
 
     def note_sequence(self, peer: Peer, sequence: int) -> None:
-        """Record a peer's commit sequence, by which it can later be told that its disk was rolled back."""
+        """Record a peer's commit counter. If the peer later shows a lower one, its disk was lost or rolled back."""
         peer.sequence = max(peer.sequence, sequence)
 
     def forget_sequence(self, peer: Peer) -> None:
@@ -99,7 +110,7 @@ class Peers:
             self.partners.pop(peer.address, None)
 
     def are_all_partners(self, most: int) -> bool:
-        """Return whether all peers are failover partners, and number at most ``most``."""
+        """Return whether all peers are failover partners, and there are at most ``most`` of them."""
         return len(self._peers) == len(self.partners) <= most
 
     def are_all_reachable_partners(self) -> bool:
@@ -112,7 +123,7 @@ class Peers:
             address, peer = next(iter(self._peers.items()))
             del self._peers[address]
             if peer.heard_at <= peer.queued_at and not peer.is_pinned:
-                break
+                break  # not heard since it was last queued
             peer.queued_at = peer.heard_at
             self._peers[address] = peer
         self._forget(peer)
@@ -121,11 +132,12 @@ class Peers:
         """Delete a peer to which replication does not refer."""
         require(not peer.is_pinned, "a replica stays in the peer table")
         del self._peers[peer.address]
-        self._sharing.pop(peer.address, None)
+        self._ring_joiners.pop(peer.address, None)
         self._forget(peer)
         self._scanned_at = LONG_AGO
 
     def _forget(self, peer: Peer) -> None:
+        """Remove a deleted peer from the secondary indices."""
         address = peer.address
         self._classic.forget(address)
         self._identified.pop(address, None)
@@ -134,7 +146,7 @@ class Peers:
         self.set_confirmed(peer, None)
         if peer.has_share:
             self._has_evicted_member = True
-            self._sharing_until = LONG_AGO
+            self._next_ring_expiry = LONG_AGO
 
     def set_home(self, peer: Peer, home: Pool | None) -> None:
         """Record the home prefix (``-N``) in a peer's latest message; None if it is the same as this node's."""
@@ -170,24 +182,24 @@ class Peers:
         """Queue a peer for addition to the hash ring, unless it is on it."""
         if not peer.has_share:
             peer.has_share = True
-            self._sharing_until = min(self._sharing_until, self._ring_expiry(peer))
-            self._sharing[peer.address] = peer
+            self._next_ring_expiry = min(self._next_ring_expiry, self._ring_expiry(peer))
+            self._ring_joiners[peer.address] = peer
 
     def take_ring_joiners(self) -> list[Peer]:
         """Return the peers that have joined the hash ring since the last call."""
-        if not self._sharing:
+        if not self._ring_joiners:
             return []
-        sharing = list(self._sharing.values())
-        self._sharing = {}
-        return sharing
+        joiners = list(self._ring_joiners.values())
+        self._ring_joiners = {}
+        return joiners
 
     def take_identified(self) -> list[Peer]:
         """Return the ddhcp peers that were identified or have restarted since the last call."""
         if not self._identified:
             return []
-        found = list(self._identified.values())
+        identified = list(self._identified.values())
         self._identified = {}
-        return found
+        return identified
 
     def _ring_expiry(self, peer: Peer) -> float:
         """Return when a peer leaves the hash ring if it stays silent."""
@@ -196,9 +208,9 @@ class Peers:
 
     def expire_ring_members(self, now: float) -> bool:
         """Expire silent peers from the hash ring, possibly a few seconds late. Returns whether any have left."""
-        if now < self._sharing_until or 0.0 <= now - self._scanned_at < RESCAN_S:
+        if now < self._next_ring_expiry or 0.0 <= now - self._scanned_at < RESCAN_S:
             return False
-        has_ended = self._has_evicted_member
+        has_any_left = self._has_evicted_member
         until = math.inf
         for peer in self._peers.values():
             if not peer.has_share:
@@ -207,11 +219,11 @@ class Peers:
                 until = min(until, self._ring_expiry(peer))
             else:
                 peer.has_share = False
-                has_ended = True
+                has_any_left = True
         self._has_evicted_member = False
-        self._sharing_until = until
+        self._next_ring_expiry = until
         self._scanned_at = now
-        return has_ended
+        return has_any_left
 
     def _running_ddhcp(self, now: float) -> list[Peer]:
         silence_s = self._silence_s()
@@ -319,11 +331,12 @@ class Peers:
         This is at least ``claim_lifetime_s`` after its last message, as it may have claimed a block unnoticed. After a
         clean shutdown only its announced claims count.
         """
-        if peer.heard_at == LONG_AGO and peer.awaited_until > LONG_AGO:
+        is_only_stored = peer.heard_at == LONG_AGO and peer.awaited_until > LONG_AGO  # not heard since this start
+        if is_only_stored:
             return min(max(peer.awaited_until, peer.awaited_since + claim_lifetime_s), peer.gone_at)
         has_left = peer.has_left and not peer.partner_address  # a partner may return beyond a partition
         silent_until = LONG_AGO if has_left else max(peer.awaited_until, peer.heard_at + claim_lifetime_s)
-        return min(max(peer.claimed_until, silent_until), peer.gone_at)
+        return min(max(peer.claimed_until, silent_until), peer.gone_at)  # ``gone_at`` is finite once it is down
 
     @staticmethod
     def may_be_ddhcp(peer: Peer, now: float) -> bool:

@@ -1,11 +1,12 @@
 """How the client of a request or of a replicated record relates to the client of a lease (RFC 2131 4.2).
 
-A *key* names a client: by its client identifier (option 61), or else by its hardware address (``dhcp/keys.py``). A
-lease's ``identity`` is its client's key. A *clone* is a second machine that sends the same identifier, as after a disk
-was copied; its key also contains its MAC address.
+Whether two messages come from the same client is not a plain comparison: firmware omits the client identifier, a second
+operating system sends another one, and a copied disk sends the same one from another machine.
 
-``keys.has_identifier`` says whether a key has any identifier, and ``keys.client_id`` returns option 61 as it was sent.
-``keys.distinct_client_id`` is empty also for a clone, and for an identifier that only repeats the hardware address.
+A *key* names a client: by its client identifier (option 61), or else by its hardware address (``dhcp/keys.py``). A
+lease's ``identity`` is its client's key. A *clone* is a second machine that sends the same identifier; its key also
+contains its MAC address. A *distinct* client identifier is one that does not merely repeat the hardware address, and is
+not a clone's.
 """
 
 from __future__ import annotations
@@ -20,10 +21,11 @@ from .lease import ASSIGNED, LEASED, Lease
 
 
 class Relation:
-    """One row of the table of relations.
+    """One of the relations listed below, with what follows from it.
 
-    ``owns``: the lease is the client's, unless a probe shows a second machine. ``is_same_host``: both are one device,
-    as far as a reserved address is concerned. ``has_same_hardware``: both send the same ``chaddr``.
+    ``owns``: the lease is the client's, unless a probe shows a second machine.
+    ``is_same_host``: both clients are one device, as far as a reserved address is concerned.
+    ``has_same_hardware``: both send the same ``chaddr``.
     """
 
     __slots__ = ("has_same_hardware", "is_same_host", "name", "owns")
@@ -41,11 +43,11 @@ class Relation:
 SAME_CLIENT: Final = Relation("same client", owns=True, is_same_host=True, has_same_hardware=True)
 # Firmware, forwarded requests and some messages of other clients lack the identifier.
 IDENTIFIER_OMITTED: Final = Relation("identifier omitted", owns=True, is_same_host=True, has_same_hardware=True)
-# Another interface, a Wi-Fi extender that rewrites chaddr, or a cloned disk.
+# The same identifier with another MAC: another interface, a Wi-Fi extender that rewrites chaddr, or a cloned disk.
 OTHER_HARDWARE: Final = Relation("other hardware", owns=True, is_same_host=True, has_same_hardware=False)
-# Another operating system, or a container.
+# The same MAC with another identifier: another operating system, or a container.
 OTHER_IDENTIFIER: Final = Relation("other identifier", owns=False, is_same_host=True, has_same_hardware=True)
-# Another interface, which only the reservation connects with the first.
+# MAC and identifier differ, but one reservation lists both: another interface of the reserved host.
 SAME_RESERVATION: Final = Relation("same reservation", owns=False, is_same_host=True, has_same_hardware=False)
 UNRELATED: Final = Relation("unrelated", owns=False, is_same_host=False, has_same_hardware=False)
 
@@ -54,22 +56,25 @@ def relation(lease: Lease | None, key: bytes, chaddr: bytes, reservation: Reserv
     """Return how a client relates to a lease. ``reservation``: that of the address, if the client matches it."""
     if lease is None:
         return UNRELATED
-    held = lease.identity
+    bound_key = lease.identity
     if lease.chaddr == chaddr:
-        if held == key or keys.canonical(held) == keys.canonical(key) or _is_same_clone(held, key, chaddr):
+        if bound_key == key or keys.canonical(bound_key) == keys.canonical(key):
             return SAME_CLIENT
-        if held == keys.on_other_hardware(key):  # only the hardware type differs
+        if _is_same_clone(bound_key, key, chaddr):
+            return SAME_CLIENT
+        if bound_key == keys.on_other_hardware(key):  # only the hardware type differs
             return SAME_CLIENT
         if chaddr != keys.NO_CHADDR:
-            return OTHER_IDENTIFIER if keys.has_identifier(held) and keys.has_identifier(key) else IDENTIFIER_OMITTED
-    elif held == key or held == keys.on_other_hardware(key):
+            have_identifiers = keys.has_identifier(bound_key) and keys.has_identifier(key)
+            return OTHER_IDENTIFIER if have_identifiers else IDENTIFIER_OMITTED
+    elif bound_key == key or bound_key == keys.on_other_hardware(key):
         return OTHER_HARDWARE
     return SAME_RESERVATION if reservation is not None and is_listed(lease, reservation) else UNRELATED
 
 
-def _is_same_clone(held: bytes, key: bytes, chaddr: bytes) -> bool:
+def _is_same_clone(bound_key: bytes, key: bytes, chaddr: bytes) -> bool:
     """Return whether one key is the other key's clone form for this ``chaddr``."""
-    return held == keys.for_clone(key, chaddr) or key == keys.for_clone(held, chaddr)
+    return bound_key == keys.for_clone(key, chaddr) or key == keys.for_clone(bound_key, chaddr)
 
 
 def is_listed(lease: Lease, reservation: Reservation) -> bool:
@@ -85,11 +90,15 @@ def is_listed6(binding: Binding6, reservation: Reservation) -> bool:
 
 
 def may_be_clone(lease: Lease, key: bytes, chaddr: bytes, reservation: Reservation) -> bool:
-    """Return whether only their identifier connects a client with the holder of a reserved address."""
+    """Return whether a client may be a copy of the host that leases a reserved address.
+
+    That is so if it sends the same identifier from another MAC address, unless the reservation lists both MAC
+    addresses.
+    """
     sent = keys.client_id(key)
-    is_alike = bool(sent) and sent == keys.client_id(lease.identity) and lease.chaddr != chaddr
-    are_listed = reservation.lists(b"", chaddr) and reservation.lists(b"", lease.chaddr)
-    return is_alike and lease.state is LEASED and not are_listed
+    is_on_other_hardware = bool(sent) and sent == keys.client_id(lease.identity) and lease.chaddr != chaddr
+    are_macs_listed = reservation.lists(b"", chaddr) and reservation.lists(b"", lease.chaddr)
+    return is_on_other_hardware and lease.state is LEASED and not are_macs_listed
 
 
 def may_be_guest(lease: Lease, key: bytes, chaddr: bytes) -> bool:
@@ -110,8 +119,8 @@ def may_end(lease: Lease, key: bytes, chaddr: bytes) -> bool:
 
     A MAC address is easy to forge, so it does not stand in for a distinct client identifier.
     """
-    found = relation(lease, key, chaddr)
-    return found.owns and not (found is IDENTIFIER_OMITTED and keys.distinct_client_id(lease.identity))
+    related = relation(lease, key, chaddr)
+    return related.owns and not (related is IDENTIFIER_OMITTED and keys.distinct_client_id(lease.identity))
 
 
 def key_to_keep(lease: Lease, key: bytes, chaddr: bytes) -> bytes:
@@ -121,9 +130,9 @@ def key_to_keep(lease: Lease, key: bytes, chaddr: bytes) -> bytes:
     """
     if lease.identity == key or lease.state not in ASSIGNED:
         return key
-    found = relation(lease, key, chaddr)
-    is_poorer = keys.is_clone(lease.identity) or (keys.has_identifier(lease.identity) and not keys.has_identifier(key))
-    return lease.identity if found.owns and found.has_same_hardware and is_poorer else key
+    related = relation(lease, key, chaddr)
+    says_less = keys.is_clone(lease.identity) or (keys.has_identifier(lease.identity) and not keys.has_identifier(key))
+    return lease.identity if related.owns and related.has_same_hardware and says_less else key
 
 
 def is_used_by(lease: Lease, mac: bytes) -> bool:

@@ -1,8 +1,17 @@
 """Replica sets: which nodes store the leases of each address block.
 
-The *founder* first claimed the block, and the *epoch* identifies that claim. A member's *rank* is its number in the
-order of joining. Members synchronise by *comparing* their records. The loss of a member is *covered* once this node has
-every lease that the member replicated, and *cleared* once this node knows every lease that the member granted.
+The nodes of a set are its *members*. Each keeps its own copy of the set, and the copies merge when members exchange
+messages. This file keeps the copies consistent and stored; ``replication/`` and ``failover/`` decide what changes.
+
+* The *founder* is the node that claimed the block. It assigns the addresses that have no record yet.
+* The *epoch* is a random number that identifies this claim. Two nodes that claim a block in a partition found two sets.
+* A member's *join rank* (``rank``) is its number in the order of joining. A member that rejoins gets a new one.
+* A member is *live* unless it is DOWN. It is *lost* if it was declared down or lost its disk.
+* A loss is *covered* once this node has every lease that the member replicated, and *cleared* once this node knows
+  every lease that the member granted.
+* In a *lease synchronisation* (``compare``), this node asks each live member for the records that differ from its own.
+  Each synchronisation has a number, the *round*.
+* A *fence* stops even renewals in a block, because the others may have declared this node down.
 """
 
 from __future__ import annotations
@@ -27,13 +36,14 @@ from .leases import LeaseTable
 from .limits import remember
 from .peers import Peers
 
-# States of a member. Within one rank they only increase, so that two versions of a set merge by their maximum.
-JOINING: Final = 0  # may lack records: it renews those it has, but does not allocate
+# States of a member. Within one join rank they only increase, so two copies of a set merge by their maximum.
+JOINING: Final = 0  # the member may lack records: it renews those that it has, but does not allocate
 ACTIVE: Final = 1
 DOWN: Final = 2
 
-NOBODY: Final = NodeIdentity(bytes(16))  # the founder of a set that holds reserved addresses of an unclaimed block
-SYNC_WAIT_S: Final = 1.0  # renewals wait this long for the first comparison; allocation waits until it ends
+# The founder of a set whose block no node has claimed, as for a reserved address.
+NOBODY: Final = NodeIdentity(bytes(16))
+SYNC_WAIT_S: Final = 1.0  # renewals wait this long for the first synchronisation; allocation waits until it ends
 _MAX_ROUND: Final = 0xFFFF
 
 
@@ -58,19 +68,19 @@ class ReplicaSet:
         self.has_chosen_members = False
         self.refused: tuple[NodeIdentity, ...] = ()  # nodes that declined to join
         self.intact: tuple[NodeIdentity, ...] = ()  # members that rejoin with all the records that they had
-        # Comparison.
+        # Lease synchronisation.
         self.round = 1  # never 0, which in SYNC means that none is requested
         self.uncompared: list[NodeIdentity] = []  # the peers that have not completed this round
         self.syncing_since: float | None = None  # since when this node's records may be stale
         self.is_fenced = False  # this node may have been declared down; implies ``syncing_since``
-        self.needs_all = False  # one member cannot vouch for this node: each decides alone that it is down
-        self.newcomers: list[NodeIdentity] = []  # members that have completed no comparison since they joined
+        self.needs_all = False  # the fence lasts until all have answered, as each may have declared this node down
+        self.newcomers: list[NodeIdentity] = []  # members that have completed no synchronisation since they joined
         self.unmerged: list[NodeIdentity] = []  # members that may have another set's leases; implies ``syncing_since``
         # Other claimants.
         self.contender = NO_PEER  # a non-member that announced the block while this node did
-        self.outsider = NO_PEER  # a node whose claim began after it left the set
+        self.outsider = NO_PEER  # a former member that has since claimed the block for a set of its own
         self.unknown_leases_until: float | None = None  # a non-member may have leased addresses until then
-        self.adopted_at: float | None = None  # since when the adoption of the block awaits consent
+        self.adopted_at: float | None = None  # since when this node's adoption of the block awaits the peers' consent
 
     def has_live(self, node: NodeIdentity) -> bool:
         """Return whether ``node`` is a replica set member that is not down."""
@@ -94,25 +104,25 @@ class ReplicaSet:
 
     def losses(self) -> int:
         """Count the lost replica set members that may have replicated leases of which this node does not know."""
-        members = self.members.values()
         return sum(
-            x.lost_at is not None and x.state != ACTIVE and x.node != NOBODY and not x.is_covered for x in members
+            member.lost_at is not None and member.state != ACTIVE and member.node != NOBODY and not member.is_covered
+            for member in self.members.values()
         )
 
     def uncovered(self) -> list[StoredMember]:
         """Return the replica set members that are down and whose replicated leases this node may lack."""
-        return [x for x in self.members.values() if x.state == DOWN and not x.is_covered]
+        return [member for member in self.members.values() if member.state == DOWN and not member.is_covered]
 
     def is_settling(self, now: float) -> bool:
-        """Return whether clients should wait a moment for the first comparison of lease records with replicas."""
+        """Return whether clients should wait a moment for the first lease synchronisation with the members."""
         return self.syncing_since is not None and now < self.syncing_since + SYNC_WAIT_S
 
     def is_connected(self) -> bool:
-        """Return whether all live replica set members are reachable and have compared leases with this node."""
+        """Return whether all live replica set members are reachable and have synchronised leases with this node."""
         return not self.uncompared and not any(peer.is_unreachable for peer in self.peers)
 
     def current_peers(self) -> list[Peer]:
-        """Return the replica set members that are reachable and have compared leases with this node."""
+        """Return the replica set members that are reachable and have synchronised leases with this node."""
         return [peer for peer in self.peers if not peer.is_unreachable and peer.address not in self.uncompared]
 
     def stored(self) -> StoredReplicaSet:
@@ -125,7 +135,7 @@ class ReplicaSets:
     """The replica sets that this node belongs to. It is their only writer, and persists every change.
 
     Three queues of block indices hold work for the higher layers: ``to_send`` (the members need the new version of
-    the set), ``to_compare`` (a comparison has begun) and ``to_review`` (this node's duties may have changed).
+    the set), ``to_compare`` (a synchronisation has begun) and ``to_review`` (this node's duties may have changed).
     """
 
     def __init__(self, context: Context, leases: LeaseTable, peers: Peers) -> None:
@@ -134,7 +144,8 @@ class ReplicaSets:
         self._peers = peers
         self._sets: dict[BlockIndex, ReplicaSet] = {}
         self._by_peer: dict[NodeIdentity, dict[BlockIndex, ReplicaSet]] = {}
-        self._down_at: OrderedDict[NodeIdentity, float] = OrderedDict()  # of former members, in any set
+        # When each former member of any set was declared down.
+        self._down_at: OrderedDict[NodeIdentity, float] = OrderedDict()
         self.to_send: dict[BlockIndex, None] = {}
         self.to_compare: dict[BlockIndex, None] = {}
         self.to_review: dict[BlockIndex, None] = {}
@@ -167,17 +178,23 @@ class ReplicaSets:
         return replicas.members[node].rank, node or self._context.address
 
     def precedes(self, replicas: ReplicaSet, node: NodeIdentity) -> bool:
-        """Return whether replica ``node`` outranks this one as a block's owner: the first claimant, else the oldest."""
+        """Return whether member ``node`` takes precedence over this node as the block's owner.
+
+        The founder comes first, and then the members in the order of joining.
+        """
         if replicas.founder in (node, SELF):
             return replicas.founder == node
         return self.seniority(replicas, node) < self.seniority(replicas, SELF)
 
     def is_leader(self, replicas: ReplicaSet) -> bool:
-        """Return whether no reachable replica set member outranks this node as the address block's owner."""
+        """Return whether this node should own the block, as no reachable member takes precedence over it."""
         return not any(not peer.is_unreachable and self.precedes(replicas, peer.address) for peer in replicas.peers)
 
     def unmet_members(self) -> dict[NodeIdentity, float]:
-        """Return the nodes that this node has never met, and until when each was a member; infinity if it still is."""
+        """Return the members that this node has never been in contact with, such as the server that it replaces.
+
+        Each comes with the time until which it was a member; infinity if it still is one.
+        """
         former = {node: at for node, at in self._down_at.items() if self.is_unmet(node)}
         return former | {node: math.inf for node in self._by_peer if self.is_unmet(node)}
 
@@ -190,13 +207,13 @@ class ReplicaSets:
         """Raise ``InvariantError`` unless every set is well-formed and indexed by its peers."""
         shared = 0
         for replicas in self._sets.values():
-            live = [x.node for x in replicas.members.values() if x.node != SELF and x.state != DOWN]
+            live = [member.node for member in replicas.members.values() if member.node != SELF and member.state != DOWN]
             require(replicas.has_live(SELF), "a node is a live member of the sets that it stores")
             require(len(replicas.members) <= MAX_MEMBERS, "a set fits into a message")
             require([peer.address for peer in replicas.peers] == live, "a set's peers are its other live members")
-            require(set(replicas.uncompared) <= set(live), "only live members are compared with")
-            require(not replicas.is_fenced or replicas.syncing_since is not None, "a fence ends by a comparison")
-            require(not replicas.unmerged or replicas.syncing_since is not None, "a merge ends by a comparison")
+            require(set(replicas.uncompared) <= set(live), "only live members are synchronised with")
+            require(not replicas.is_fenced or replicas.syncing_since is not None, "a fence ends by a synchronisation")
+            require(not replicas.unmerged or replicas.syncing_since is not None, "a merge ends by a synchronisation")
             for peer in replicas.peers:
                 require(self._peers.get(peer.address) is peer, "a member stays in the peer table")
                 require(self._by_peer[peer.address].get(replicas.index) is replicas, "sets are indexed by peer")
@@ -209,7 +226,9 @@ class ReplicaSets:
         """Begin to keep an address block's replica set and leases in memory."""
         replicas = self._sets[stored.index] = ReplicaSet(stored.index, stored.epoch, stored.founder)
         replicas.members = {member.node: member for member in stored.members}
-        replicas.newcomers = [x.node for x in stored.members if x.node != SELF and x.state == JOINING]
+        replicas.newcomers = [
+            member.node for member in stored.members if member.node != SELF and member.state == JOINING
+        ]
         replicas.unmerged = list(stored.unmerged)
         self._leases.add_block(stored.index, stored.founder)
         self._index(replicas)
@@ -258,7 +277,10 @@ class ReplicaSets:
     # --- membership -------------------------------------------------------------------------------
 
     def join(self, replicas: ReplicaSet, node: NodeIdentity, lost_at: float | None = None) -> None:
-        """Add or readmit ``node`` to a replica set as its newest member."""
+        """Add or readmit ``node`` to a replica set as its newest member.
+
+        ``lost_at``: when the node lost its records, if it did.
+        """
         if lost_at is not None:
             self.note_intact(replicas, node, False)
             if node == SELF:
@@ -278,7 +300,7 @@ class ReplicaSets:
 
     def update(self, replicas: ReplicaSet, member: StoredMember) -> None:
         """Merge this node's change of a member into a replica set, and have it sent to the other members."""
-        self.merge(replicas, (member,), 0.0)
+        self.merge(replicas, (member,), delay_s=0.0)
         self.to_send[replicas.index] = None
 
     def resend_all(self) -> None:
@@ -286,11 +308,12 @@ class ReplicaSets:
         self.to_send.update(dict.fromkeys(self._sets))
 
     def merge(self, replicas: ReplicaSet, members: Iterable[StoredMember], delay_s: float = 2 * TRANSIT_S) -> None:
-        """Merge member entries into a replica set. Any change but an activation begins a comparison of leases.
+        """Merge member entries into a replica set. Any change but an activation begins a lease synchronisation.
 
-        Instants of loss that differ by less than ``delay_s`` are the same: they would grow with every transmission.
+        The time of a loss is sent as an age, so it arrives later by the transit time. Two such times that differ by
+        less than ``delay_s`` count as the same, or the time would advance with every transmission.
         """
-        has_changed = needs_comparison = False
+        has_changed = needs_synchronisation = False
         for theirs in members:
             ours = replicas.members.get(theirs.node)
             merged = theirs if ours is None else _merged(ours, theirs, delay_s)
@@ -301,15 +324,15 @@ class ReplicaSets:
                 if is_new and theirs.node != SELF and theirs.node not in replicas.newcomers:
                     replicas.newcomers.append(theirs.node)
                 is_activation = ours is not None and merged == replace(ours, state=ACTIVE)
-                needs_comparison = needs_comparison or not is_activation
+                needs_synchronisation = needs_synchronisation or not is_activation
         if has_changed:
             _trim(replicas)
             self.save(replicas)
-        if needs_comparison:
+        if needs_synchronisation:
             self.restart_agreement(replicas)
 
     def restart_agreement(self, replicas: ReplicaSet) -> None:
-        """Compare lease records again and void the agreements to end bindings, because the replicas have changed."""
+        """After a change of the members, synchronise leases again and discard their votes to end bindings."""
         self._leases.close_proposals(replicas.index)
         self.compare(replicas)
 
@@ -322,11 +345,11 @@ class ReplicaSets:
         replicas.claim_asked_at = now
 
     def review_incomplete(self) -> None:
-        """Have the replica sets reviewed that lack members or have doubted addresses, because a node is back."""
+        """When a node is back, review the blocks that lack members, or in which a silent node may have leased."""
         count = self._context.config.replicas
-        self.to_review.update(
-            (x.index, None) for x in self._sets.values() if len(x.peers) < count or self._leases.doubts_in(x.index)
-        )
+        for replicas in self._sets.values():
+            if len(replicas.peers) < count or self._leases.doubts_in(replicas.index):
+                self.to_review[replicas.index] = None
 
     def note_refusal(self, replicas: ReplicaSet, node: NodeIdentity, now: float) -> None:
         """Remove a node that has left a replica set or refuses to join it, and do not invite it again."""
@@ -340,7 +363,10 @@ class ReplicaSets:
                 replicas.refused = tuple(other for other in replicas.refused if other != node)
 
     def reconsider_refusals(self, replicas: ReplicaSet) -> None:
-        """Allow inviting all nodes again, as members are missing. A dismissed surplus member looks like a refusal."""
+        """Allow inviting all nodes again, because the set lacks members.
+
+        A former member that was dismissed as surplus is listed as a refusal too, and would now be willing.
+        """
         replicas.refused = ()
 
     def change_own_identity(self, replicas: ReplicaSet, former: NodeIdentity, down_at: float | None) -> None:
@@ -354,13 +380,12 @@ class ReplicaSets:
         replicas.members.pop(self._context.address, None)
         replicas.members[SELF] = StoredMember(SELF, own.rank, own.state)  # a loss belongs to the former identity
         self.note_intact(replicas, SELF, False)
-        self.update(
-            replicas, replace(own, node=former) if down_at is None else StoredMember(former, own.rank, DOWN, down_at)
-        )
+        former_member = replace(own, node=former) if down_at is None else StoredMember(former, own.rank, DOWN, down_at)
+        self.update(replicas, former_member)
         self.join(replicas, SELF)
 
     def close(self, index: BlockIndex) -> None:
-        """Stop allocating in a block at once, and have its state derived again. Only that review opens it."""
+        """Stop allocating in a block at once, and queue its review. Only a review allows allocation again."""
         self._leases.set_open(index, False)
         self.to_review[index] = None
 
@@ -375,13 +400,15 @@ class ReplicaSets:
         self._on_hold_changed(self._sets[index])
 
     def _on_hold_changed(self, replicas: ReplicaSet) -> None:
+        """Queue a block's review, and stop allocating there while it may have unknown leases or awaits consent."""
         self.to_review[replicas.index] = None
         if replicas.unknown_leases_until is not None or replicas.adopted_at is not None:
             self.close(replicas.index)
 
     def note_intact(self, replicas: ReplicaSet, node: NodeIdentity, is_intact: bool) -> None:
         """Record whether a replica set member rejoins with all its lease records."""
-        replicas.intact = tuple(x for x in replicas.intact if x != node) + (node,) * is_intact
+        others = tuple(member for member in replicas.intact if member != node)
+        replicas.intact = (*others, node) if is_intact else others
 
     def cover(self, replicas: ReplicaSet) -> None:
         """Record that this node has every lease replicated by the replica set members that are down."""
@@ -392,7 +419,7 @@ class ReplicaSets:
             self.save(replicas)
 
     def clear(self, replicas: ReplicaSet, node: NodeIdentity) -> None:
-        """Record that this node knows all that a member granted before its loss, which ends the waits for that."""
+        """Record that this node knows all that a member granted before its loss, which ends the wait for it."""
         member = replicas.members[node]
         if member.lost_at is not None and not member.is_cleared:
             replicas.members[node] = replace(member, is_cleared=True)
@@ -405,10 +432,10 @@ class ReplicaSets:
         self.to_review[replicas.index] = None
 
     def note_claim(self, replicas: ReplicaSet, node: NodeIdentity, now: float) -> None:
-        """Stop allocating if a member claims the block before its first comparison, as it may do so for another set.
+        """Stop allocating if a member claims the block before its first synchronisation.
 
-        Prevents: a node is invited; it claims the block with a set of its own, and leases an address; this node takes
-        that claim for its own set's, and leases the address again.
+        Example: A invites B. Meanwhile B claims the block with a set of its own, and leases an address. Without this
+        rule, A would take B's claim for that of their common set, and lease the address again.
         """
         if node in replicas.newcomers and node not in replicas.unmerged and replicas.epoch:
             self.await_merge(replicas, [node], now)
@@ -428,7 +455,8 @@ class ReplicaSets:
 
     def prune(self, replicas: ReplicaSet, before: float) -> None:
         """Forget the replica set members that were declared down before that instant."""
-        old = [x.node for x in replicas.members.values() if x.state == DOWN and _lost_at(x) < before]
+        members = replicas.members.values()
+        old = [member.node for member in members if member.state == DOWN and _lost_at(member) < before]
         for node in old:
             del replicas.members[node]
         if old:
@@ -440,12 +468,14 @@ class ReplicaSets:
         self._context.effects.append(SaveReplicaSet(replicas.stored()))
 
     def _index(self, replicas: ReplicaSet) -> None:
+        """Derive all fields and indices that follow from a set's members, and queue the block's review."""
         for peer in replicas.peers:
             shared = self._by_peer[peer.address]
             del shared[replicas.index]
             if not shared:
                 del self._by_peer[peer.address]
-        replicas.peers = [self._peers.pin(x.node) for x in replicas.members.values() if x.node and x.state != DOWN]
+        live = [member.node for member in replicas.members.values() if member.node != SELF and member.state != DOWN]
+        replicas.peers = [self._peers.pin(node) for node in live]
         for peer in replicas.peers:
             self._by_peer.setdefault(peer.address, {})[replicas.index] = replicas
         for member in replicas.members.values():
@@ -455,43 +485,44 @@ class ReplicaSets:
         replicas.newcomers = [node for node in replicas.newcomers if replicas.has_live(node)]
         if replicas.has_live(replicas.outsider):
             replicas.outsider = NO_PEER
-        replicas.lost_at = max((_lost_at(x) for x in replicas.members.values() if not x.is_cleared), default=LONG_AGO)
+        uncleared = [member for member in replicas.members.values() if not member.is_cleared]
+        replicas.lost_at = max(map(_lost_at, uncleared), default=LONG_AGO)
         self.to_review[replicas.index] = None
 
-    # --- comparison -------------------------------------------------------------------------------
+    # --- lease synchronisation --------------------------------------------------------------------
 
     def compare(self, replicas: ReplicaSet) -> None:
-        """Begin to compare lease records with all live replica set members."""
+        """Begin a new round of lease synchronisation with all live members."""
         replicas.round = replicas.round % _MAX_ROUND + 1
         replicas.uncompared = [peer.address for peer in replicas.peers]
         self.to_compare[replicas.index] = self.to_review[replicas.index] = None
 
     def compare_with(self, replicas: ReplicaSet, node: NodeIdentity) -> None:
-        """Begin a comparison with a member that is back. What the others have answered stays valid."""
+        """Begin to synchronise with a member that is back. The members that have answered need not answer again."""
         unanswered = [other for other in replicas.uncompared if other != node]
         self.restart_agreement(replicas)
         replicas.uncompared = [*unanswered, node]
 
     def resynchronise(self, replicas: ReplicaSet, now: float) -> None:
-        """Stop allocating until the records have been compared with those of all reachable replica set members."""
+        """Stop allocating until the leases have been synchronised with all reachable members."""
         if replicas.peers:
             replicas.syncing_since = now
             self.close(replicas.index)
             self.compare(replicas)
 
     def await_merge(self, replicas: ReplicaSet, nodes: list[NodeIdentity], now: float) -> None:
-        """Stop allocating until these live members have compared records or are down, even if they are unreachable."""
+        """Stop allocating until these live members have synchronised or are down, even if they are unreachable."""
         replicas.unmerged += [node for node in nodes if node not in replicas.unmerged]
         self.save(replicas)
         self.resynchronise(replicas, now)
 
     def fence(self, replicas: ReplicaSet, *, needs_all: bool) -> None:
-        """Stop serving an address block until its leases are compared, however long members are unreachable."""
+        """Stop serving a block until its leases are synchronised, however long the members are unreachable."""
         replicas.is_fenced = bool(replicas.peers)
         replicas.needs_all = needs_all
 
     def unfence(self, replicas: ReplicaSet) -> None:
-        """End a fence early, because this node has compared leases with a member that kept running."""
+        """End a fence early, because this node has synchronised leases with a member that kept running."""
         replicas.is_fenced = False
 
     def finish_sync(self, replicas: ReplicaSet, now: float) -> float:
@@ -510,7 +541,7 @@ class ReplicaSets:
         return replicas.syncing_since + SYNC_WAIT_S if replicas.is_settling(now) else math.inf
 
     def note_compared(self, replicas: ReplicaSet, node: NodeIdentity, number: int) -> None:
-        """Record that ``node`` has completed lease record comparison ``number``."""
+        """Record that ``node`` has completed round ``number`` of lease synchronisation."""
         if number == replicas.round and node in replicas.uncompared:
             replicas.uncompared.remove(node)
             replicas.newcomers = [x for x in replicas.newcomers if x != node]
@@ -522,6 +553,7 @@ def _lost_at(member: StoredMember) -> float:
 
 
 def _merged(ours: StoredMember, theirs: StoredMember, delay_s: float) -> StoredMember:
+    """Merge two entries of one member: take the higher join rank and state, and the later loss."""
     is_newer = (theirs.rank, theirs.state) > (ours.rank, ours.state)
     newer = theirs if is_newer else ours
     is_new_loss = is_newer and (theirs.rank > ours.rank or theirs.state == DOWN)
@@ -537,4 +569,5 @@ def _trim(replicas: ReplicaSet) -> None:
     while len(replicas.members) > MAX_MEMBERS:
         others = [member for member in replicas.members.values() if member.node]
         down = [member for member in others if member.state == DOWN]
-        del replicas.members[(min(down, key=_lost_at) if down else max(others, key=lambda x: (x.rank, x.node))).node]
+        dropped = min(down, key=_lost_at) if down else max(others, key=lambda member: (member.rank, member.node))
+        del replicas.members[dropped.node]

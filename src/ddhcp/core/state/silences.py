@@ -1,12 +1,12 @@
 """Which free addresses and blocks a silent node may still be leasing, and since when that node has been silent.
 
-The timers assume that a silent node is dead, but in a mesh it is often an *island*: cut off from the rest, the
-*mainland*, and still serving. What was gained only through its silence is *doubted*, and goes to new clients last. All
-else is *trusted*. The order of allocation is:
+After a timeout, this node may take over a silent node's addresses and blocks. But in a mesh, such a node is often only
+cut off, and still serves its clients. So whatever this node has gained through another's silence is *doubted*, and goes
+to new clients last. All else is *trusted*. The order of allocation is:
 
 1. this node's trusted addresses,
 2. trusted blocks,
-3. unused blocks in a silent node's share,
+3. unused blocks that the hash ring assigns to a silent node,
 4. doubted addresses and blocks, the longest silent first,
 5. blocks that a node with another block size claims.
 
@@ -35,11 +35,12 @@ from .subnet_leases import TRUSTED
 
 SILENT_SHARE: Final = -1e300
 CLAIMED_NOW: Final = math.inf
-MAINLAND: Final = NodeIdentity(b"\xff" * 16)  # stands for the nodes of a mesh that this node has never heard
-TOLD_FOR_S: Final = 86400.0  # for which a starting node is told of a silent one
+MAINLAND: Final = NodeIdentity(b"\xff" * 16)  # stands for the rest of a mesh, while this node has heard nobody
+TOLD_FOR_S: Final = 86400.0  # for this long after a node fell silent, starting nodes are told which blocks it had
 
 
 def _lost_members(replicas: ReplicaSet) -> list[NodeIdentity]:
+    """Return the members of a replica set that were declared down or have lost their disk."""
     return [member.node for member in replicas.members.values() if member.lost_at is not None]
 
 
@@ -54,11 +55,12 @@ class Silences:
         self._leases = leases
         self._peers = peers
         self._other_sizes = other_sizes
-        self._lost_claims: OrderedDict[BlockIndex, tuple[NodeIdentity, float]] = OrderedDict()  # whose, and when
+        # By block: its former owner, and when that node lost its claim.
+        self._lost_claims: OrderedDict[BlockIndex, tuple[NodeIdentity, float]] = OrderedDict()
 
     @property
     def may_be_cut_off(self) -> bool:
-        """Whether this node has started on a mesh and heard nobody, so that it knows neither claims nor its share."""
+        """Whether this node has started in a mesh and heard nobody, so that it cannot know which blocks are in use."""
         config = self._context.config
         return not self._peers and config.lone_start_s >= config.block_timeout_s
 
@@ -76,16 +78,18 @@ class Silences:
         return peer.failed_at if peer.failed_at > LONG_AGO and peer.is_unreachable else self._heard_at(node)
 
     def _of_suspect(self, node: NodeIdentity, replicas: ReplicaSet, now: float) -> float:
-        """Like :meth:`of_node`. Another member may have declared the node down before this node has missed it."""
+        """Like :meth:`of_node`, but a node also counts as silent if only another member has declared it down."""
         since = self.of_node(node, now)
         member = replicas.members.get(node)
         if since != TRUSTED or member is None or member.lost_at is None or replicas.has_live(node):
             return since
         heard_at = self._heard_at(node)
-        is_unheard = heard_at < member.lost_at - 2 * TRANSIT_S  # a dismissed member is heard as it leaves
+        # A member that was merely dismissed is heard as it leaves.
+        is_unheard = heard_at < member.lost_at - 2 * TRANSIT_S
         return heard_at if is_unheard and node not in self._peers.retired else TRUSTED
 
     def _heard_at(self, node: NodeIdentity) -> float:
+        """Return when a node was last heard, but no earlier than this node's start."""
         peer = self._peers.get(node)
         return self._context.started_at if peer is None else max(peer.heard_at, self._context.started_at)
 
@@ -116,12 +120,15 @@ class Silences:
 
     def lost_claims(self, now: float) -> list[tuple[BlockIndex, Peer]]:
         """Return the blocks of the nodes that this node has heard within a day, and that are silent now."""
-        silent = {x.address: x for x in self._peers if now < x.heard_at + TOLD_FOR_S and not Peers.is_alive(x, now)}
+        silent = {
+            peer.address: peer
+            for peer in self._peers
+            if now < peer.heard_at + TOLD_FOR_S and not Peers.is_alive(peer, now)
+        }
         if not silent:
             return []
-        return [
-            (index, silent[owner]) for index in self._lost_claims if (owner := self._unheard_owner(index)) in silent
-        ]
+        owners = [(index, self._unheard_owner(index)) for index in self._lost_claims]
+        return [(index, silent[owner]) for index, owner in owners if owner in silent]
 
     def of_block(self, index: BlockIndex, now: float) -> float:
         """If a silent node may be leasing addresses of a block, return when its silence began; else ``TRUSTED``."""
@@ -135,23 +142,24 @@ class Silences:
             return CLAIMED_NOW
         suspects = []
         owner = self._unheard_owner(replicas.index)
-        if owner not in replicas.members and owner not in self._peers.partners:  # else the records tell more
+        # A former owner that did not replicate to this node may have leased any address of the block.
+        if owner not in replicas.members and owner not in self._peers.partners:
             suspects.append(owner)
-        if self._leases.generation(address) >= TAKE_OVER:
+        if self._leases.generation(address) >= TAKE_OVER:  # the address was once taken from a member that was down
             former = [replicas.founder, *replicas.members, *self._peers.partners]
             suspects += [node for node in former if not replicas.has_live(node)]
         ended = self._leases.at(address)
         if ended is not None and ended.state is LeaseState.EXPIRED:
-            # Its client may still be renewing where it was last, or may have walked to a member beyond the split.
+            # The client may still be renewing at its last node, or may have moved to a member that is cut off.
             suspects += [ended.place, *_lost_members(replicas)]
         return max([self._of_suspect(node, replicas, now) for node in suspects], default=TRUSTED)
 
     def review(self, replicas: ReplicaSet, now: float) -> None:
-        """Let the index of free addresses follow the doubts about a block."""
+        """Work out again which free addresses of a block are doubted, and update the lease table."""
         index = replicas.index
         addresses = list(self._leases.doubts_in(index))
-        is_calm = self._peers.are_all_reachable_partners() and replicas.has_live(replicas.founder)
-        if not is_calm or self.may_be_cut_off or self._other_sizes.is_claimed(index):
+        is_nobody_silent = self._peers.are_all_reachable_partners() and replicas.has_live(replicas.founder)
+        if not is_nobody_silent or self.may_be_cut_off or self._other_sizes.is_claimed(index):
             addresses += self._leases.unbound_at(index, SELF)
         for address in addresses:
             self.review_address(address, replicas, now)

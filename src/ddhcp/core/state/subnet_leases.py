@@ -1,4 +1,9 @@
-"""Lease indices per scope: clients, and free, offered and quarantined addresses."""
+"""Lease indices per scope: clients, and free, offered and quarantined addresses.
+
+A *scope* is a set of addresses that serve the same clients: a subnet, a class's ranges, or an IPv6 pool. The lease
+table (``leases.py``) keeps these indices up to date. A free address is *doubted* if a silent node may have leased it,
+and otherwise *trusted*.
+"""
 
 from __future__ import annotations
 
@@ -17,11 +22,13 @@ MAX_TRIED: Final = 16  # candidates examined per attempt to reclaim an address
 class SubnetLeases:
     """The lease indices of one scope.
 
-    ``free_count``: addresses that this node can allocate. ``doubted``: those that a silent node may have leased, by
-    the beginning of its silence. ``with_free``: the number of the others, by block.
-    ``free_elsewhere``: those of other nodes, by allocator.
-    ``used``: bound addresses; ``own``: those of them in blocks that this node
-    announces. ``offers``: the oldest first. ``allocated``: free addresses that this node has ever offered or bound.
+    ``free_count``: how many addresses this node can allocate.
+    ``doubted``: the doubted ones among them, by the time at which the other node fell silent.
+    ``with_free``: the number of the trusted ones, by block.
+    ``free_elsewhere``: by node, how many free addresses only that node may allocate.
+    ``used``: how many dynamic addresses are bound. ``own``: how many of those are in blocks that this node announces.
+    ``offers``: the offered addresses, the oldest first.
+    ``allocated``: how many free addresses this node has ever offered or bound.
     """
 
     __slots__ = (

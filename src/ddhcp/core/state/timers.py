@@ -12,7 +12,7 @@ from ..instants import LONG_AGO
 
 K = TypeVar("K", bound=Hashable)
 
-_MAX_OBSOLETE: Final = 64  # obsolete timers tolerated beyond one per key
+_MAX_OBSOLETE: Final = 64  # cancelled or replaced timers that may stay queued, beyond one for each key
 
 
 class _Timer(Generic[K]):
@@ -30,12 +30,13 @@ class Timers(Generic[K]):
 
     def __init__(self) -> None:
         self._timers: dict[K, _Timer[K]] = {}
-        # Most timers of a kind run equally long, and so are set in order. Only the others need the heap, which costs
-        # ten times as much. Obsolete ones stay in both until they surface or are compacted.
+        # Most timers of a kind run equally long, so their deadlines arrive in order and a plain queue suffices. Only
+        # the others need the heap, which costs ten times as much. An obsolete (cancelled or replaced) timer stays
+        # queued until it reaches the front, or until ``set`` sweeps both queues.
         self._in_order: deque[_Timer[K]] = deque()
-        self._last_at = LONG_AGO
+        self._last_at = LONG_AGO  # the latest deadline in ``_in_order``
         self._heap: list[tuple[float, int, _Timer[K]]] = []
-        self._earliest: _Timer[K] | None = None  # unknown if None or obsolete
+        self._earliest: _Timer[K] | None = None  # a cache of the earliest timer; invalid if None or obsolete
         self._number = 0
 
     def __len__(self) -> int:
@@ -62,7 +63,7 @@ class Timers(Generic[K]):
         else:
             heapq.heappush(self._heap, (at, timer.number, timer))
         if len(self._in_order) + len(self._heap) > 2 * len(self._timers) + _MAX_OBSOLETE:
-            self._in_order = deque([each for each in self._in_order if not each.is_obsolete])
+            self._in_order = deque([queued for queued in self._in_order if not queued.is_obsolete])
             self._heap = [entry for entry in self._heap if not entry[2].is_obsolete]
             heapq.heapify(self._heap)
 
@@ -88,6 +89,7 @@ class Timers(Generic[K]):
         return timer.key
 
     def _first(self) -> _Timer[K] | None:
+        """Return the timer with the earliest deadline, from either queue."""
         if not self._timers:
             return None
         if self._earliest is not None and not self._earliest.is_obsolete:
@@ -99,8 +101,10 @@ class Timers(Generic[K]):
         while heap and heap[0][2].is_obsolete:
             heapq.heappop(heap)
         first = in_order[0] if in_order else heap[0][2]
-        if heap and (heap[0][0] < first.at or (heap[0][0] == first.at and heap[0][1] < first.number)):
-            first = heap[0][2]
+        if heap:
+            top = heap[0][2]
+            if top.at < first.at or (top.at == first.at and top.number < first.number):
+                first = top
         self._earliest = first
         return first
 
@@ -113,7 +117,7 @@ class Timed:
         return math.inf
 
     def run(self, now: float) -> None:
-        """Do the work that is due. Called at every wake-up, whoever asked for it."""
+        """Do the work that is due. This is called at every wake-up, also if nothing is due."""
 
 
 class Schedule(Timed):
@@ -143,7 +147,7 @@ class Schedule(Timed):
 
 
 class Step(Timed):
-    """A function that runs at every wake-up, and asks for none."""
+    """A function that runs at every wake-up, but never causes one."""
 
     def __init__(self, function: Callable[[float], None]) -> None:
         self._function = function
