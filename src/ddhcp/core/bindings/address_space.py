@@ -1,4 +1,9 @@
-"""Apply changes of the address plan and of excluded addresses to the block and lease tables."""
+"""Apply changes of the address plan and of excluded addresses to the block and lease tables.
+
+The *address plan* maps addresses to subnets, ranges and reservations, and is rebuilt when the configuration or a link
+changes. Apart from that, single addresses are *excluded* from allocation: those of servers and routers, those that the
+operator sets aside, and IPv6 addresses and prefixes (*slots*) that are in use without a lease here.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +19,7 @@ from ..state.address_plan import AddressPlan
 from ..state.component import Component, State
 from ..state.internal_events import AddressesFree
 
-MAX_ON_HOLD: Final = 4096  # addresses on hold; larger exclusions belong in the configuration
+MAX_ON_HOLD: Final = 4096  # the most addresses that the operator can set aside; more belong in the configuration
 
 
 class _Prepared:
@@ -26,12 +31,15 @@ class _Prepared:
     def __init__(self, pool: Pool, config: NodeConfig, networks: tuple[Network, ...]) -> None:
         self._pool = pool
         self._config = config
-        own = [each.span for each in networks if not config.policy.serves_prefix or config.pool.prefix not in each]
+        link_spans = [
+            network.span for network in networks if not config.policy.serves_prefix or config.pool.prefix not in network
+        ]
         configured = [*config.pool.spans, *config.policy.spans(config.pool.spans), *config.policy.slot_spans()]
         prefix = Network(config.pool.prefix, config.pool.prefix_len)
-        self.plan = AddressPlan(pool.including([*configured, *own]), config.policy, networks, prefix)
+        self.plan = AddressPlan(pool.including([*configured, *link_spans]), config.policy, networks, prefix)
 
     def is_for(self, pool: Pool, config: NodeConfig, networks: tuple[Network, ...]) -> bool:
+        """Return whether the plan was built from these inputs."""
         is_same_config = config.policy is self._config.policy and config.pool == self._config.pool
         return is_same_config and pool is self._pool and networks == self.plan.networks
 
@@ -43,12 +51,13 @@ class AddressSpace(Component):
         super().__init__(state)
         self._ownership = ownership
         self.held: dict[Address, None] = {}
-        self._withheld: set[Address] = set()
-        self._registered: set[Address] = set()  # excluded for no other reason
+        self._withheld: set[Address] = set()  # the slots that ``withhold`` has excluded
+        # The slots that are excluded only because a host has registered them (RFC 9686).
+        self._registered: set[Address] = set()
         self._prepared: _Prepared | None = None
 
     def prepare(self, config: NodeConfig, networks: tuple[Network, ...]) -> AddressPlan:
-        """Build the plan that :meth:`replan` is likely to need next. Safe in a thread."""
+        """Build the plan that :meth:`replan` is likely to need next. Another thread may call this."""
         prepared = self._prepared = _Prepared(self._context.pool, config, networks)
         return prepared.plan
 
@@ -80,7 +89,10 @@ class AddressSpace(Component):
             self._context.internal_events.append(AddressesFree())
 
     def withhold(self, slots: set[Address]) -> None:
-        """Exclude these slots from allocation, in place of those of the previous call."""
+        """Exclude these slots from allocation, in place of those of the previous call.
+
+        The caller passes the slots that overlap a running lease from a former IPv6 pool.
+        """
         freed = self._withheld - slots
         for slot in freed:
             self._leases.unreserve(slot)

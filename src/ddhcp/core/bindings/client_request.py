@@ -1,4 +1,9 @@
-"""Who wants an address, and what that client asks for, in the terms that DHCPv4 and DHCPv6 have in common."""
+"""Who wants an address, and what that client asks for, in the terms that DHCPv4 and DHCPv6 have in common.
+
+The rules in this package work on these classes, so they apply alike to both protocols and to requests that a peer
+forwards. The methods of ``Applicant`` give the answers for a client of which little is known; subclasses that have the
+whole message override them.
+"""
 
 from __future__ import annotations
 
@@ -30,14 +35,14 @@ class Applicant:
         lease_s: int,
         peer: Peer | None,
     ) -> None:
-        self.key = key  # its identity
+        self.key = key  # its client identifier or hardware address, as ``dhcp/keys.py`` encodes it
         self.chaddr = chaddr  # 16 bytes; all zero if it has no hardware address
-        self.scope = scope  # the scope that serves it
-        self.reservation = reservation  # the one that it matches
+        self.scope = scope  # the subnet, class range or IPv6 pool that serves it
+        self.reservation = reservation  # the reservation that it matches
         self.lease_s = lease_s  # its default lease time, or what a peer asks for (0: this node's default)
         self.peer = peer  # the node that received its message, None for this one
         self.relay_info = b""  # option 82, if it is trusted
-        self.ipv6: Binding6 | None = None  # an IA's binding
+        self.ipv6: Binding6 | None = None  # for DHCPv6: the IA, its address or prefix, and where the client is
 
     def name(self) -> bytes:
         """Return the client's raw host name, b"" if it is unknown."""
@@ -48,7 +53,7 @@ class Applicant:
         return -1
 
     def repeats(self, lease: Lease) -> bool:
-        """Return whether a lease is known to hold this client's host name and FQDN flags."""
+        """Return whether a lease is known to have this client's host name and FQDN flags already."""
         return False
 
     def is_renewing(self) -> bool:
@@ -80,12 +85,16 @@ class Applicant:
         return self.chaddr[: len(mac)] == mac
 
     def may_be_clone_of(self, lease: Lease) -> bool:
-        """Return whether this client may be a clone of the reserved host that holds ``lease``. A probe must decide."""
+        """Return whether this client may be a copy of the reserved host that holds ``lease``.
+
+        The client then has the host's identifier but another MAC address. Only a probe can tell whether the host still
+        runs.
+        """
         host = self.reservation
         return self.peer is None and host is not None and may_be_clone(lease, self.key, self.chaddr, host)
 
     def is_found_using(self, lease: Lease) -> bool:
-        """Return whether an address is withheld only because this client has answered a probe."""
+        """Return whether an address is in quarantine only because this client itself has answered a conflict probe."""
         return keys.is_conflict(lease.identity) and self.answers_as(lease.chaddr[:_MAC_SIZE], lease.address)
 
 

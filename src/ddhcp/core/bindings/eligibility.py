@@ -1,6 +1,13 @@
 """Decide whether a client may have an address now, and why not.
 
 Every path that gives out an address asks :meth:`Eligibility.refusal`, so that no address is offered and then refused.
+
+That method runs five checks, which are marked as steps below. In all of them, ``holder`` is the address's latest
+binding in any state, and ``own`` is that binding if it is this client's. A binding is KEPT if it has ended here, but
+another replica may still have renewed it.
+
+A client is *believed* if it gets the address that it says it has, although this node knows no such lease. That is done
+while a *partner* (a peer that serves the same clients) is silent, since the partner may have granted the lease.
 """
 
 from __future__ import annotations
@@ -20,13 +27,13 @@ from ..safeguards import Safeguard
 from ..state.component import Component, State
 from ..state.lease import DECLINED, HELD, KEPT, LEASED, OFFERED, SELF, Lease, is_taken
 from ..state.leases import SHORTEST_GRANT_S
-from ..state.relation import OTHER_IDENTIFIER, has_hardware, may_be_guest
+from ..state.relation import OTHER_IDENTIFIER, Relation, has_hardware, may_be_guest
 from .client_request import Applicant
 from .granting import Granting
 from .lease_time import LeaseTimes
 
-_T2_SHARE: Final = 0.875  # of a lease (RFC 2131 4.4.5)
-SAME_GRANT_S: Final = 1.0  # a replica reports a grant of this node as later by the transit time
+_T2_FRACTION: Final = 0.875  # of a lease (RFC 2131 4.4.5)
+SAME_GRANT_S: Final = 1.0  # times this close stem from one grant; a replica reports it later by the transit time
 
 
 class RequestType(enum.Enum):
@@ -53,7 +60,7 @@ BOOTP: Final = RequestType.BOOTP
 FORWARDED: Final = RequestType.FORWARDED
 LOOKUP: Final = RequestType.LOOKUP
 LOAN: Final = RequestType.LOAN
-CLAIMS_A_LEASE: Final = (REBOOTING, RENEWING, REBINDING, FORWARDED)  # the client may have been granted it before
+CLAIMS_A_LEASE: Final = (REBOOTING, RENEWING, REBINDING, FORWARDED)  # the client says that it has a lease
 
 
 def is_renewal(request_type: RequestType) -> bool:
@@ -128,7 +135,7 @@ class Eligibility(Component):
             refusal = self._check_authority(client, address, holder, own, request_type, now)
             if refusal is not None:
                 return refusal
-        # A believed client replaces an expired binding, which the partner may have ended.
+        # A believed client replaces another client's ended binding, whose address the partner may have reused.
         if holder is not None and is_taken(holder.state) and not (is_believed and own is None and holder.state is KEPT):
             return self._check_binding(client, holder, own is not None, request_type, now)
         # A node that was no replica may have leased the address, before this one took over the block.
@@ -148,8 +155,8 @@ class Eligibility(Component):
         if client.peer is not None and own is not None and own.state in HELD and request_type is not LOAN:
             return None
         policy_mismatch = self.policy_mismatch(client, address)
-        is_left = policy_mismatch is not None and self.is_left_to_partner(client, address, request_type, now)
-        return Refusal.PARTNER_DIFFERS if is_left else policy_mismatch
+        is_for_partner = policy_mismatch is not None and self.is_left_to_partner(client, address, request_type, now)
+        return Refusal.PARTNER_DIFFERS if is_for_partner else policy_mismatch
 
     def _check_authority(
         self,
@@ -171,19 +178,19 @@ class Eligibility(Component):
             return Refusal.NOT_AVAILABLE
         if is_offer and not self._lease_times.can_cover(address, min(client.lease_s, SHORTEST_GRANT_S), now):
             return Refusal.NOT_AVAILABLE
-        if (
-            own is None
-            or own.state is not LEASED
-            or request_type is RENEWING
-            or not self._authority.is_in_doubt(address, now)
-        ):
+        if own is None or own.state is not LEASED:
             return None
-        if self._authority.is_taken_over(address, now):  # another request may follow a release at the partner
+        if request_type is RENEWING or not self._authority.is_in_doubt(address, now):
+            return None
+        # The client has a lease here, but a partner may have ended that lease while this node was away.
+        if self._authority.is_taken_over(address, now):
+            # A rebinding client still uses the address. Any other may have released it at the partner.
             return None if request_type is REBINDING else Refusal.UNKNOWN_CLIENT
         if self._authority.may_be_stale(own, now):
             return Refusal.UNKNOWN_CLIENT
-        # Prevents (Return): this node is off; the client's lease ends; the partner leases the address to another
-        # client; this node returns alone, and confirms the address to the first client, which reboots.
+        # So the address is probed. Example: this node is off, the client's lease ends, and the partner leases the
+        # address to another client. This node returns alone, and would confirm the address when the first client
+        # reboots.
         is_probed = request_type in (OFFER, SELECTING, REBOOTING) and self._can_probe(client)
         return self._probe_refusal(client, address, now) if is_probed else None
 
@@ -205,16 +212,24 @@ class Eligibility(Component):
             if is_own and request_type is not OFFER and self._probes.is_awaited(address):
                 return Refusal.PROBING  # the OFFER has not been sent, and a REQUEST must not overtake the probe
         if holder.state is KEPT and leases.is_reserved(address):
-            return Refusal.NOT_AVAILABLE  # excluded since it was leased
-        found = client.relation_to(holder)
-        if is_own and found.has_same_hardware:
+            return Refusal.NOT_AVAILABLE  # the address was excluded from allocation after it was leased
+        related = client.relation_to(holder)
+        if is_own and related.has_same_hardware:
             return None
+        return self._check_other_identity(client, holder, related, is_own, request_type, now)
+
+    def _check_other_identity(
+        self, client: Applicant, holder: Lease, related: Relation, is_own: bool, request_type: RequestType, now: float
+    ) -> Refusal | None:
+        """Decide about a client whose identifier or MAC address differs from that of the address's holder."""
+        address = holder.address
         if self._is_same_host(client, holder):
-            if found is OTHER_IDENTIFIER:
+            if related is OTHER_IDENTIFIER:
                 return self._check_guest(client, holder, request_type, now)
             return self._probe_refusal(client, address, now) if client.may_be_clone_of(holder) else None
         if client.peer is not None:
-            # The REQUEST that follows a lookup is matched by hardware address alone.
+            # Through a peer, even the same identifier is refused on other hardware. The forwarded REQUEST that follows
+            # a lookup is matched by hardware address alone.
             return Refusal.IN_USE if self._context.has(Safeguard.CORRECT_OWNER) else None
         if not is_own:
             return Refusal.IN_USE
@@ -245,13 +260,14 @@ class Eligibility(Component):
         return Refusal.IN_USE if responder else None
 
     def _may_keep_declined(self, client: Applicant, holder: Lease, is_own: bool, request_type: RequestType) -> bool:
+        """Return whether a client may have an address that is in quarantine."""
         if client.is_found_using(holder):
             return True  # the client itself answered the probe
         # A renewal after a DECLINE shows that the DECLINE was forged. Another request may follow an offer from a
         # replica that had not yet received the DECLINE.
         may_be_offered = request_type in CLAIMS_A_LEASE and bool(self._replica_sets.at(holder.address).peers)
-        is_checked = client.peer is None or applies_policy(client.peer)
-        return is_own and is_checked and (is_renewal(request_type) or may_be_offered)
+        is_vetted = client.peer is None or applies_policy(client.peer)
+        return is_own and is_vetted and (is_renewal(request_type) or may_be_offered)
 
     def _check_unbound(
         self,
@@ -278,24 +294,28 @@ class Eligibility(Component):
         is_unknown = request_type in CLAIMS_A_LEASE and not is_own and not (is_reserved and peer is not None)
         return Refusal.UNKNOWN_CLIENT if is_unknown and not self._context.config.policy.authoritative else None
 
-    def _check_peer(self, client: Applicant, peer: Peer, has_title: bool, request_type: RequestType) -> Refusal | None:
+    def _check_peer(
+        self, client: Applicant, peer: Peer, is_entitled: bool, request_type: RequestType
+    ) -> Refusal | None:
         """Return why a request that comes through a peer cannot bind an unbound address, or None.
 
-        ``has_title``: the address was last this client's, or is reserved.
+        ``is_entitled``: the address was last this client's, or is reserved.
         """
         if self._context.authenticator.is_unauthenticated(peer.address):
             return Refusal.NOT_AVAILABLE
         if request_type is FORWARDED and not any(client.chaddr):
             return Refusal.UNKNOWN_CLIENT  # nothing in the message identifies the client
-        if request_type is LOOKUP and not (has_title or peer.partner_address):
+        if request_type is LOOKUP and not (is_entitled or peer.partner_address):
             # In a mesh, each renewal of the requested address would then have to be forwarded.
             return Refusal.UNKNOWN_CLIENT
         return None
 
     def _is_available(self, client: Applicant, address: Address, request_type: RequestType, is_reserved: bool) -> bool:
+        """Return whether an unbound address may go to this client, which must not already lease another one."""
         if not self._leases.is_available_to(address, client.key, client.chaddr, is_matched_by_peer=True):
             return False
         if is_reserved:
+            # The block may have leases that this node does not know.
             return not self._authority.is_held(self._context.pool.index_of(address))
         return request_type is OFFER or not self._has_other_lease(client, address)
 
@@ -308,14 +328,16 @@ class Eligibility(Component):
         responder = self._probes.responder(address, now)
         if responder is None:
             return Refusal.UNPROBED
-        # The client's own MAC may stand for another client behind it.
-        is_shared = self._leases.taken_by(client.chaddr, client.scope) or client.relation_to(former).has_same_hardware
-        is_itself = client.answers_as(responder, address) and not is_shared
+        # An answer from the client's own MAC is no conflict, unless another client uses that MAC too.
+        mac_bindings = self._leases.taken_by(client.chaddr, client.scope)
+        is_mac_shared = mac_bindings > 0 or client.relation_to(former).has_same_hardware
+        is_itself = client.answers_as(responder, address) and not is_mac_shared
         return Refusal.IN_USE if responder and not is_itself else None
 
     def _needs_probe(
         self, client: Applicant, address: Address, former: Lease | None, request_type: RequestType
     ) -> bool:
+        """Return whether an unbound address must be probed before an ACK. ``former``: its ended binding, if any."""
         mode = self._context.config.policy.conflicts.probe
         if mode is Probe.NEVER or not self._context.has(Safeguard.PROBING) or address >= FIRST_SLOT:
             return False  # DHCPv6 clients detect duplicates themselves
@@ -325,8 +347,8 @@ class Eligibility(Component):
             return True  # after another client, the RELEASE or DECLINE may have been forged
         # Any other address is probed only by ARP on the client's link, since an echo reply could be the client's own.
         peer = client.peer
-        is_near = (peer is None or bool(peer.partner_address)) and self._probes.can_probe_scope(client.scope)
-        return mode is Probe.ALWAYS and is_near and not is_renewal(request_type)
+        is_on_link = (peer is None or bool(peer.partner_address)) and self._probes.can_probe_scope(client.scope)
+        return mode is Probe.ALWAYS and is_on_link and not is_renewal(request_type)
 
     def _probe_refusal(self, client: Applicant, address: Address, now: float) -> Refusal | None:
         """Refuse a client its own address if a probe is still needed, or if another device has answered the probe."""
@@ -362,32 +384,33 @@ class Eligibility(Component):
         if request_type not in CLAIMS_A_LEASE or client.peer is not None:
             return False
         lease = self._leases.at(address)
-        is_running = lease is not None and lease.state is LEASED and client.owns(lease)
-        is_here = lease is not None and is_running and lease.place == SELF  # else the partner's configuration applied
-        if lease is not None and is_here and lease.renewed_at < lease.granted_at + SAME_GRANT_S < now:
-            return False  # the latest grant is this node's, and did not answer a duplicate of this request
+        if lease is not None and lease.state is LEASED and client.owns(lease):
+            # If the client last renewed at the partner, the partner's configuration applied.
+            if lease.place == SELF and lease.renewed_at < lease.granted_at + SAME_GRANT_S < now:
+                return False  # the latest grant is this node's, and did not answer a duplicate of this request
+            if request_type is REBINDING and self._has_no_partner_answered(lease, now):
+                return False  # no configuration allows the address, and each node would leave it to the others
         if request_type is RENEWING and (lease is None or lease.place == SELF):
             return False  # the client names this node as its server
-        if lease is not None and is_running and request_type is REBINDING and self._was_left_in_vain(lease, now):
-            return False  # no configuration allows the address, and each node would leave it to the others
         return any(self._may_allow(peer, address, now) for peer in self._peers.partners.values())
 
     def _may_allow(self, peer: Peer, address: Address, now: float) -> bool:
         """Return whether a partner runs, and may have another configuration for an address."""
         if peer.is_unreachable:  # this node may have missed an edit while it was away
             return not self._standing.state.is_confirmed and peer.has_beacon(self._context.config.heartbeat_s, now)
-        # A peer lists whole blocks, so the rest of a block that this node lists too proves nothing.
+        # An address in none of this node's subnets may be in a subnet that only the partner has. But a peer lists whole
+        # blocks, so an address in a block that this node lists too proves nothing.
         is_unknown = self._leases.plan.scope_at(address) is None and address not in self._context.served_addresses
         may_differ = plan_differs(peer) or is_unknown
         return not peer.has_left and (peer.served is None or (peer.serves(address) and may_differ))
 
-    def _was_left_in_vain(self, lease: Lease, now: float) -> bool:
-        """Return whether a lease is about to expire, although its previous request was left to the partners."""
+    def _has_no_partner_answered(self, lease: Lease, now: float) -> bool:
+        """Return whether a lease is about to expire, although this node left the previous request to the partners."""
         last = self._decisions.latest(lease.chaddr)
         if last is None or last.reason != Refusal.PARTNER_DIFFERS.value or last.address != lease.address:
             return False
         granted_s = min(lease.term_s, lease.expires_at - lease.renewed_at)
-        is_ending = now > lease.renewed_at + _T2_SHARE * granted_s  # before that, a packet may have been lost
+        is_ending = now > lease.renewed_at + _T2_FRACTION * granted_s  # before that, a packet may have been lost
         return is_ending and lease.renewed_at + SAME_GRANT_S < last.at < now - SAME_GRANT_S
 
     def at_peer(self, peer: Peer, key: bytes, chaddr: bytes, address: Address) -> Applicant:
@@ -407,12 +430,12 @@ class Eligibility(Component):
         peer = client.peer
         if reservation is None or (peer is not None and not applies_policy(peer)):
             return False
-        # Prevents: an address is reserved and leased to its host; a peer that lacks the reservation forwards the
-        # REQUEST of the address's former client, which then gets the address. So the peer's match counts only if this
-        # node cannot check it, and both have the same configuration.
+        # Example: an address is reserved and leased to its host. A peer that lacks the reservation forwards the REQUEST
+        # of the address's former client, which must not get the address. So the peer's match of the reservation counts
+        # only if this node cannot check it, and both have the same configuration.
         if peer is not None and not has_hardware(holder, client.chaddr) and not reservation.lists(b"", client.chaddr):
-            is_checked = holder.address < FIRST_SLOT and reservation.is_by_mac_alone
-            if is_checked or plan_differs(peer):
+            can_check_here = holder.address < FIRST_SLOT and reservation.is_by_mac_alone
+            if can_check_here or plan_differs(peer):
                 return False
         return self._leases.is_reservation_holder(holder, client.key, client.chaddr)
 

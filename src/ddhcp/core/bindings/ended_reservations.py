@@ -1,6 +1,12 @@
 """When a reservation is removed or goes to another host, withhold its address for a while.
 
-A partner that missed the edit may still lease the address to the former host, unknown to this node.
+Example: partner B is cut off while the operator removes a reservation on A. B still leases the address to the reserved
+host, so A must not give it to another client.
+
+A therefore writes a record for the address, which is replicated and outlasts a restart. The record makes the
+unreachable partner the address's *allocator*: the only node that may assign it. If the address is dynamic now, the
+record also holds an expired lease of a made-up "former host". Like any other, that lease is freed when the partners
+agree, or a lease time after a partner is declared down.
 """
 
 from __future__ import annotations
@@ -22,34 +28,31 @@ from .unclaimed_blocks import UnclaimedBlocks
 
 
 class EndedReservations(Component):
-    """Withholds the address by writing a record for it, which is replicated and outlasts a restart (Reservations).
-
-    An unreachable partner becomes the address's allocator. A partner may also have given the former host a full-length
-    lease without replicating it. So an address that is dynamic now is recorded as that host's expired lease. Like any
-    other, that lease is freed when the partners agree (Ending), or a lease time after a partner is declared down
-    (Down).
-    """
+    """Withholds the formerly reserved addresses that lie in a dynamic range."""
 
     def __init__(self, state: State, losses: Losses, publisher: Publisher, unclaimed: UnclaimedBlocks) -> None:
         super().__init__(state)
         self._losses = losses
         self._publisher = publisher
         self._unclaimed = unclaimed
-        self._unconfirmed: dict[BlockIndex, dict[Address, float]] = {}  # when each ended; until its block is stored
+        # By block and address: when the reservation ended, until the block's next review.
+        self._unconfirmed: dict[BlockIndex, dict[Address, float]] = {}
 
     def on_ended(self, reserved_at: Mapping[Address, float], now: float) -> None:
         """React to an edit that has taken addresses from their hosts. ``reserved_at``: when each was reserved."""
         plan = self._leases.plan
         missing = self._missing_partners()
-        has_partner = not all(peer.is_down for peer in self._peers.partners.values())
-        for address in filter(plan.is_in_ranges, reserved_at) if self._context.has_partner else ():
+        has_live_partner = not all(peer.is_down for peer in self._peers.partners.values())
+        if not self._context.has_partner:
+            return
+        for address in filter(plan.is_in_ranges, reserved_at):
             index = self._context.pool.index_of(address)
-            lost = self._lost_with(reserved_at[address], index, now)
+            lost = self._lost_stores_knowing(reserved_at[address], index, now)
             if missing:
                 self._leave_to(missing[0], address, now)
             if lost:
-                self._allow_for(lost, address, now)
-            elif has_partner and not missing:
+                self._withhold_for_lost(lost, address, now)
+            elif has_live_partner and not missing:  # the partners seem reachable, but may just have failed
                 self._unconfirmed.setdefault(index, {})[address] = now
                 self._replica_sets.to_review[index] = None
 
@@ -59,9 +62,10 @@ class EndedReservations(Component):
         The partner must have been heard since the edit, as it counts as reachable for some seconds after a failure.
         """
         for address, ended_at in self._unconfirmed.pop(index, {}).items():
-            is_unheard = any(x.heard_at <= ended_at and not x.is_down for x in self._peers.partners.values())
+            partners = self._peers.partners.values()
+            is_unheard = any(peer.heard_at <= ended_at and not peer.is_down for peer in partners)
             if is_unheard and self._is_unbound_and_dynamic(address):
-                self._keep_for_host(address, None, now)
+                self._record_former_host(address, None, now)
 
     def on_peer_changed(self, peer: Peer, now: float) -> None:
         """When a partner fails before it has learned of an edit, withhold the addresses whose block is not stored."""
@@ -75,62 +79,77 @@ class EndedReservations(Component):
     def _missing_partners(self) -> list[Peer]:
         """Return the partners that are unreachable but not down, including a predecessor that this node never met."""
         sets = self._replica_sets
-        unmet = [self._peers.get(x) for x in sets.unmet_members() if self._context.has_partner and sets.shared_with(x)]
-        return [x for x in [*self._peers.partners.values(), *unmet] if x and x.is_unreachable and not x.is_down]
+        unmet = [
+            self._peers.get(node)
+            for node in sets.unmet_members()
+            if self._context.has_partner and sets.shared_with(node)
+        ]
+        candidates = [*self._peers.partners.values(), *unmet]
+        return [peer for peer in candidates if peer is not None and peer.is_unreachable and not peer.is_down]
 
-    def _lost_with(self, reserved_at: float, index: BlockIndex, now: float) -> list[Row]:
-        """Return the lost stores that may have known a reservation that was made at ``reserved_at``.
+    def _lost_stores_knowing(self, reserved_at: float, index: BlockIndex, now: float) -> list[Row]:
+        """Return the ledger rows of the lost servers that may have known a reservation made at ``reserved_at``.
 
-        A store that was lost earlier is left out only if this node was its partner, or can reach a server that was.
+        A server that was lost before that time cannot have known it. But the time of the loss is reliable only if this
+        node was that server's partner, or can reach a server that was.
         """
         rows = self._times.rows_with_leases(index, now) if now < self._ledger.leases_end_at else []
         lost = [row for row in rows if row.loss is not None]
         return [
-            x for x in lost if reserved_at < x.lost_at() or not (x.is_partner or self._losses.has_running_witness(x))
+            row
+            for row in lost
+            if reserved_at < row.lost_at() or not (row.is_partner or self._losses.has_running_witness(row))
         ]
 
     def _leave_to(self, peer: Peer, address: Address, now: float) -> None:
+        """Withhold an address for an unreachable partner, which becomes its allocator unless a third node is."""
         self._unclaimed.open_with([peer], address, now)
         replicas = self._replica_sets.get(self._context.pool.index_of(address))
         if replicas is None:
             return
-        if peer.address not in replicas.members:  # a newcomer has claimed the block
+        if peer.address not in replicas.members:  # the block was claimed by a server that has not met the partner
             self._replica_sets.join(replicas, peer.address)
         is_ours = self._leases.allocator(address) in (SELF, NOBODY) and replicas.has_live(peer.address)
         if (lease := self._leases.binding(address)) is not None:
             lease.since = None  # the partner may have the binding too, so its end needs agreement
         elif self._leases.plan.is_dynamic(address):
-            self._keep_for_host(address, peer.address if is_ours else None, now)
+            self._record_former_host(address, peer.address if is_ours else None, now)
         elif is_ours:
             self._publisher.publish(address, REASSIGN, now, peer.address)
 
-    def _allow_for(self, lost: list[Row], address: Address, now: float) -> None:
+    def _withhold_for_lost(self, lost: list[Row], address: Address, now: float) -> None:
+        """Withhold a dynamic address until the leases of these lost servers have ended."""
         if not self._leases.plan.is_dynamic(address):
             return
         self._unclaimed.open_with([], address, now)
-        if (replicas := self._replica_sets.get(self._context.pool.index_of(address))) is None:
+        replicas = self._replica_sets.get(self._context.pool.index_of(address))
+        if replicas is None:
             return
         for row in lost:
             if not row.is_replaced:
                 self._replica_sets.list_loss(replicas, row.node, row.lost_at())
         if self._leases.binding(address) is None:
-            self._keep_for_host(address, None, now)
+            self._record_former_host(address, None, now)
 
     def _is_unbound_and_dynamic(self, address: Address) -> bool:
         return self._leases.plan.is_dynamic(address) and self._leases.binding(address) is None
 
-    def _keep_for_host(self, address: Address, allocator: NodeIdentity | None, now: float) -> None:
-        """Record an ended binding of the former host, which only a missing partner can know."""
+    def _record_former_host(self, address: Address, allocator: NodeIdentity | None, now: float) -> None:
+        """Record an ended binding of the former host, in place of the lease that only a missing partner can know.
+
+        ``allocator``: the address's new allocator, or None to leave that unchanged.
+        """
         plan = self._leases.plan
-        kind = 0
+        ia_kind = 0  # 0 for IPv4
         if address >= FIRST_SLOT and (slot := plan.binding6(address, b"")) is not None:
-            kind = keys.IA_NA if slot.length == BITS else keys.IA_PD
-        key = keys.for_former_host(address, kind)
-        chaddr = keys.ia_chaddr(key) if kind else keys.NO_CHADDR
+            ia_kind = keys.IA_NA if slot.length == BITS else keys.IA_PD
+        key = keys.for_former_host(address, ia_kind)
+        chaddr = keys.ia_chaddr(key) if ia_kind else keys.NO_CHADDR
         lease = self._leases.bind(address, key, chaddr, KEPT, now, FORMER_HOST.encode())
         index = self._context.pool.index_of(address)
         rows = self._times.rows_with_leases(index, now) or [self._ledger.own]
         lease.since = None
+        # The binding's lease time decides for how long the address is withheld.
         lease.term_s = max([self._times.longest_of_s(row.node, index, min(now, row.lost_at())) for row in rows])
-        lease.ipv6 = plan.binding6(address, key) if kind else None
+        lease.ipv6 = plan.binding6(address, key) if ia_kind else None
         self._publisher.publish(address, REASSIGN, now, allocator)

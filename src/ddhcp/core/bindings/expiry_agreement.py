@@ -1,10 +1,14 @@
-"""Free an address once all replica set members have agreed that its binding is over.
+"""Free an address once all nodes that store its lease (*members*) have agreed that the binding is over.
 
 Any member may renew a binding, so no member knows alone that the binding has ended. One member proposes the end. Each
-of the others stores a promise not to renew that generation, and reports how long its grants still run. The proposer may
-still renew until it frees the address, and proposes only while all members are reachable. So a member that is cut off
-is not asked, and goes on renewing. A partner that was out of reach for the whole of a binding cannot renew it, and need
-not agree.
+of the others stores a promise not to renew that version of the record, and reports how long its grants still run.
+
+The proposer may still renew until it frees the address, and proposes only while all members are reachable. So a member
+that is cut off is not asked, and goes on renewing. A partner that was out of reach for the whole of a binding cannot
+renew it, and need not agree.
+
+Meanwhile the binding is KEPT: no longer a running lease here, but not free. ``state/ending.py`` tracks its votes. An
+end is *early* if the client has released the lease before its expiry.
 """
 
 from __future__ import annotations
@@ -35,10 +39,13 @@ class ExpiryAgreement(Component):
         self._order = order
         self._partners = partners
         self._publisher = publisher
-        self._retry: Timers[BlockIndex] = Timers()  # by block
+        self._retry: Timers[BlockIndex] = Timers()  # by block: when a wait for a lost member's leases ends
 
     def suspend(self, lease: Lease, how: str) -> None:
-        """End a lease at this node. The address stays its client's for as long as the client may still have a lease."""
+        """End a lease at this node. The address stays its client's for as long as the client may still have a lease.
+
+        ``how`` names the log event: "released" or "expired"; "" logs nothing.
+        """
         if lease.state is LEASED:
             self._publisher.report_end(lease, how)
             self._leases.keep(lease, lease.expires_at + margin_s(lease))
@@ -49,7 +56,7 @@ class ExpiryAgreement(Component):
         ``sent_at``: the earliest time at which the client can have sent its RELEASE.
         """
         if lease.renewed_at > sent_at:  # the client may have returned while the message was under way
-            lease.peer_stamps = b""
+            lease.peer_stamps = b""  # these stamps may stem from a grant after the release, so they prove nothing
         if lease.granted_at <= sent_at:
             lease.ending = lease.ending.released(sent_at)
         self.advance(lease, now)
@@ -62,24 +69,27 @@ class ExpiryAgreement(Component):
         if lease.expires_at > now and not ending.is_early:
             return
         replicas = self._replica_sets.at(lease.address)
-        if not self._context.has(Safeguard.ENDED_LEASES):
+        if not self._context.has(Safeguard.ENDED_LEASES):  # only in the simulator
             self._free(lease, replicas, now)
             return
-        not_before = self._waits.for_binding(lease, replicas).ends_at
-        if not_before > now:
-            self._retry.set(replicas.index, min(not_before, self._retry.at(replicas.index)))
+        wait_ends_at = self._waits.for_binding(lease, replicas).ends_at
+        if wait_ends_at > now:
+            self._retry.set(replicas.index, min(wait_ends_at, self._retry.at(replicas.index)))
         voters = [peer for peer in replicas.peers if not self._partners.cannot_have(peer, lease, replicas)]
         if all(ending.has_vote_of(peer.address) for peer in voters):
-            if not_before <= now:
+            if wait_ends_at <= now:
                 self._free(lease, replicas, now)
             return
-        is_due = ending.is_early or (not_before <= now and self._replica_sets.is_leader(replicas))
-        are_current = not any(peer.is_unreachable or peer.address in replicas.uncompared for peer in voters)
-        if not ending.is_proposed and is_due and are_current:
+        # The node that received a release proposes the end. After an expiry, only the block's leader does: its first
+        # reachable member in the order of precedence.
+        is_due = ending.is_early or (wait_ends_at <= now and self._replica_sets.is_leader(replicas))
+        are_voters_in_step = not any(peer.is_unreachable or peer.address in replicas.uncompared for peer in voters)
+        if not ending.is_proposed and is_due and are_voters_in_step:
             lease.ending = ending.proposed()
             self._publisher.send(lease.address, now)
 
     def _free(self, lease: Lease, replicas: ReplicaSet, now: float) -> None:
+        """Make the address of an ended binding free, and tell the members and the waiting clients."""
         if lease.state is DECLINED:
             if not lease.ending.is_early:
                 self._leases.mark_for_probe(lease.address)
@@ -115,17 +125,18 @@ class ExpiryAgreement(Component):
         if record.flags & wire.IS_RELEASED:
             lease.ending = lease.ending.reported()
         ending = lease.ending
+        # The member may have granted since.
         if ending.is_early and self._order.of(record, member, lease, now) is not Order.BEFORE:
             lease.ending = ending.doubted()
             self._cancel(lease, now)
-        elif ending.is_proposed and not ending.has_vote_of(member) and self._counts(lease, record):
+        elif ending.is_proposed and not ending.has_vote_of(member) and self._counts_as_vote(lease, record):
             lease.ending = ending.accepted_by(member)
             self.advance(lease, now)
 
-    def _counts(self, lease: Lease, record: AddressRecord) -> bool:
+    def _counts_as_vote(self, lease: Lease, record: AddressRecord) -> bool:
         """Return whether a member's agreement counts as a vote.
 
-        It does not count if that member may have passed the binding on to a member that is now unreachable.
+        It does not count if that member may have replicated the binding to a member that is now unreachable.
         """
         peers = self._replica_sets.at(lease.address).peers
         return bool(record.flags & wire.IS_UNSHARED) or not any(peer.is_unreachable for peer in peers)
@@ -156,7 +167,8 @@ class ExpiryAgreement(Component):
         was_proposed = lease.ending.is_proposed
         lease.ending = lease.ending.superseded()
         if lease.state is KEPT and not lease.ending.has_agreed and until > now + ROUNDING_S:
-            # The margin must not become lease time, or replicas would prolong each other's records for ever.
+            # A KEPT binding's expiry includes a margin for slow clocks. That margin must not become lease time, or
+            # replicas would prolong each other's records for ever.
             until = max(until, lease.expires_at - margin_s(lease))
             self._leases.bind(lease.address, lease.identity, lease.chaddr, LEASED, until)
             self._publisher.send(lease.address, now)  # the record may be stale, and a third member know of a release

@@ -1,13 +1,14 @@
-"""Tell whether another member has granted an address again since its client released it here (Ending).
+"""Tell whether another node has granted an address again since its client released it here.
 
-There are two proofs that the member has not:
+Example: a client releases its lease at A, and then gets the same address from B. A must not free the address. A may
+free it early only with proof from each other *member* (a node that stores the lease). There are two proofs:
 
-* The *stamp*. A member gives a new stamp to each grant that it stores, and it stores every grant but a renewal. If its
-  stamp was already known here at the release, that is a proof, whatever has happened to the clocks.
+* The *stamp*. A member gives a new number to each grant that it stores, and it stores every grant but a renewal. If its
+  latest stamp was already known here at the release, it has granted nothing since, whatever the clocks say.
 * The age of the member's last grant, provided that neither process has been interrupted.
 
-Without a proof, the ages in the record still give an estimate. The estimate decides whether the lease is listed, but
-never frees the address.
+Without a proof, the ages in the member's record still give an estimate. The estimate decides whether the lease is
+listed as running, but never frees the address.
 """
 
 from __future__ import annotations
@@ -27,9 +28,10 @@ from ..state.terms import with_margin_s
 ROUNDING_S: Final = 2  # expiry times that differ by no more than this stem from the same grant
 PAUSE_AFTER_DECLINE_S: Final = 10.0  # before the client asks again (RFC 2131 3.1)
 MAX_STAMPS: Final = 8  # of other members, for each lease; the oldest is forgotten, which loses only a proof
-_TAG_SIZE: Final = 4
+_TAG_SIZE: Final = 4  # the checksum at the beginning of an entry
 _ENTRY_SIZE: Final = 8  # in ``Lease.peer_stamps``: a checksum of the member's identity, and its stamp
-_DATES_GRANT: Final = wire.HAS_GRANTED | wire.IS_OWN_GRANT  # version 0.3 sets only the second
+# With either flag, ``granted_ago_ms`` is the age of a grant; version 0.3 sets only the second.
+_DATES_GRANT: Final = wire.HAS_GRANTED | wire.IS_OWN_GRANT
 
 
 class Order(enum.Enum):
@@ -63,6 +65,7 @@ def was_granted_after_decline(lease: Lease, declined: AddressRecord, now: float)
 
 
 def _entry(member: NodeIdentity, stamp: int) -> bytes:
+    """Encode a member's stamp as an entry of ``Lease.peer_stamps``."""
     return (zlib.crc32(member) << 32 | stamp).to_bytes(_ENTRY_SIZE, "big")
 
 
@@ -76,15 +79,15 @@ class GrantOrder(Component):
 
     def __init__(self, state: State) -> None:
         super().__init__(state)
-        self._stamped = zlib.crc32(self._context.incarnation)
+        self._last_stamp = zlib.crc32(self._context.incarnation)
 
     def stamp(self, lease: Lease) -> None:
         """Give a new stamp to a grant that is about to be stored.
 
         Each process begins at a random stamp, so a rolled-back disk does not repeat a stamp.
         """
-        self._stamped += 1
-        lease.stamp = self._stamped % MAX_UINT32 + 1
+        self._last_stamp += 1
+        lease.stamp = self._last_stamp % MAX_UINT32 + 1
 
     def learn(self, lease: Lease, record: AddressRecord, sender: NodeIdentity) -> bool:
         """Record the stamp of a member's last grant, and return whether it is new.
@@ -100,20 +103,21 @@ class GrantOrder(Component):
         known = _entries(lease)
         if entry in known:
             return False
-        others = [each for each in known if each[:_TAG_SIZE] != entry[:_TAG_SIZE]]
+        others = [other for other in known if other[:_TAG_SIZE] != entry[:_TAG_SIZE]]
         lease.peer_stamps = b"".join([entry, *others[: MAX_STAMPS - 1]])
         return True
 
     def of(self, record: AddressRecord, sender: NodeIdentity, lease: Lease, now: float) -> Order:
         """Compare a member's record of a binding with its release at this node."""
-        is_idle = self._has_not_granted(record, sender, lease, now)
-        if is_idle and self._will_all_tell(sender, lease):
+        has_not_granted = self._has_not_granted(record, sender, lease, now)
+        if has_not_granted and self._can_others_report(sender, lease):
             return Order.BEFORE
         if self._looks_later(record, lease, now):
             return Order.AFTER
-        return Order.BEFORE if is_idle else Order.UNKNOWN
+        return Order.BEFORE if has_not_granted else Order.UNKNOWN
 
     def _has_not_granted(self, record: AddressRecord, sender: NodeIdentity, lease: Lease, now: float) -> bool:
+        """Return whether a record's age or stamp proves that its sender has granted nothing since the release."""
         if self._context.has_clock_run_since(lease.ending.released_at):
             if record.granted_ago_ms / 1000 >= (now - lease.ending.released_at) * (1 + DRIFT):
                 return True
@@ -121,9 +125,10 @@ class GrantOrder(Component):
                 return False  # a renewal, which has no stamp; the release may be forged, or the operator's
         if record.stamp == wire.NO_STAMP:
             return False
+        # A stamp of 0: the sender has never granted it.
         return not record.stamp or _entry(sender, record.stamp) in _entries(lease)
 
-    def _will_all_tell(self, sender: NodeIdentity, lease: Lease) -> bool:
+    def _can_others_report(self, sender: NodeIdentity, lease: Lease) -> bool:
         """Return whether all members but the sender can still report their own grants since the release.
 
         If so, it does not matter what the sender has copied from them.
@@ -141,7 +146,8 @@ class GrantOrder(Component):
         released_at = lease.ending.released_at
         if record.flags & wire.IS_AGE_OF_GRANT:
             return now - record.age_s > released_at
-        # A sender that only stores the lease cannot date the grant. The expiry bounds it.
+        # A sender that only stores the lease cannot date the grant. But the grant was at most a lease time, plus the
+        # time by which a stored row may overstate the expiry, before the end that the record shows.
         granted_at = now + record.remaining_s - with_margin_s(record.term_s) - self._context.config.renewal_slack_s
         if record.flags & _DATES_GRANT:
             granted_at = max(granted_at, now - record.granted_ago_ms / 1000)

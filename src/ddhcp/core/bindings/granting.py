@@ -1,4 +1,12 @@
-"""Grant a lease to a client, at this node or on behalf of another."""
+"""Grant a lease to a client, at this node or on behalf of another.
+
+The caller has already checked that the client may have the address (``eligibility.py``). This file enters the binding,
+and decides whether it must be stored and replicated at once; most renewals need neither.
+
+A record's *generation* is its version, and grows with each change but a renewal. A *stamp* numbers this node's stored
+grants, so that other replicas can tell whether a grant followed a release (``grant_order.py``). A *slot* is the number
+that stands for an IPv6 address or prefix.
+"""
 
 from __future__ import annotations
 
@@ -24,10 +32,10 @@ from .lease_time import FIRST_LEASE_S, REPEATED_S, TO_GRANT, LeaseTimes, Length,
 from .record_publisher import REAFFIRM, REASSIGN, Publisher
 from .termination import Termination
 
-OFFER_LIFETIME_S: Final = 12.0  # how long an offered address is held; the same as in ddhcpd
+OFFER_LIFETIME_S: Final = 12.0  # how long an offered address is set aside; the same as in ddhcpd
 
 
-def _step(holder: Lease | None, key: bytes, chaddr: bytes, length: Length) -> int:
+def _generation_step(holder: Lease | None, key: bytes, chaddr: bytes, length: Length) -> int:
     """Return by how much a grant raises the generation of an address's record: 0 for a renewal."""
     if holder is None or holder.state not in HELD or holder.identity != key:
         return REASSIGN
@@ -65,14 +73,14 @@ class Granting(Component):
         """Set aside an offered address for a client until its REQUEST, which may not repeat the host ``name``."""
         lease = self._leases.at(address)
         if lease is None or lease.state not in ASSIGNED:
-            is_on_trial = self._lease_times.is_on_trial(client, address, lease, now)
+            gets_short_lease = self._lease_times.is_on_trial(client, address, lease, now)
             offered = self._leases.offer(address, client.key, client.chaddr, now + OFFER_LIFETIME_S, name)
-            offered.granted_s = FIRST_LEASE_S if is_on_trial else 0
+            offered.granted_s = FIRST_LEASE_S if gets_short_lease else 0  # limits the lease that follows
             return
         if lease.state is OFFERED:
             lease.expires_at = now + OFFER_LIFETIME_S
         elif self._is_shared(address):
-            lease.mark_unsaved()  # the REQUEST needs a new stamp, even if it looks like a renewal, as with some clients
+            lease.mark_unsaved()  # forces a new stamp, since some clients' next REQUEST looks like a renewal
         if name and name != lease.hostname:
             lease.hostname = name
             lease.mark_unsaved()
@@ -103,8 +111,8 @@ class Granting(Component):
         require(self._authority.state(index, now).is_serving, "a lease is granted only in a served block")
 
         key = client.key if holder is None else key_to_keep(holder, client.key, client.chaddr)
-        step = _step(holder, key, client.chaddr, length)
-        other = self._leases.other_binding(address, key)
+        step = _generation_step(holder, key, client.chaddr, length)
+        old_binding = self._leases.other_binding(address, key)
         lease = self._enter(client, address, key, holder, length, now)
         if is_first:
             lease.since = now
@@ -113,8 +121,8 @@ class Granting(Component):
         self._record(lease, client, length.seconds, step, now)
         if not step and index not in self._table.ours:
             self._context.count("swarm.renewals_from_replica")
-        if other is not None:
-            self._leave(other, address, client, now)
+        if old_binding is not None:
+            self._end_old_binding(old_binding, address, client, now)
         return length
 
     def _choose_replicas(self, address: Address, now: float) -> None:
@@ -123,19 +131,19 @@ class Granting(Component):
         if not replicas.has_chosen_members and not replicas.peers:
             retry_at = self._selector.adjust_members(replicas, now, is_binding=True)
             if retry_at < math.inf:
-                self._replica_sets.to_review[replicas.index] = None  # which sets the timer
+                self._replica_sets.to_review[replicas.index] = None  # the review sets the timer for the retry
 
     def _enter(
         self, client: Applicant, address: Address, key: bytes, holder: Lease | None, length: Length, now: float
     ) -> Lease:
         """Write a grant into the lease table."""
         expires_at = now + length.seconds
-        is_described = False
+        has_same_details = False
         if holder is not None and not has_hardware(holder, client.chaddr):
             self._publisher.report_end(holder)  # hooks know a client by its MAC address
         elif holder is not None:
             self._times.lower_term(holder, length.term_s, now)
-            is_described = client.repeats(holder)
+            has_same_details = client.repeats(holder)
             # Of several ACKs for one request the client takes the first, although a later one may be shorter.
             if holder.state is LEASED and now < holder.granted_at + REPEATED_S:
                 expires_at = max(expires_at, holder.expires_at)
@@ -147,7 +155,7 @@ class Granting(Component):
         ipv6 = client.ipv6
         if address >= FIRST_SLOT and ipv6 is None and lease.ipv6 is None:  # a forwarded request does not carry it
             ipv6 = self._leases.plan.binding6(address, key)
-        hostname, fqdn_flags = (b"", -1) if is_described else (client.name(), client.fqdn_flags())
+        hostname, fqdn_flags = (b"", -1) if has_same_details else (client.name(), client.fqdn_flags())
         lease.describe(hostname, client.relay_info, ipv6, fqdn_flags, length.term_s)
         return lease
 
@@ -155,15 +163,15 @@ class Granting(Component):
         """When a DHCPv6 Reply moves an IA from slot ``former`` to slot ``chosen``, end the former binding."""
         other = self._leases.at(former)
         if other is not None and other.identity == key:
-            self._leave(other, chosen, None, now)
+            self._end_old_binding(other, chosen, None, now)
 
     def _record(self, lease: Lease, client: Applicant, granted_s: int, step: int, now: float) -> None:
         """Store and replicate a granted lease. ``step``: the increase of its record's version, 0 for a renewal."""
-        at = SELF if client.peer is None else client.peer.address
+        place = SELF if client.peer is None else client.peer.address
         address = lease.address
-        has_moved = lease.place != at
+        has_moved = lease.place != place
         if has_moved:
-            self._publisher.report_location(lease, at, now)
+            self._publisher.report_location(lease, place, now)
         slack_s = self._context.config.renewal_slack_s
         is_changed = lease.is_unsaved() or granted_s > lease.granted_s
         if step:
@@ -171,19 +179,21 @@ class Granting(Component):
             lease.cover(granted_s, slack_s)
             self._publisher.publish(address, step, now)
             return
-        # The client may have released the lease at another member. Only a stored stamp outranks that release.
+        # The client may have released the lease at another member. Only a newly stored stamp shows that this grant is
+        # later.
         may_follow_release = not client.is_renewing() and self._is_shared(address)
-        if lease.is_covered(granted_s) and not may_follow_release:
+        if lease.is_covered(granted_s) and not may_follow_release:  # the stored row allows for this renewal
             claim = self._lease_times.required_announcement(self._context.pool.index_of(address), granted_s, now)
             self._context.effects.append(ProlongLease(address, claim))
         else:
             self._order.stamp(lease)
             lease.cover(granted_s, slack_s)
             self._publisher.save(address)
-        # A partner with another configuration answers for the lease while it assumes that it made the last grant.
+        # If the client has come to this node, the replicas learn that at once in two cases: in a mesh, and if a partner
+        # has another configuration. Such a partner answers for the lease while it assumes that it made the last grant.
         partners = self._peers.partners
         is_move_urgent = has_moved and (not partners or any(map(plan_differs, partners.values())))
-        if is_changed or lease.is_pending or is_move_urgent or (may_follow_release and at == SELF):
+        if is_changed or lease.is_pending or is_move_urgent or (may_follow_release and place == SELF):
             self._publisher.send(address, now)
         else:
             self._publisher.send_renewal(lease, now)
@@ -195,13 +205,13 @@ class Granting(Component):
     def describe(self, lease: Lease, key: bytes, ipv6: Binding6, now: float) -> None:
         """Store and replicate who the client of a running lease is, and where, without prolonging the lease."""
         if lease.ipv6 != ipv6 and self._authority.node_for(lease.address, now) == SELF:
-            if lease.identity != key:  # a peer grants a reserved slot knowing only the digest
+            if lease.identity != key:  # a peer grants a reserved slot knowing only a digest of the client's key
                 granted_s = lease.granted_s
                 renewed_at = lease.renewed_at
                 self._leases.bind(lease.address, key, lease.chaddr, LEASED, lease.expires_at, lease.hostname)
                 lease.granted_s = granted_s
                 lease.renewed_at = renewed_at
-            lease.describe(b"", b"", ipv6, -1, 0)
+            lease.describe(hostname=b"", relay_info=b"", ipv6=ipv6, fqdn_flags=-1, term_s=0)
             self._publisher.publish(lease.address, REAFFIRM, now)
 
     def must_wait(self, address: Address, length: Length) -> bool:
@@ -209,7 +219,10 @@ class Granting(Component):
         return length.is_pending and self._lease_times.can_await_replica(address)
 
     def wait(self, address: Address, length: Length, at: NodeIdentity, reply: Reply, now: float) -> None:
-        """Call ``reply`` with the length once a replica has stored the lease, or has failed to."""
+        """Call ``reply`` with the length once a replica has stored the lease, or has failed to.
+
+        ``at``: the node that received the client's request.
+        """
         self._ack_gate.wait(address, length, at, reply, now)
 
     def has_max_identities(self, chaddr: bytes, scope: ScopeNumber) -> bool:
@@ -217,7 +230,7 @@ class Granting(Component):
         most = self._context.config.policy.limits.identities_per_mac
         return 0 < most <= self._leases.taken_by(chaddr, scope)
 
-    def _leave(self, other: Lease, chosen: Address, client: Applicant | None, now: float) -> None:
+    def _end_old_binding(self, other: Lease, chosen: Address, client: Applicant | None, now: float) -> None:
         """End a client's old binding after it has chosen another address in the same subnet (RFC 2131 2.1)."""
         if other.state is OFFERED:
             self._leases.withdraw_offer(other)
@@ -225,12 +238,14 @@ class Granting(Component):
             # A DHCPv6 client uses its old lease until the Reply, whose sender then calls ``leave_former``.
             if chosen >= FIRST_SLOT and client is not None and (client.peer is None or client.peer.partner_address):
                 return
+            # If the client may return to the old address, another member's grant of it may be on its way. The release
+            # then counts as older than such a grant.
             host = self._leases.plan.reservation(other.address)
             may_return = host is None or host.recognises(other.identity, other.chaddr)
-            is_moved = isinstance(client, ClientRequest) and not client.is_discover and self._is_moved(other, chosen)
-            self._termination.release(other.address, now, is_delayed=may_return and not is_moved)
+            must_move = isinstance(client, ClientRequest) and not client.is_discover and self._must_move(other, chosen)
+            self._termination.release(other.address, now, is_delayed=may_return and not must_move)
 
-    def _is_moved(self, other: Lease, chosen: Address) -> bool:
+    def _must_move(self, other: Lease, chosen: Address) -> bool:
         """Return whether every member would refuse a client its old address, so that no grant can be on its way."""
         plan = self._leases.plan
         if chosen >= FIRST_SLOT:  # a DHCPv6 client keeps the old address if the Reply is lost

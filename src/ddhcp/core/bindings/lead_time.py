@@ -1,4 +1,9 @@
-"""Delay the ACK of a new binding until a replica has stored it, so that it can carry the full lease time."""
+"""Delay the ACK of a new binding until a replica has stored it, so that it can carry the full lease time.
+
+If this node dies with a lease that no replica knows, its partners wait only for the *lead time* (MCLT, RFC 8156 4.4)
+before they reuse its addresses. A longer lease is therefore *pending* until a replica has stored it. If no replica
+answers in time, the client gets the lead time instead.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +28,9 @@ Reply = Callable[[Length, float], None]  # called with the lease's length and th
 class _Waiting:
     """A binding whose ACK waits for replication.
 
-    ``replies`` has the reply to the latest request through each node, since the client may await any one of them.
+    ``generation``: the version of the address's record that the replicas must store.
+    ``replies``: the reply to the latest request through each node, since the client may await any one of them.
+    ``until``: when to stop waiting. ``stored_at``: the replicas that have stored the record, if several must.
     """
 
     __slots__ = ("generation", "length", "replies", "stored_at", "until")
@@ -45,7 +52,7 @@ class AckGate(Component):
         self._publisher = publisher
         self._waiting: OrderedDict[Address, _Waiting] = OrderedDict()
 
-    def _reachable(self, address: Address) -> int:
+    def _reachable_replicas(self, address: Address) -> int:
         return sum(not peer.is_unreachable for peer in self._replica_sets.at(address).peers)
 
     def wait(self, address: Address, length: Length, at: NodeIdentity, reply: Reply, now: float) -> None:
@@ -76,11 +83,12 @@ class AckGate(Component):
                     self._on_replicated(lease, event.member, now)
 
     def _on_replicated(self, lease: Lease, member: NodeIdentity, now: float) -> None:
+        """Note that one member has stored a pending lease, and send the ACK if enough members have."""
         waiting = self._waiting.get(lease.address)
         wanted = self._context.config.replicas_before_ack
         if waiting is not None and wanted > 1:
             waiting.stored_at = tuple({*waiting.stored_at, member})
-            if len(waiting.stored_at) < min(wanted, self._reachable(lease.address)):
+            if len(waiting.stored_at) < min(wanted, self._reachable_replicas(lease.address)):
                 return
         lease.is_pending = False
         if waiting is not None:
@@ -88,6 +96,7 @@ class AckGate(Component):
         self._publisher.save(lease.address)  # after the reply, which need not wait for this commit
 
     def _reply(self, address: Address, now: float) -> None:
+        """Send the waiting ACKs of an address; for the lead time only, unless a replica has stored the lease."""
         waiting = self._waiting.pop(address)
         lease = self._leases.binding(address)
         if lease is None or lease.state is not LEASED or self._leases.generation(address) != waiting.generation:
@@ -103,7 +112,8 @@ class AckGate(Component):
             for reply in waiting.replies.values():
                 reply(length, now)
         if length.seconds < bound_s:
-            # A replica may have the record. After a crash, it would assume that it had renewed the full lease.
+            # The client got less than was recorded, so correct the record. A replica may have the longer lease, and
+            # would assume after a crash that it had renewed all of it.
             self._leases.bind(address, lease.identity, lease.chaddr, LEASED, now + length.seconds)
             lease.cover(length.seconds, self._context.config.renewal_slack_s)
             self._publisher.publish(address, REAFFIRM, now)

@@ -1,6 +1,10 @@
 """Decide how long a lease is, and say why. Offers, ACKs and forwarded requests all ask :meth:`LeaseTimes.length`.
 
-A lease's *term* is its full lease time, which replicas may grant and takeovers wait for. One grant may be shorter.
+A lease's *term* is its full lease time. Replicas may renew for that long, and allow for that when this node fails. One
+grant may be shorter than the term, chiefly for two reasons:
+
+* A lease must not outlast this node's *claim* of the address's block, if only that claim keeps other nodes out.
+* Until a replica has stored a lease, the lease is *pending*, and limited to the *lead time* (MCLT, RFC 8156 4.4).
 """
 
 from __future__ import annotations
@@ -35,7 +39,7 @@ FIRST_LEASE_S: Final = 120
 INTERIM_LEASE_S: Final = 120  # while the block of the client's reserved address is being claimed
 REPEATED_S: Final = 10  # a REQUEST within this time of the first one is a retransmission
 
-# Why a lease has its length. ``explain`` has a sentence for each.
+# Why a lease has its length. The command ``explain`` has a sentence for each reason.
 CONFIGURED: Final = "configured"
 REQUESTED: Final = "requested"
 RESERVATION_PENDING: Final = "reservation-pending"
@@ -72,7 +76,7 @@ class Length:
     def __init__(self, seconds: int, reason: str) -> None:
         self.seconds = seconds  # 0 if no lease can be granted
         self.reason = reason
-        self.term_s = seconds  # the full lease time, which replicas may grant and takeovers wait for
+        self.term_s = seconds  # the full lease time, before the limits that apply only to this grant
         self.is_pending = False  # more than the lead time may be granted only once a replica has stored the lease
 
     def limit(self, seconds: float, reason: str) -> None:
@@ -122,6 +126,8 @@ class LeaseTimes(Component):
         length = self._wanted(client)
         if self._awaits_reservation(client, address):
             length.limit(INTERIM_LEASE_S, RESERVATION_PENDING)
+        # A host may get a dynamic address in place of its reserved one. The reservation's long lease time does not
+        # apply there.
         if client.reservation is not None and self._leases.plan.is_dynamic(address):
             length.limit(self._times.longest_s(self._context.pool.index_of(address)), NOT_RESERVED)
         # A partner that takes over waits no longer than the lease time that it knows.
@@ -138,10 +144,11 @@ class LeaseTimes(Component):
             length.limit(FIRST_LEASE_S, FEW_ADDRESSES)
         if length.seconds > LONGEST_GRANT_S and self._is_beside_older_nodes(index, now):
             length.limit(LONGEST_GRANT_S, OLDER_NODES)
+        # An offer from this node's own block ignores the claim, which will be prolonged before the ACK.
         if purpose is TO_GRANT or not self._context.link_up or index not in self._table.ours:
-            covered_s = self._covered_s(index, length.seconds, now)
-            length.limit(covered_s if covered_s >= min(length.seconds, SHORTEST_GRANT_S) else 0, CLAIM_ENDS)
-        if self._authority.is_taken_over(address, now):
+            claimed_s = self._covered_s(index, length.seconds, now)
+            length.limit(claimed_s if claimed_s >= min(length.seconds, SHORTEST_GRANT_S) else 0, CLAIM_ENDS)
+        if self._authority.is_taken_over(address, now):  # a partner serves alone, and would not learn of a longer lease
             length.limit(_certain_rest_s(holder, now), TAKEN_OVER)
         length.is_pending = self._is_pending(client, address, holder, length.term_s, now)
         if length.is_pending and not self.can_await_replica(address):
@@ -163,6 +170,7 @@ class LeaseTimes(Component):
     # --- the limits -------------------------------------------------------------------------------
 
     def _wanted(self, client: Applicant) -> Length:
+        """Return the lease time that the policy gives a client, or that the forwarding peer asks for."""
         wanted_s = client.lease_time_s()
         context = self._context
         if client.peer is None:
@@ -174,6 +182,7 @@ class LeaseTimes(Component):
         return length
 
     def _awaits_reservation(self, client: Applicant, address: Address) -> bool:
+        """Return whether a client gets an interim address, while the block of its reserved one is being claimed."""
         reserved = client.reserved_address()
         if reserved is None or reserved == address:
             return False
@@ -192,7 +201,7 @@ class LeaseTimes(Component):
         return plan.reservation(address) is None and self._usage.is_scarce(plan.scope_at(address) or HOME_SCOPE, now)
 
     def _is_pending(self, client: Applicant, address: Address, holder: Lease | None, term_s: int, now: float) -> bool:
-        """Return whether a lease needs a replica, because it would outlast the hold after this node's loss."""
+        """Return whether a lease needs a replica, because it would outlast the wait after this node's loss."""
         if holder is not None and not begins_binding(client, holder):
             needs_replica = holder.is_pending or (term_s > holder.term_s and self._exceeds(DEFAULT, address, term_s))
         elif self._context.config.replicas_before_ack > 0:
@@ -204,12 +213,16 @@ class LeaseTimes(Component):
         return needs_replica and self._partners.need_lead_time(self._replica_sets.at(address), now)
 
     def _is_known_host(self, address: Address, now: float) -> bool:
+        """Return whether all nodes know an address's reservation, so that none would give it to another client."""
         return self._authority.is_reserved_everywhere(address, self._replica_sets.at(address), now)
 
     def _exceeds(self, kind: int, address: Address, seconds: int) -> bool:
-        """Return whether a lease in a range is longer than a term that the partners have stored."""
-        is_bound = bool(self._peers.partners) and self._leases.plan.is_in_ranges(address)
-        return is_bound and seconds > self._times.agreed_s(kind, address)
+        """Return whether a lease in a dynamic range is longer than the partners expect of this node.
+
+        ``kind``: which of the lease times that they have stored applies, the ``DEFAULT`` or the ``LONGEST``.
+        """
+        is_limited = bool(self._peers.partners) and self._leases.plan.is_in_ranges(address)
+        return is_limited and seconds > self._times.agreed_s(kind, address)
 
     def can_await_replica(self, address: Address) -> bool:
         """Return whether a replica of ``address`` is likely to store a lease before its client retransmits."""
@@ -243,11 +256,13 @@ class LeaseTimes(Component):
         return self._context.link_up or block.expires_at >= now + lease_s + self._announcer.margin_s(block, now)
 
     def _claim_needed_s(self, index: BlockIndex, lease_s: int, now: float) -> int:
+        """Return how long a block's claim must last for a lease of ``lease_s`` seconds."""
         if lease_s <= COVERS_ANY_LEASE_S or self._is_beside_older_nodes(index, now):
             return min(lease_s, LONGEST_GRANT_S)
         return COVERS_ANY_LEASE_S
 
     def _covered_s(self, index: BlockIndex, lease_s: int, now: float) -> int:
+        """Return how many seconds of a lease the block's present claim allows."""
         block = self._table.ours.get(index)
         if block is None:
             return self._replica_limit_s(index, lease_s, now)
@@ -255,16 +270,17 @@ class LeaseTimes(Component):
         covered_s = self._announcer.covered_s(block, needed_s, now)
         if covered_s < needed_s or needed_s == lease_s:
             return covered_s
+        # The claim is long enough for any lease, so only the lifetime of an etcd registration limits this one.
         return int(max(covered_s, min(lease_s, self._claims.left_s(index, now) - CLAIM_MARGIN_S)))
 
     def _replica_limit_s(self, index: BlockIndex, lease_s: int, now: float) -> int:
+        """Return how many seconds of a lease this node may grant in a block that another node claims."""
         block = self._table.get(index)
         if block is None or block.state is not BlockState.CLAIMED:
             return lease_s
         # A mesh owner may fail between a block's first lease and the announcement of the longer claim.
-        is_short = not self._context.has_partner and not signals_leases(
-            block.timeout_s, self._context.config.block_timeout_s
-        )
+        context = self._context
+        is_short = not context.has_partner and not signals_leases(block.timeout_s, context.config.block_timeout_s)
         if not is_short and not self.is_capped(index, now):
             return lease_s
         return int(max(0, min(lease_s, block.certain_until - now, self._claims.member_s(now))))

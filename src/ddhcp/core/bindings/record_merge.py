@@ -2,6 +2,10 @@
 
 Replication, the return of an empty or stale disk, and the end of a partition are all this one operation: the record
 with the higher generation wins, and within one generation the later expiry.
+
+A record's *generation* is its version, and its *allocator* is the node that may assign the address while it is free. A
+binding is KEPT if it has ended here, but is not yet free. A *stamp* numbers a member's stored grants
+(``grant_order.py``). In this file, ``ours`` is this node's binding of the address, if it is leased, KEPT or declined.
 """
 
 from __future__ import annotations
@@ -52,12 +56,13 @@ class RecordMerger(Component):
             self._context.log(logging.WARNING, "addresses-contested", block=index, addresses=1)
             until = min(ours.expires_at, now + record.remaining_s)
             self._decisions.outcomes.contest(record.address, (ours.chaddr, record.chaddr), until, now)
-        if order < 0:
+        if order < 0:  # this node's record is newer, but the sender may have renewed the lease
             is_running = record.state == wire.RECORD_LEASED
             if ours is not None and is_running and relation(ours, record.identity, record.chaddr).owns:
                 self._on_renewed(ours, record, sender, now)
             return True
-        if order > 0:
+        if order > 0:  # the sender's record is newer
+            # Keep the lease, under a generation above the sender's.
             if ours is not None and self._is_still_in_use(ours, record, now):
                 self._leases.set_version(record.address, record.generation, self._allocator_of(record))
                 self._publisher.publish(record.address, REAFFIRM, now)
@@ -65,6 +70,7 @@ class RecordMerger(Component):
             self._adopt(record, ours, sender, now)
             ours = self._leases.binding(record.address)
         elif ours is not None and (record.state == wire.RECORD_LEASED or self._has_agreed_too_soon(ours, record, now)):
+            # Both have the same version, so only the expiry can differ.
             known_stamps = ours.peer_stamps
             self._on_renewed(ours, record, sender, now)
             # A member that has stamped its leases after an upgrade has not learned this node's stamps either.
@@ -84,7 +90,8 @@ class RecordMerger(Component):
         if difference or not record.generation:
             return difference
         # Equal generations: the changes were concurrent. Any order will do, if all nodes use the same one and a binding
-        # outranks a free address.
+        # wins over a free address. So compare byte strings: a declined binding sorts above another binding, and both
+        # above a bare allocator.
         theirs: bytes = record.allocator
         if record.state != wire.RECORD_FREE:
             theirs = (b"\xff\1" if record.state == wire.RECORD_DECLINED else b"\xff\0") + theirs + record.identity
@@ -100,6 +107,7 @@ class RecordMerger(Component):
         ahead = record.generation - self._leases.generation(record.address)
         if abs(ahead) < 2 * REASSIGN:  # too close for the address to have been freed and bound again
             return True
+        # The record with the lower generation is merely stale, unless its node has seen a grant since its start.
         return ours.renewed_at > LONG_AGO if ahead > 0 else bool(record.flags & wire.IS_CONFIRMED)
 
     def _is_one_holder(self, ours: Lease, record: AddressRecord) -> bool:
@@ -110,16 +118,16 @@ class RecordMerger(Component):
         return relation(ours, record.identity, record.chaddr, reservation).is_same_host
 
     def _is_still_in_use(self, ours: Lease, record: AddressRecord, now: float) -> bool:
-        """Return whether this node's running lease outranks a peer's newer record.
+        """Return whether this node's running lease wins over a peer's newer record.
 
         An address is reused without this node's agreement only after this node was declared down, or after two nodes
-        claimed the block. A running lease then outranks a record without a lease, and a lease that the peer only found
-        in its store.
+        claimed the block. A running lease then wins over a record without a lease, and over a lease that the peer only
+        found in its store.
         """
         if ours.state is not LEASED:
             return False
         if record.state == wire.RECORD_DECLINED:
-            # The sender lacked the lease, and its probe found the client.
+            # The sender lacked the lease, so its conflict probe may have found this very client.
             is_found = record.identity in (keys.for_conflict(ours.chaddr), keys.for_conflict(UNIDENTIFIED))
             return is_found or (self._is_one_holder(ours, record) and was_granted_after_decline(ours, record, now))
         # A grant from before a start or a suspension cannot be dated, so anything may have followed it.
@@ -151,7 +159,7 @@ class RecordMerger(Component):
         if record.allocator == self._context.address:
             return SELF
         peer = self._peers.get(record.allocator)
-        return record.allocator if peer is None else peer.address  # one object for all its addresses
+        return record.allocator if peer is None else peer.address  # reuses the peer's bytes object, which saves memory
 
     def _adopt(self, record: AddressRecord, ours: Lease | None, sender: NodeIdentity, now: float) -> None:
         """Replace this node's lease record by a peer's newer one."""
@@ -173,11 +181,12 @@ class RecordMerger(Component):
             self._silences.review_address(record.address, self._replica_sets.at(record.address), now)
 
     def _adopt_free(self, record: AddressRecord, now: float) -> None:
+        """Replace this node's binding by a peer's record of a free address, and remember its last client."""
         leases = self._leases
         is_ours = record.allocator == self._context.address
         lease = leases.at(record.address)
         if lease is not None and lease.state is OFFERED and (is_ours or leases.plan.reservation(record.address)):
-            return
+            return  # this node may offer the address, so its offer stays
         if lease is not None:
             if lease.state is DECLINED and is_ours:
                 leases.mark_for_probe(record.address)
@@ -192,9 +201,9 @@ class RecordMerger(Component):
         if is_ours:
             self._context.internal_events.append(AddressesFree())
 
-    def _adopt_binding(self, record: AddressRecord, same: Lease | None, sender: NodeIdentity, now: float) -> None:
-        """Store a binding received from a replica. ``same``: this node's older one for the same client."""
-        was_running = same is not None and same.state is LEASED
+    def _adopt_binding(self, record: AddressRecord, previous: Lease | None, sender: NodeIdentity, now: float) -> None:
+        """Store a binding received from a replica. ``previous``: this node's older one for the same client."""
+        was_running = previous is not None and previous.state is LEASED
         state = LEASED if record.state == wire.RECORD_LEASED or was_running else KEPT
         if record.state == wire.RECORD_DECLINED:
             state = DECLINED
@@ -203,13 +212,14 @@ class RecordMerger(Component):
         if replaced is not None and (replaced.state is LEASED or state is not LEASED):
             expires_at = max(expires_at, replaced.expires_at)
         offer = self._leases.other_binding(record.address, record.identity)
-        if offer is not None and offer.state is OFFERED and record.flags & wire.IS_OWN_GRANT and same is None:
+        if offer is not None and offer.state is OFFERED and record.flags & wire.IS_OWN_GRANT and previous is None:
             self._leases.withdraw_offer(offer)  # the client has accepted the sender's offer
         lease = self._leases.bind(record.address, record.identity, record.chaddr, state, expires_at)
         self._agreement.on_adopted(lease, record)
         self._order.learn(lease, record, sender)
         lease.is_pending = False
-        if same is None:
+        if previous is None:
+            # Whether ``age_s`` tells when the binding began.
             is_dated = record.age_s > 0 and not record.flags & wire.IS_AGE_OF_GRANT
             lease.since = now - record.age_s if is_dated else None
             lease.place = sender
@@ -258,15 +268,16 @@ class RecordMerger(Component):
             lease.mark_unsaved()
 
     def _slack_s(self, record: AddressRecord) -> int:
-        """Return for how long the stored row of a replicated lease may cover renewals without another write.
+        """Return the *slack* of a replicated lease: for how long its stored row may cover renewals without a write.
 
-        A restart extends a lease by this slack, and so does a stop of the sender's clock. If such an extension earned
-        new slack, repeated restarts would keep the lease from expiring.
+        A restart extends a lease by the slack, and so does a stop of the sender's clock. If such an extension earned
+        new slack, repeated restarts would keep the lease from expiring. So only a recent grant earns any.
         """
         is_recent = record.granted_ago_ms / 1000 <= LATEST_RENEWAL_S + ROUNDING_S
         return self._context.config.renewal_slack_s if is_recent and expires_by_senders_grant(record) else 0
 
     def _copy_details(self, lease: Lease, record: AddressRecord, sender: NodeIdentity, now: float) -> None:
+        """Copy the client's details, the time of its last renewal and its location from a record."""
         relay_info, ipv6 = read_relay_field(record.address, lease.identity, record.relay_info)
         lease.describe(record.hostname, relay_info, ipv6, record.fqdn_flags, record.term_s)
         if record.flags & wire.IS_CONFIRMED:

@@ -1,7 +1,7 @@
-"""Persist changed lease records, and queue them for the other replica set members.
+"""Persist changed lease records, and queue them for the other nodes that store the block (*members*).
 
-A record's *generation* is its version. A stored row may have *slack*: it overstates the expiry, so that a renewal needs
-no write.
+A record's *generation* is its version, and its *allocator* is the one node that may assign the address while it is
+free. A stored row may have *slack*: it overstates the expiry, so that a renewal needs no write.
 """
 
 from __future__ import annotations
@@ -30,8 +30,10 @@ REASSIGN: Final = 2  # another client, no client, or another allocator
 RENEWAL_DELAY: Final = 1 / 20
 MIN_RENEWAL_DELAY_S: Final = 1.0
 MAX_RENEWAL_DELAY_S: Final = 15.0
-# A mesh node has too few clients to fill such a batch, and its replicas only stand by. Their copies must not expire.
+# In a mesh, a node has too few clients to fill such a batch, and its replicas serve none of them. So it waits this many
+# times longer, which still keeps their copies from expiring.
 MESH_DELAY_FACTOR: Final = 8
+# The longest delay with which a renewal is replicated.
 LATEST_RENEWAL_S: Final = MESH_DELAY_FACTOR * MAX_RENEWAL_DELAY_S
 
 
@@ -64,7 +66,10 @@ class Publisher(Component):
             self._channels.send_later(peer, lease.address, max(MIN_RENEWAL_DELAY_S, delay_s), now)
 
     def publish(self, address: Address, step: int, now: float, allocator: NodeIdentity | None = None) -> None:
-        """Store and replicate a new version of an address's record, optionally changing which node may assign it."""
+        """Store and replicate a new version of an address's record.
+
+        ``step`` is added to the generation. ``allocator`` replaces the address's allocator, unless it is None.
+        """
         leases = self._leases
         allocator = leases.allocator(address) if allocator is None else allocator
         leases.set_version(address, leases.generation(address) + step, allocator)
@@ -78,7 +83,7 @@ class Publisher(Component):
             self.save(lease.address)
 
     def report_expiries(self, now: float) -> None:
-        """Store the exact expiry of each lease, and send those that a restart may have prolonged here alone."""
+        """Store the exact expiry of each lease, and send the leases that a restart may have prolonged only here."""
         for lease in self._leases:
             if lease.state is not LEASED:
                 continue
@@ -114,16 +119,16 @@ class Publisher(Component):
             if how:
                 self._context.log_client(logging.INFO, f"lease-{how}", client)
 
-    def report_location(self, lease: Lease, at: NodeIdentity, now: float) -> None:
+    def report_location(self, lease: Lease, place: NodeIdentity, now: float) -> None:
         """Record which node serves a client (b"" for this one), and log if the client has roamed."""
-        before = lease.place
-        lease.place = at
+        former_place = lease.place
+        lease.place = place
         lease.moved_at = now
-        is_between_partners = (at or before) in self._peers.partners
+        is_between_partners = (place or former_place) in self._peers.partners
         if is_between_partners or not self._leases.is_own(self._context.pool.index_of(lease.address)):
             return
-        peer = self._peers.get(at)
-        self._context.log_client(
-            logging.INFO, "client-moved", lease_fields(lease, self._leases.plan),
-            to=address_text(at) if at else "here", **({"name": peer.name} if peer is not None and peer.name else {}),
-        )  # fmt: skip
+        peer = self._peers.get(place)
+        fields = {"to": address_text(place) if place else "here"}
+        if peer is not None and peer.name:
+            fields["name"] = peer.name
+        self._context.log_client(logging.INFO, "client-moved", lease_fields(lease, self._leases.plan), **fields)

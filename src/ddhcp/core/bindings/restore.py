@@ -1,4 +1,9 @@
-"""Rebuild address blocks, replica sets and leases from the store when the node starts."""
+"""Rebuild address blocks, replica sets and leases from the store when the node starts.
+
+For each block, the store may hold this node's claim, the replica set (the nodes that store the block's leases) and
+lease rows. Not every renewal is written, so a restored lease is assumed to run for as long as its row allows. A block
+that nothing depends on any more is deleted. This file also moves the replica sets to a new identity of this node.
+"""
 
 from __future__ import annotations
 
@@ -44,7 +49,11 @@ class Restorer(Component):
         for row in event.leases:
             rows.setdefault(pool.index_of(row.address), []).append(row)
         claims = {block.index: block for block in event.blocks}
-        sets = {x.index: x for x in event.replica_sets if any(m.node == SELF and m.state != DOWN for m in x.members)}
+        sets = {
+            stored.index: stored
+            for stored in event.replica_sets
+            if any(member.node == SELF and member.state != DOWN for member in stored.members)
+        }
         self._leases.begin_restoring()
         for index in {**claims, **sets, **rows}:
             if pool.has_block(index) and self._table.state(index) is BlockState.FREE:
@@ -66,6 +75,7 @@ class Restorer(Component):
         rows: list[StoredLease],
         now: float,
     ) -> None:
+        """Load one block, or delete its rows if it is not shared, not claimed, and has had no recent lease."""
         leased = [row for row in rows if row.state == LEASED.value]
         if claim is not None:
             # The announced claim outlasted these leases, even if the stored claim ends earlier. That is not certain for
@@ -73,9 +83,9 @@ class Restorer(Component):
             ends = [row.expires_at + CLAIM_MARGIN_S for row in leased if row.granted_s <= LONGEST_GRANT_S // 2]
             claim = StoredBlock(index, max(claim.promised_until, max(ends, default=LONG_AGO)))
         is_shared = stored is not None and len(stored.members) > 1
-        is_remembered = any(row.latest_end(now) + self._context.claim_lifetime_s > now for row in leased)
+        has_recent_lease = any(row.latest_end(now) + self._context.claim_lifetime_s > now for row in leased)
         is_claimed = claim is not None and claim.promised_until > now
-        is_needed = is_shared or is_claimed or (is_remembered and (claim is not None or stored is not None))
+        is_needed = is_shared or is_claimed or (has_recent_lease and (claim is not None or stored is not None))
         if not is_needed:
             self._context.effects += (ForgetBlock(index), ForgetReplicaSet(index))
             self._context.effects += [ForgetLease(row.address) for row in rows]
@@ -101,6 +111,7 @@ class Restorer(Component):
                 self._publisher.send(row.address, now)
 
     def _lease(self, row: StoredLease, now: float) -> Lease:
+        """Turn a stored row into a binding. A lease that expired while this node was off becomes KEPT."""
         lease = Lease(row.address, row.identity, row.chaddr, _STATES[row.state], row.expires_at)
         lease.describe(row.hostname, b"", row.ipv6, row.fqdn_flags, row.term_s or row.granted_s)
         if row.relay_info and row.ipv6 is None:  # a program may have assigned a slot's encoded binding to it
@@ -114,8 +125,9 @@ class Restorer(Component):
         if lease.state is LEASED:
             lease.expires_at = row.latest_end(now)
             lease.granted_s = row.granted_s
-            # Renewals that end by ``held_until`` need no write. If the row covers no more, that stays 0: the first
-            # grant after a clean stop must wait for a commit, which records that this process has run.
+            # Renewals that end by ``held_until`` need no write. If the row covers no further renewal, ``held_until``
+            # stays 0: the first grant after a clean stop must wait for a commit, which records that this process has
+            # run.
             if row.held_until > lease.expires_at:
                 lease.held_until = row.held_until
             left_s = min(lease.expires_at - now, lease.term_s or math.inf)
@@ -141,7 +153,7 @@ class Restorer(Component):
             for address in leases.recorded(replicas.index):
                 lease = leases.binding(address)
                 if is_running and lease is not None and lease.is_pending:
-                    lease.is_pending = False  # the original has it too
+                    lease.is_pending = False  # the process that keeps the former identity has the lease too
                     self._publisher.save(address)
                 if leases.allocator(address) == SELF:
                     leases.set_version(address, leases.generation(address), former)

@@ -1,8 +1,8 @@
 """End bindings: released, declined, expired, or found in use by another device.
 
-The address becomes free once the members of its replica set agree (``bindings/expiry_agreement.py``). There,
-``suspend`` ends a lease at this node: LEASED becomes KEPT, and the address stays its client's. ``release`` also lets
-the address be freed before the lease's expiry.
+An address becomes free only once all nodes that store its lease agree (``expiry_agreement.py``). This file calls two
+methods there. ``suspend`` ends a lease at this node: LEASED becomes KEPT, and the address stays its client's.
+``release`` also lets the address be freed before the lease's expiry.
 
 ``ACTIVE`` is OFFERED or LEASED, and ``HELD`` is LEASED or KEPT.
 """
@@ -51,12 +51,16 @@ class Termination(Component):
         self._decline_rate = RateLimiter(declines / self._conflicts.probation_s, declines)
 
     def release(self, address: Address, now: float, *, is_delayed: bool = False, how: str = "released") -> None:
-        """Release the lease of an address. ``is_delayed``: the RELEASE may predate a renewal."""
+        """Release the lease of an address. ``how`` names the log event; "" logs nothing.
+
+        ``is_delayed``: the RELEASE may have been under way for a while, so a replica may have renewed the lease since.
+        """
         lease = self._leases.at(address)
         if lease is not None and lease.state in HELD:
             self._agreement.suspend(lease, how)
             may_be_overtaken = is_delayed and bool(self._replica_sets.at(address).peers)
-            self._agreement.release(lease, now - 2 * TRANSIT_S if may_be_overtaken else now, now)
+            sent_at = now - 2 * TRANSIT_S if may_be_overtaken else now
+            self._agreement.release(lease, sent_at, now)
 
     def withdraw(self, lease: Lease) -> None:
         """Stop listing a lease that this node has refused to prolong.
@@ -106,10 +110,10 @@ class Termination(Component):
         The quarantine lasts at least until any lease of the address ends.
         """
         lease = self._leases.at(address)
-        client = keys.NO_CHADDR
+        client = keys.NO_CHADDR  # for the log: the client that the address was meant for
         until = now
-        # This node may not decide about the address: it has passed to another member since the probe, or was offered on
-        # belief, that is, only because the client says that it has the address.
+        # This node may not decide about the address. Either it has passed to another node since the probe, or it was
+        # offered only because the client says that it has the address.
         if self._authority.node_for(address, now) != SELF:
             if lease is not None and lease.state is OFFERED:
                 self._leases.withdraw_offer(lease)
@@ -171,12 +175,13 @@ class Termination(Component):
         self._leases.extend_quarantine(address, until)
 
     def _is_quarantine_full(self) -> bool:
+        """Return whether the allowed fraction of this node's addresses is in quarantine."""
         leases = self._leases
         scopes = self._leases.plan.scope_numbers
-        stored = leases.offered_count + sum(
+        address_count = leases.offered_count + sum(
             leases.free_in_scope(scope) + leases.used_in_scope(scope) for scope in scopes
         )
-        return leases.declined_count >= max(1, int(stored * self._conflicts.max_declined_share))
+        return leases.declined_count >= max(1, int(address_count * self._conflicts.max_declined_share))
 
     def deadline(self) -> float:
         """Return when :meth:`run` must next expire offers and bindings, infinity if never."""

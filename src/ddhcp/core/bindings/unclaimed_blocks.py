@@ -1,6 +1,9 @@
 """Begin to store a block that no reachable node serves, in order to grant a single lease in it.
 
-The lease is for a reserved host, or for a client that renews an address which a silent partner may have granted.
+Normally a node claims a block before it leases any address there, which may need a silent partner's consent. Two kinds
+of client need not wait for that: a reserved host, and a client that renews an address which the silent partner may have
+granted (the client is *believed*). For them, this file creates the block's replica set without a claim. No node assigns
+the block's other addresses.
 """
 
 from __future__ import annotations
@@ -52,10 +55,11 @@ class UnclaimedBlocks(Component):
             self._open(index, partners)
 
     def _is_unserved(self, index: BlockIndex, now: float) -> bool:
+        """Return whether this node does not store a block, and its owner is nobody or an unreachable partner."""
         if self._leases.has_block(index) or self._lease_times.is_capped(index, now):
             return False
         if self._learning.is_running and self._standing.state.is_confirmed:
-            return False
+            return False  # this node has just started, and may not have heard the block's claim yet
         block = self._table.get(index)
         partner = self._peers.partners.get(self._authority.owner_address(index) or NO_PEER)
         is_unclaimed = block is None or (
@@ -64,6 +68,7 @@ class UnclaimedBlocks(Component):
         return is_unclaimed or (partner is not None and partner.is_unreachable)
 
     def _open(self, index: BlockIndex, members: list[Peer]) -> None:
+        """Create the replica set of an unclaimed block, with these other members."""
         replicas = self._replica_sets.create(index)
         for peer in members:
             self._replica_sets.join(replicas, peer.address)
