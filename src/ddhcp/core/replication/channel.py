@@ -1,4 +1,12 @@
-"""The state of the ordered, acknowledged replication stream between this node and one peer."""
+"""The state of the ordered, acknowledged replication stream between this node and one peer.
+
+``lease_sync.py`` runs the stream, which resembles TCP: numbered *segments* (SYNC messages), a window, and cumulative
+acknowledgements. Segment number 0 is outside the sequence, and is not acknowledged.
+
+Each segment also names its sender's *incarnation*, a random number for each run, and its *commit sequence*, a counter
+in its store. A peer that returns with a lower commit sequence has lost records. This node tells it so, by sending it
+the highest value seen before.
+"""
 
 from __future__ import annotations
 
@@ -15,18 +23,19 @@ from ..state.blocks import TRANSIT_S
 from ..state.terms import Seconds
 
 WINDOW: Final = 32  # unacknowledged segments; a burst that a socket buffer of default size holds
-FIRST_SEQUENCE: Final = 1  # in the first message of a node with an empty store
-PROGRESS_STEP_S: Final = 1.0  # between two records of how far a peer's stream has got
-ROUND_TRIP_STEP_S: Final = 0.5
+FIRST_SEQUENCE: Final = 1  # the commit sequence in the first message of a node with an empty store
+PROGRESS_STEP_S: Final = 1.0  # between two notes of how far a peer's stream has got
+ROUND_TRIP_STEP_S: Final = 0.5  # the most by which one acknowledgement raises the round-trip estimate
 
 
 class Update:
-    """The lease changes yet to be sent to a peer about one address block.
+    """What has yet to be sent to a peer about one address block.
 
-    Records are read when they leave, so changes coalesce.
-
-    ``asks``: request a comparison. ``answers``: the comparison that is complete once all ``addresses`` have left.
-    ``gone_epoch``: report that this node does not store the block with that epoch.
+    ``addresses``: those whose records have changed. A record is read when it leaves, so changes coalesce.
+    ``asks``: request a lease synchronisation.
+    ``answers``: the number of the peer's request that is answered once all ``addresses`` have left; 0 for none.
+    ``may_leave``: tell the peer that the replica set no longer needs it.
+    ``gone_epoch``: tell the peer that this node is not in the block's replica set with that number (*epoch*).
     """
 
     __slots__ = ("addresses", "answers", "asks", "gone_epoch", "may_leave")
@@ -39,43 +48,41 @@ class Update:
 
 
 class Channel:
-    """Both directions of a replication stream.
-
-    Sending: ``updates`` by block; ``renewed`` addresses, which wait until ``renewals_at``; ``in_flight`` segments,
-    numbered from ``base``, sent ``attempts`` times, last at ``sent_at``. Receiving: all up to ``received`` have arrived
-    from the peer's ``incarnation``. ``seen``: its commit sequence before its last restart.
-    """
+    """Both directions of a replication stream."""
 
     def __init__(self, peer: Peer, base: int, now: float) -> None:
         self.peer = peer
+        # Sending.
         self.updates: OrderedDict[BlockIndex, Update] = OrderedDict()
-        self.renewed: dict[Address, None] = {}
+        self.renewed: dict[Address, None] = {}  # renewals, which are not urgent and wait until ``renewals_at``
         self.renewals_at = math.inf
-        self.in_flight: deque[list[BlockSection]] = deque()
-        self.base = base
-        self.attempts = 0
+        self.in_flight: deque[list[BlockSection]] = deque()  # the unacknowledged segments
+        self.base = base  # the number of the first of those
+        self.attempts = 0  # retransmissions since the last acknowledgement
         self.sent_at = now
         self.waiting_since = now  # for the next acknowledgement
+        self.acknowledged_at = LONG_AGO
         self.round_trip_s = 0.0  # includes a commit at each end
+        # Receiving.
         self.incarnation = peer.incarnation
         self.former_incarnation = b""
         self.restarted_at = LONG_AGO
-        self.received = 0
+        self.received = 0  # all segments up to this number have arrived
         self.owes_ack = False
-        self.seen = 0
-        self.reported = 0  # the highest commit sequence of this process of the peer
+        self._progress: deque[tuple[float, int]] = deque()  # (time, a ``base`` that the peer had reached by then)
+        self._early: dict[int, Sync] = {}  # by number: the segments that have arrived after a gap
+        # The peer's commit sequence.
+        self.seen = 0  # before its last restart; sent to the peer, which compares it with its store
+        self.reported = 0  # the highest from its present process
         self._remembered = peer.sequence  # from before this channel, of an unknown incarnation of the peer
-        self.acknowledged_at = LONG_AGO
-        self._bases: deque[tuple[float, int]] = deque()  # by when the peer's stream had got how far
-        self._early: dict[int, Sync] = {}
-        # The ledger.
+        # The ledger (the partners' lease times and losses), which travels in pages ahead of the records.
         self.ledger_version = -1  # the latest that was queued; -1 if the peer may lack it
-        self.sent_terms: Seconds = {}  # this node's in that version
+        self.sent_terms: Seconds = {}  # this node's lease times in that version
         self.unsent_pages: deque[bytes] = deque()
         self.sent_pages: dict[int, bytes] = {}  # by segment number, until acknowledged
         self.received_pages = bytearray()
-        self.has_named_store = False  # this process of the peer has sent its ledger
-        self.has_ledger = False  # and has acknowledged any version of this node's
+        self.has_named_store = False  # the peer's present process has sent its ledger, which identifies its store
+        self.has_ledger = False  # that process has acknowledged a version of this node's ledger
 
     @property
     def is_store_known(self) -> bool:
@@ -113,9 +120,9 @@ class Channel:
 
         ``has_handed_over``: the peer stopped cleanly, so it may return with a new disk without any lease being lost.
         """
-        # Keep the stored sequence apart until ``check_remembered`` has compared it. Prevents (Lost disks): this node
-        # restores an unreplicated lease, which opens the channel before the peer's row is read; the peer has kept
-        # running, and takes the stored sequence as proof that its disk was rolled back.
+        # Keep the stored sequence apart until ``check_remembered`` has compared it. Example: this node restores an
+        # unreplicated lease, which opens the channel before the peer's row is read. The peer has kept running, and
+        # would take the stored sequence as proof that its disk was rolled back.
         if not self.incarnation or has_handed_over:
             self._remembered = self.peer.sequence
         self.former_incarnation = self.incarnation
@@ -127,21 +134,24 @@ class Channel:
         self.has_named_store = False
         self.has_ledger = False
         self._early.clear()
-        self._bases.clear()
+        self._progress.clear()
 
     def has_gone_back(self, message: Sync, now: float) -> bool:
         """Record a segment's position, and return whether the peer's stream has gone back in time.
 
         That is so if the segment lags further than a delay explains, as after a VM was reverted to a snapshot.
         """
-        bases = self._bases
-        base = message.base + message.is_stopping  # a process that stops never resumes
-        while len(bases) > 1 and bases[1][0] < now - TRANSIT_S:
-            bases.popleft()
-        if not bases or base > bases[-1][1]:
-            seen_by = bases.pop()[0] if bases and now < bases[-1][0] else now + PROGRESS_STEP_S
-            bases.append((seen_by, base))
-        return base < bases[0][1] and bases[0][0] < now - TRANSIT_S
+        progress = self._progress
+        base = message.base + message.is_stopping  # a stop is a step forward, since a process that stops never resumes
+        settled_before = now - TRANSIT_S  # no message that was sent earlier can still be under way
+        while len(progress) > 1 and progress[1][0] < settled_before:
+            progress.popleft()
+        if not progress or base > progress[-1][1]:
+            # One entry stands for all progress within ``PROGRESS_STEP_S``, and has the time at which that ends.
+            reached_by = progress.pop()[0] if progress and now < progress[-1][0] else now + PROGRESS_STEP_S
+            progress.append((reached_by, base))
+        oldest_at, oldest_base = progress[0]
+        return base < oldest_base and oldest_at < settled_before
 
     def is_store_new(self, sequence: int) -> bool:
         """Return whether the first commit sequence of a peer's process shows that its store was replaced."""
@@ -169,7 +179,8 @@ class Channel:
         if self.received < message.number <= self.received + WINDOW:
             self._early[message.number] = message
         segments: list[Sync] = []
-        if not message.number and message.base == self.received + 1:  # renewals, which no later segment has overtaken
+        # A segment with number 0 may carry renewals. It counts unless it is out of step with the numbered ones.
+        if not message.number and message.base == self.received + 1:
             segments.append(message)
         while self.received + 1 in self._early:
             self.received += 1

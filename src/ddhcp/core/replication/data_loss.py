@@ -1,4 +1,12 @@
-"""Detect that this node's lease store was lost or rolled back, and rejoin the replica sets accordingly."""
+"""Detect that this node's lease store was lost or rolled back, and rejoin the replica sets accordingly.
+
+The store holds a counter, the *commit sequence*, which grows as leases are written. Each replication message carries
+it, and peers remember it. Example: a peer has seen 500, and this node starts from a backup with 420. The peer's first
+message reveals that, so this node may have granted leases that it has forgotten.
+
+This file also writes the node's own row, which holds the counter and the *ledger*: the partners' lease times and
+losses.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +29,7 @@ from ..state.ledger import Row
 from ..state.ledger_encoding import write_ledger
 from ..state.replica_sets import ReplicaSet
 
-ADVANCE_EVERY_S: Final = 1.0  # at most, since each step costs a row in a commit
+ADVANCE_EVERY_S: Final = 1.0  # the counter grows at most this often, since each step costs a row in a commit
 RELEARNING_S: Final = 60.0  # blocks that arrive this soon after a loss may have been on the lost disk
 
 
@@ -34,18 +42,23 @@ class DataLoss(Component):
         self._encoded_ledger = b""
         self._encoded_at = 0.0
         self._standing = standing
-        self._sequence = self._started_with = 0
+        self._sequence = self._started_with = 0  # the commit sequence now, and in the store at the start
         self._advanced_at = LONG_AGO
         self._lost_before = LONG_AGO  # the latest loss that an earlier process has detected
-        self._has_written = True
+        self._has_written = True  # a lease was written since the counter last grew
 
     def restore(self, node: StoredNode, replica_sets: Iterable[StoredReplicaSet]) -> None:
         """Resume the stored commit sequence number, by which a rolled-back lease store is detected."""
         self._sequence = self._started_with = node.sequence
         self._encoded_ledger = node.ledger
         self._encoded_at = node.ledger_at
-        own = (x for stored in replica_sets for x in stored.members if x.node == SELF and not x.is_cleared)
-        self._lost_before = max((x.lost_at for x in own if x.lost_at is not None), default=LONG_AGO)
+        losses = [
+            member.lost_at
+            for stored in replica_sets
+            for member in stored.members
+            if member.node == SELF and not member.is_cleared and member.lost_at is not None
+        ]
+        self._lost_before = max(losses, default=LONG_AGO)
 
     def row(self) -> SaveNode:
         """Return the lease store write that persists this node's identity and commit sequence number."""
@@ -59,8 +72,9 @@ class DataLoss(Component):
         ledger = self._ledger
         context = self._context
         if ledger.is_unsaved and (context.has_partner or any(row.node != SELF for row in ledger.rows.values())):
-            known = [row.hosts_known_at for row in self._times.rows_with_leases(None, now) if row.is_partner]
-            self._encoded_ledger = write_ledger(ledger, context.address, now, min(known, default=math.inf))
+            # The store need not list the reservations that all partners are known to have.
+            hosts_known = [row.hosts_known_at for row in self._times.rows_with_leases(None, now) if row.is_partner]
+            self._encoded_ledger = write_ledger(ledger, context.address, now, min(hosts_known, default=math.inf))
             self._encoded_at = now
             context.effects.append(self.row())
         ledger.is_unsaved = False
@@ -82,7 +96,7 @@ class DataLoss(Component):
         """Detect a rolled-back lease store from the commit sequence number that a peer saw before this start."""
         if seen <= self._started_with:
             return
-        is_rolled_back = self._started_with > 0
+        is_rolled_back = self._started_with > 0  # rather than empty
         self._started_with = seen
         self._sequence = max(seen, self._sequence)
         self._context.effects.append(self.row())
@@ -101,7 +115,7 @@ class DataLoss(Component):
         return max(self._context.absence.loss_noticed_at, earlier_at)
 
     def lost_leases_end_at(self, index: BlockIndex) -> float:
-        """Return when the last lease of a block ends that this node can have granted and forgotten."""
+        """Return when the last lease ends that this node can have granted in a block, and then forgotten."""
         ledger = self._ledger
         lost_by = self.lost_by()
         rows = sorted(ledger.lost_stores(SELF), key=Row.lost_at)
@@ -111,12 +125,14 @@ class DataLoss(Component):
     def review(self, replicas: ReplicaSet, now: float) -> float:
         """Once the leases that this node may have forgotten have ended, tell the members. Returns when to recheck.
 
-        Otherwise they would wait longer, if they have declared this node down since it lost its records.
+        The members would otherwise withhold its addresses for longer, if they declared this node down after it lost its
+        records.
         """
         own = replicas.members[SELF]
         if own.lost_at is None or own.is_cleared:
             return math.inf
-        if (ends_at := self.lost_leases_end_at(replicas.index)) > now:
+        ends_at = self.lost_leases_end_at(replicas.index)
+        if ends_at > now:
             return ends_at
         self._replica_sets.clear(replicas, SELF)
         if self.is_worth_clearing(replicas.index, own.lost_at, now):
@@ -124,7 +140,7 @@ class DataLoss(Component):
         return math.inf
 
     def is_worth_clearing(self, index: BlockIndex, lost_at: float, now: float) -> bool:
-        """Return whether ending the wait for a loss early is worth a message.
+        """Return whether it is worth a message to end the members' wait for a lost node's leases early.
 
         In a mesh it is not if the wait is about to end anyway. Between partners it always is, because they also record
         losses outside the replica sets.

@@ -2,6 +2,11 @@
 
 Every segment leaves after the commit of what preceded it. An acknowledgement therefore means "stored", and no peer
 learns of a record that this node could forget in a crash.
+
+There is one stream (``channel.py``) to each *watched* peer: a failover partner, or a node that stores a block together
+with this one. A peer that does not acknowledge becomes *unreachable*, and gets only probes. In a *lease
+synchronisation* (``compare`` in names), a node asks a peer for all records of a block that differ. The *ledger* lists
+the partners' lease times and losses. A peer's *incarnation* changes at each of its restarts.
 """
 
 from __future__ import annotations
@@ -27,20 +32,21 @@ from .data_loss import DataLoss
 from .ledger_exchange import LedgerExchange
 from .sync_encoding import Encoder
 
-# After these the peer is unreachable. The annotation matters: mypyc miscompiles a final fixed-length tuple of floats.
+# The delays between retransmissions; after the last, the peer is unreachable. The annotation matters: mypyc miscompiles
+# a final fixed-length tuple of floats.
 RETRY_DELAYS_S: Final[tuple[float, ...]] = (0.25, 0.25, 0.5, 0.5, 1.0, 1.0, 1.0, 1.0, 1.0, 1.0)
 ATTEMPTS_AT_STOP: Final = 4  # leaves a stopping node the time to choose another replica
 MAX_FIRST_RETRY_S: Final = 2.5  # with slow disks; a failed partner is still detected within 15 s
 RETRANSMITTED: Final = 8  # segments per attempt
 FULL_ATTEMPTS: Final = 2  # after these the peer is probably gone, and only one segment is retransmitted
-GATHER_S: Final = 0.05  # in a mesh, what no client waits for is delayed this long, and shares a packet
+GATHER_S: Final = 0.05  # in a mesh, a message that no client waits for is delayed this long, to share a packet
 # Between probes of an unreachable peer that is no partner. Each costs three multicast neighbour solicitations.
 MIN_MESH_PROBE_S: Final = 30.0
 MAX_MESH_PROBE_S: Final = 300.0
 MAX_MESH_SILENCE_S: Final = 600.0  # such a peer is probed after a missed announcement, or after this long
 MIN_PROBE_GAP_S: Final = 1.0  # minimum interval between probes of an unreachable peer that still sends
 MAX_CHANNELS: Final = 2048
-_MAX_NUMBER: Final = 1 << 62
+_MAX_NUMBER: Final = 1 << 62  # a higher segment number is corrupt
 
 
 class Channels(Component):
@@ -80,8 +86,9 @@ class Channels(Component):
     def has_room(self) -> bool:
         """Return whether more lease replication channels may be opened, after closing unused ones if necessary."""
         if len(self._channels) >= MAX_CHANNELS:
-            for channel in [each for each in self._channels.values() if not self.is_watched(each.peer)]:
-                self.close(channel.peer)
+            unused = [channel.peer for channel in self._channels.values() if not self.is_watched(channel.peer)]
+            for peer in unused:
+                self.close(peer)
         return len(self._channels) < MAX_CHANNELS
 
     def close(self, peer: Peer) -> None:
@@ -99,18 +106,20 @@ class Channels(Component):
             self._schedule(channel, now)
 
     def has_compared(self, peer: Peer, since: float) -> bool:
-        """Return whether a peer has answered since that time, and completed the comparison of all shared blocks."""
+        """Return whether a peer has answered since that time, and has synchronised all shared blocks."""
         channel = self._channels.get(peer.address)
         if channel is None or channel.acknowledged_at < since or peer.is_unreachable:
             return False
         if peer.partner_address and not channel.is_store_known:
             return False  # there may be no block to compare, and a new store cannot speak for its predecessor
-        return not any(peer.address in x.uncompared for x in self._replica_sets.shared_with(peer.address))
+        shared = self._replica_sets.shared_with(peer.address)
+        return not any(peer.address in replicas.uncompared for replicas in shared)
 
     def may_be_unaware_of_loss(self, peer: Peer, incarnation: bytes) -> bool:
         """Return whether a partner's process may have lost records without knowing it.
 
-        The ledger shows a new store its predecessor, and a commit sequence shows an old store its rollback.
+        A partner with a new store learns of its former one from this node's ledger. A partner with an old store learns
+        of the rollback from the commit counter that this node has seen.
         """
         channel = self._channels.get(peer.address)
         if channel is None or not peer.partner_address:
@@ -131,7 +140,8 @@ class Channels(Component):
     def _soon(self, peer: Peer, now: float) -> float:
         """Return when to send a message that no client waits for.
 
-        Two members often react to one event. If one goes first, the other's request travels with its answer.
+        In a mesh, two members often react to the same event. The lower address goes first, so that the other member's
+        request can travel with its answer.
         """
         if not economises(peer):
             return now
@@ -153,7 +163,7 @@ class Channels(Component):
             self._schedule(channel, channel.renewals_at)
 
     def send_sets(self, now: float) -> None:
-        """Send changed replica sets to their members, and request the pending comparisons of lease records."""
+        """Send changed replica sets to their members, and request the pending lease synchronisations."""
         sets = self._replica_sets
         for index in sets.to_send | sets.to_compare:
             replicas = sets.get(index)
@@ -175,12 +185,18 @@ class Channels(Component):
 
     def is_idle(self) -> bool:
         """Return whether all reachable peers have acknowledged all replicated lease records."""
-        return not any((x.updates or x.in_flight) and not x.peer.is_unreachable for x in self._channels.values())
+        channels = self._channels.values()
+        return not any(
+            (channel.updates or channel.in_flight) and not channel.peer.is_unreachable for channel in channels
+        )
 
     def has_undelivered(self, replicas: ReplicaSet) -> bool:
         """Return whether a replica has yet to acknowledge changed lease records of an address block."""
         first = self._context.pool.first_address(replicas.index)
-        for channel in filter(None, (self._channels.get(peer.address) for peer in replicas.peers)):
+        for peer in replicas.peers:
+            channel = self._channels.get(peer.address)
+            if channel is None:
+                continue
             update = channel.updates.get(replicas.index)
             sent = (section for segment in channel.in_flight for section in segment if section.first == first)
             if (update is not None and update.addresses) or any(section.records for section in sent):
@@ -190,7 +206,9 @@ class Channels(Component):
     def lag(self) -> int:
         """Return how many lease records wait to be sent or acknowledged."""
         count = 0
-        for channel in [each for each in self._channels.values() if self.is_watched(each.peer)]:
+        for channel in self._channels.values():
+            if not self.is_watched(channel.peer):
+                continue
             count += len(channel.renewed) + sum(len(update.addresses) for update in channel.updates.values())
             count += sum(len(section.records) for segment in channel.in_flight for section in segment)
         return count
@@ -200,10 +218,10 @@ class Channels(Component):
     def on_hello(self, peer: Peer, now: float) -> bool:
         """Update the channel of a peer that has restarted or stops. Returns whether it stops, as far as known."""
         channel = self._channels.get(peer.address)
-        is_stopping = channel is not None and self._is_current(channel, peer.incarnation, now) and peer.has_left
-        if channel is not None and is_stopping:
-            self._set_unreachable(channel, now)
-        return is_stopping
+        if channel is None or not self._follow_incarnation(channel, peer.incarnation, now) or not peer.has_left:
+            return False
+        self._set_unreachable(channel, now)
+        return True
 
     def on_peer_seen(self, peer: Peer, now: float) -> None:
         """Probe an unreachable peer from which a message has arrived."""
@@ -229,8 +247,8 @@ class Channels(Component):
                 self._requeue(channel, now)
                 self._detector.assume_reachable(channel.peer)
 
-    def _is_current(self, channel: Channel, incarnation: bytes, now: float) -> bool:
-        """Track a peer's restart. Returns False for a late message from before the restart."""
+    def _follow_incarnation(self, channel: Channel, incarnation: bytes, now: float) -> bool:
+        """Restart the stream if the peer has a new incarnation. Returns False for a late message of the former one."""
         if incarnation == channel.incarnation:
             return True
         if incarnation == channel.former_incarnation and now < channel.restarted_at + 2 * TRANSIT_S:
@@ -240,10 +258,10 @@ class Channels(Component):
         return True
 
     def _resend(self, channel: Channel, now: float) -> None:
-        """Compare all blocks with a peer that does not remember the stream."""
+        """When a peer has forgotten the stream, resend what it has not acknowledged, and synchronise all blocks."""
         self._requeue(channel, now)
         for update in channel.updates.values():
-            update.answers = 0  # the peer numbers its comparisons from the start
+            update.answers = 0  # the peer numbers its synchronisations from the start
         channel.sent_at = LONG_AGO
         self._context.internal_events.append(PeerChanged(channel.peer))
 
@@ -252,7 +270,10 @@ class Channels(Component):
         self._detector.on_unacknowledged(channel.peer, now)
 
     def _requeue(self, channel: Channel, now: float) -> None:
-        """Abandon unacknowledged replication segments, whose durations become stale, and queue their content again."""
+        """Abandon the unacknowledged segments, and queue their content again.
+
+        The segments themselves cannot be sent later, since they give times as durations from when they were built.
+        """
         channel.ledger_version = -1
         channel.unsent_pages.clear()
         sections = channel.take_in_flight(channel.base + WINDOW)
@@ -262,7 +283,7 @@ class Channels(Component):
             update.asks = update.asks or bool(section.asks)
             if section.flags & IS_GONE:
                 update.gone_epoch = section.epoch
-        for section in reversed(sections):  # the peer waits for the answer to its latest comparison
+        for section in reversed(sections):  # the peer waits for the answer to its latest request
             update = channel.update(self._context.pool.index_of(section.first))
             update.answers = update.answers or section.answers
         channel.attempts = 0
@@ -276,24 +297,23 @@ class Channels(Component):
             self._context.count("swarm.drop.replica-refused")
             return []
         channel = self.to(peer, now)
-        if not self._is_current(channel, message.incarnation, now):
+        if not self._follow_incarnation(channel, message.incarnation, now):
             self._context.count("swarm.drop.stale")
             return []
-        if channel.has_gone_back(message, now):
+        if channel.has_gone_back(message, now):  # the peer's machine was reverted to a snapshot
             channel.restart(message.incarnation, now, has_handed_over=False)
             self._resend(channel, now)
-        # The peer has noticed that it was reverted, and has skipped ahead.
         elif channel.received and message.base > channel.received + WINDOW:
+            # The peer has noticed by itself that it was reverted, and has skipped ahead.
             self._context.internal_events.append(PeerChanged(peer))
         may_delay_client = any(section.records and not section.answers for section in message.sections)
         self._schedule(channel, now if may_delay_client else self._soon(peer, now))
-        if channel.is_store_new(message.sequence) and self._partners.has_not_run_since_handover(
-            peer, channel.restarted_at
-        ):
+        is_store_new = channel.is_store_new(message.sequence)
+        if is_store_new and self._partners.has_not_run_since_handover(peer, channel.restarted_at):
             self._readmit(channel)
         channel.check_remembered(message.sequence)
         channel.reported = max(channel.reported, message.sequence)
-        if message.addressee != self._context.incarnation:
+        if message.addressee != self._context.incarnation:  # the message is meant for an earlier run of this node
             channel.owes_ack = True  # the acknowledgement carries the current incarnation
             return []
         self._partners.on_sync(peer, is_stopping=message.is_stopping)
@@ -324,6 +344,7 @@ class Channels(Component):
             self._replica_sets.join(replicas, channel.peer.address)
 
     def _on_acknowledged(self, channel: Channel, number: int, now: float) -> None:
+        """Apply a peer's acknowledgement that it has stored all segments up to ``number``."""
         peer = channel.peer
         had_pages = bool(channel.sent_pages)
         sections = channel.take_in_flight(number)
@@ -358,7 +379,7 @@ class Channels(Component):
             if now >= self._timeout_at(channel):
                 self._on_timeout(channel, now)
             if channel.owes_ack:
-                self._send(channel, 0, [], now)
+                self._send(channel, 0, [], now)  # number 0: a bare acknowledgement
             self._schedule(channel, min(self._timeout_at(channel), channel.renewals_at))
 
     def _send_renewals(self, channel: Channel, now: float) -> None:
@@ -377,6 +398,7 @@ class Channels(Component):
         channel.renewals_at = math.inf
 
     def _send_updates(self, channel: Channel, now: float) -> None:
+        """Fill the window with new segments: first the pages of a changed ledger, then the queued records."""
         while len(channel.in_flight) < WINDOW:
             if not channel.unsent_pages and self._exchange.is_due(channel):
                 self._exchange.queue(channel, now)
@@ -403,6 +425,7 @@ class Channels(Component):
             if not channel.attempts and not context.stopping:
                 delay_s = max(delay_s, min(MAX_FIRST_RETRY_S, 2 * channel.round_trip_s))
             return channel.sent_at + delay_s
+        # The peer has sent something since the last probe.
         if peer.is_unreachable and peer.heard_at > channel.sent_at and not peer.has_left:
             return channel.sent_at + MIN_PROBE_GAP_S
         if peer.partner_address:
@@ -410,14 +433,15 @@ class Channels(Component):
         if not self.is_watched(peer):
             return math.inf
         if peer.is_unreachable:
-            doubled_s = 2 * (channel.sent_at - peer.failed_at)
+            doubled_s = 2 * (channel.sent_at - peer.failed_at)  # exponential backoff
             return channel.sent_at + min(MAX_MESH_PROBE_S, max(MIN_MESH_PROBE_S, doubled_s))
         return max(peer.heard_at, channel.sent_at) + min(MAX_MESH_SILENCE_S, context.claim_lifetime_s / 3 + TRANSIT_S)
 
     def _on_timeout(self, channel: Channel, now: float) -> None:
+        """Send a heartbeat or retransmit. After the last attempt, the peer becomes unreachable."""
         channel.sent_at = now
         if not channel.in_flight:
-            channel.in_flight.append([])
+            channel.in_flight.append([])  # an empty segment, which the peer must acknowledge
         elif not channel.peer.is_unreachable:
             channel.attempts += 1
             if channel.attempts >= (ATTEMPTS_AT_STOP if self._context.stopping else len(RETRY_DELAYS_S)):

@@ -1,7 +1,11 @@
 """Send the ledger in the replication stream, and learn from the acknowledgements which terms this node may use.
 
-The *ledger* (``state/ledger.py``) lists each server's lease times, its *terms*, and which servers are lost. A changed
-ledger leaves ahead of all lease records. So no peer completes a comparison without knowing of a lost store.
+The *ledger* (``state/ledger.py``) lists each server's lease times, its *terms*, and which servers are lost. If this
+node fails, a partner waits only for the terms that it has stored, so a longer term applies only once it is
+acknowledged.
+
+A changed ledger leaves ahead of all lease records, cut into *pages* that fit a datagram. So no peer completes a lease
+synchronisation without knowing of a lost store.
 """
 
 from __future__ import annotations
@@ -53,6 +57,7 @@ class LedgerExchange(Component):
         return bool(peer.partner_address) or len(self._peers) <= MAX_PARTNERS or self._is_listed(peer)
 
     def _is_listed(self, peer: Peer) -> bool:
+        """Return whether the ledger has a row for a peer's present store."""
         return self._ledger.present(peer.address) is not None
 
     def queue(self, channel: Channel, now: float) -> None:
@@ -64,9 +69,11 @@ class LedgerExchange(Component):
         terms = channel.sent_terms = ledger.own.terms.seconds
         if channel.peer.known_terms != terms:
             self._partners.on_terms_stored(channel.peer, {})
-        if ledger.agreed and (agreed := lowest(ledger.agreed, terms)) != ledger.agreed:
-            ledger.agreed = agreed
-            ledger.is_unsaved = True
+        if ledger.agreed:
+            agreed = lowest(ledger.agreed, terms)
+            if agreed != ledger.agreed:
+                ledger.agreed = agreed
+                ledger.is_unsaved = True
         self._data_loss.save_ledger(now)
         data = write_ledger(ledger, self._context.address, now)
         channel.ledger_version = ledger.version
@@ -86,7 +93,7 @@ class LedgerExchange(Component):
     def on_page(self, channel: Channel, page: bytes, now: float) -> None:
         """Collect a page, and merge the peer's ledger once it is complete."""
         offset, size = _PAGE_HEAD.unpack_from(page.ljust(_PAGE_HEAD.size, b"\0"))
-        if offset != len(channel.received_pages) or size > MAX_SIZE:
+        if offset != len(channel.received_pages) or size > MAX_SIZE:  # out of sequence: wait for a first page
             channel.received_pages.clear()
         if offset == len(channel.received_pages):
             channel.received_pages.extend(page[_PAGE_HEAD.size :])

@@ -1,4 +1,10 @@
-"""Choose the members of replica sets, and remove those that are down or no longer needed."""
+"""Choose the members of replica sets, and remove those that are down or no longer needed.
+
+A block's *replica set* is the nodes (*members*) that store its leases. Failover partners, which serve the same clients,
+are preferred. In a mesh, where nodes have clients of their own, the hash ring proposes members. A member is *live*
+unless it is down, and *active* once it has all records. ``failover/supervisor.py`` calls this file whenever it reviews
+a block.
+"""
 
 from __future__ import annotations
 
@@ -21,10 +27,11 @@ from ..state.replica_sets import DOWN, ReplicaSet
 from .lease_sync import Channels
 
 INVITE_AGAIN_S: Final = 300.0  # for a set that lacks members; a node may have refused only while it restarted
-# A missing member may only be restarting, and each change of members makes all of them compare their records.
+# For so long an unreachable member is not replaced. It may only be restarting, and each change of members makes all of
+# them synchronise their leases.
 RESTART_S: Final = 30.0
 MESH_REBOOT_S: Final = 300.0
-SMALLEST_SUBNET: Final = 4
+SMALLEST_SUBNET: Final = 4  # addresses; a block is sampled at this distance to find the subnets in it
 
 
 def _stands_by(peer: Peer, index: BlockIndex) -> bool:
@@ -59,6 +66,7 @@ class ReplicaSelector(Component):
         return next_at
 
     def _down_at(self, replicas: ReplicaSet, peer: Peer) -> float:
+        """Return from when a member counts as down in one replica set."""
         lost_at = replicas.members[peer.address].lost_at
         down_at = self._detector.down_at(peer, replicas.index)
         if lost_at is None or lost_at <= max(peer.heard_at, self._context.started_at):
@@ -67,32 +75,38 @@ class ReplicaSelector(Component):
         return max(down_at, lost_at + grace_period_s(self._times.timer_term_s(peer, replicas.index)))
 
     def reconcile(self, replicas: ReplicaSet, now: float) -> None:
-        """Begin to merge leases with a node that claims the address block without being a live member."""
+        """Begin to merge leases with a node that claims the block without being a live member."""
         block = self._table.get(replicas.index)
         is_claimed = block is not None and block.state is BlockState.CLAIMED
-        rival = self._peers.get(block.owner_address if block is not None and is_claimed else replicas.contender)
-        if rival is None or not self._context.has(Safeguard.DISPUTES):
+        address = block.owner_address if block is not None and is_claimed else replicas.contender
+        claimant = self._peers.get(address)
+        if claimant is None or not self._context.has(Safeguard.DISPUTES):
             return
-        if is_claimed and not replicas.is_represented_by(rival.address):
-            # Only the rival's answer makes it a member. Listing it now would let both sets allocate under its claim.
-            if self._can_store(rival, replicas.index) and self._channels.has_room():
-                self._channels.update(rival, replicas.index, now).asks = True
-        elif self._may_join(replicas, rival):
-            self._add(replicas, rival)
+        if is_claimed and not replicas.is_represented_by(claimant.address):
+            # Only the claimant's answer makes it a member. If it were listed now, both sets would allocate under its
+            # claim.
+            if self._can_store(claimant, replicas.index) and self._channels.has_room():
+                self._channels.update(claimant, replicas.index, now).asks = True
+        elif self._may_join(replicas, claimant):
+            self._add(replicas, claimant)
 
     def adjust_members(self, replicas: ReplicaSet, now: float, *, is_binding: bool = False) -> float:
-        """Add and dismiss replica set members. Returns when to recheck. ``is_binding``: a first lease follows."""
+        """Add and dismiss replica set members. Returns when to recheck.
+
+        ``is_binding``: the block is about to get its first lease.
+        """
         index = replicas.index
         is_needed = is_binding or replicas.peers or self._peers.partners or self._leases.plan.reserved_in(index)
         # A mesh node's empty block gets its replicas with its first lease.
-        is_spare = not is_needed and not self._leases.has_bindings(index)
-        self._replica_sets.note_members_chosen(replicas, not is_spare)
-        if is_spare:
+        can_wait = not is_needed and not self._leases.has_bindings(index)
+        self._replica_sets.note_members_chosen(replicas, not can_wait)
+        if can_wait:
             return math.inf
         wanted = self._wanted(replicas, now)
         retry_at = math.inf
         if replicas.refused and len(wanted) < self._context.config.replicas:
-            retry_at = max(x.lost_at or 0.0 for x in replicas.members.values()) + INVITE_AGAIN_S
+            last_loss_at = max(member.lost_at or 0.0 for member in replicas.members.values())
+            retry_at = last_loss_at + INVITE_AGAIN_S  # a refusal is recorded as a loss
             if retry_at <= now:
                 self._replica_sets.reconsider_refusals(replicas)
                 wanted = self._wanted(replicas, now)
@@ -121,51 +135,59 @@ class ReplicaSelector(Component):
         count = context.config.replicas if context.is_replicated else 0
         if context.stopping and context.has(Safeguard.HANDOVER):
             count = max(count, 1)
-        present = [x for x in replicas.peers if not x.is_unreachable or now < self._awaited_until(replicas, x)]
-        partners = [x for x in self._peers.partners.values() if self._is_partner_for(replicas, x, now)]
+        present = [
+            peer for peer in replicas.peers if not peer.is_unreachable or now < self._awaited_until(replicas, peer)
+        ]
+        partners = [peer for peer in self._peers.partners.values() if self._is_partner_for(replicas, peer, now)]
+        # The partners that serve the block come first, and among equals those that are members already.
         partners.sort(key=lambda peer: not replicas.has_live(peer.address))
         partners.sort(key=lambda peer: _stands_by(peer, index) and not self._serves(peer, index))
-        # An unreachable partner is a member too: it relies on the lead time when it declares this node down.
-        missing = [x for x in partners if x.is_unreachable and now >= self._awaited_until(replicas, x)]
-        chosen = {x.address: x for x in partners if x not in missing}
-        for must_serve in (True, False):
-            chosen |= {x.address: x for x in present if not must_serve or self._may_serve(x, index)}
+        # An unreachable partner stays a member, beyond the count. While it does, this node's unreplicated leases stay
+        # short, and the partner relies on that if it declares this node down.
+        missing = [peer for peer in partners if peer.is_unreachable and now >= self._awaited_until(replicas, peer)]
+        chosen = {peer.address: peer for peer in partners if peer not in missing}
+        for must_serve in (True, False):  # first the nodes that serve the block's subnet, then any
+            chosen |= {peer.address: peer for peer in present if not must_serve or self._may_serve(peer, index)}
             if len(chosen) < count:
                 chosen |= self._from_ring(replicas, count, now, must_serve=must_serve)
         return list(chosen.values())[:count] + missing[:count]
 
     def _from_ring(self, replicas: ReplicaSet, count: int, now: float, *, must_serve: bool) -> dict[NodeIdentity, Peer]:
-        found: dict[NodeIdentity, Peer] = {}
+        """Return the first ``count`` suitable nodes on the hash ring. ``must_serve``: only from the block's subnet."""
+        chosen: dict[NodeIdentity, Peer] = {}
         heard_since = LONG_AGO if self._context.stopping else self._invitation_failed_at(replicas, now)
 
-        def takes(address: NodeIdentity) -> bool:
+        def choose_if_suitable(address: NodeIdentity) -> bool:
             peer = self._peers.get(address)
             if peer is None or peer.is_unreachable or not Peers.is_alive(peer, now) or peer.heard_at < heard_since:
                 return False
             if self._may_join(replicas, peer) and (not must_serve or self._serves(peer, replicas.index)):
-                found[address] = peer
-            return address in found
+                chosen[address] = peer
+            return address in chosen
 
-        self._placement.replica_candidates(replicas.index, count, takes, now)
-        return found
+        self._placement.replica_candidates(replicas.index, count, choose_if_suitable, now)
+        return chosen
 
     def _invitation_failed_at(self, replicas: ReplicaSet, now: float) -> float:
         """Return when an invited node lately failed to answer. Only nodes that were heard since are invited next.
 
         Otherwise a node that is cut off would invite all the unreachable nodes, one after the other.
         """
-        failed = [x.failed_at for x in replicas.peers if x.is_unreachable and x.address in replicas.newcomers]
+        invited = replicas.newcomers
+        failed = [peer.failed_at for peer in replicas.peers if peer.is_unreachable and peer.address in invited]
         return max([at for at in failed if now < at + MESH_REBOOT_S], default=LONG_AGO)
 
     def _is_partner_for(self, replicas: ReplicaSet, peer: Peer, now: float) -> bool:
+        """Return whether a partner should be a member of a replica set."""
         if self._detector.down_at(peer, replicas.index) <= now:
             return False
-        if not peer.is_ddhcp:  # known from the store alone
+        if not peer.is_ddhcp:  # this node knows the partner only from its store, and has not heard it yet
             return peer.address not in replicas.members or replicas.has_live(peer.address)
         is_wanted = _stands_by(peer, replicas.index) or self._serves(peer, replicas.index)
         return is_wanted and self._may_join(replicas, peer)
 
     def _may_join(self, replicas: ReplicaSet, peer: Peer) -> bool:
+        """Return whether a peer can store a block, has not refused it, and has been heard since it was last down."""
         member = replicas.members.get(peer.address)
         if member is not None and member.state == DOWN and peer.heard_at <= (member.lost_at or LONG_AGO):
             return False
@@ -176,10 +198,10 @@ class ReplicaSelector(Component):
         return joins_replica_sets(peer) and not peer.is_down and has_block
 
     def _serves(self, peer: Peer, index: BlockIndex) -> bool:
+        """Return whether a peer has clients in any subnet that overlaps a block."""
         first = self._context.pool.first_address(index)
-        return any(
-            peer.serves(Address(x)) for x in range(first, first + self._context.pool.block_size, SMALLEST_SUBNET)
-        )
+        samples = range(first, first + self._context.pool.block_size, SMALLEST_SUBNET)
+        return any(peer.serves(Address(address)) for address in samples)
 
     def _may_serve(self, member: Peer, index: BlockIndex) -> bool:
         """Return whether a member serves a block, or its subnets are still unknown.

@@ -1,4 +1,9 @@
-"""Turn replica sets and lease records into the sections of lease replication (SYNC) segments."""
+"""Turn replica sets and lease records into the sections of lease replication (SYNC) segments.
+
+A *segment* is one datagram, and has one *section* for each block: the block's replica set, and lease records.
+``swarm/sync.py`` defines the format, and says what each flag means. In a *lease synchronisation*, one member ``asks``
+with a digest of its records, and the other ``answers`` with all its records if its own digest differs.
+"""
 
 from __future__ import annotations
 
@@ -22,10 +27,11 @@ from ..state.replica_sets import NOBODY, ReplicaSet
 from ..state.terms import with_margin_s
 from .channel import Channel, Update
 
-_MAX_TEXT: Final = 255
+_MAX_TEXT: Final = 255  # bytes of a host name or of option 82
 
 
 def _whole(seconds: float) -> int:
+    """Round a duration up to a whole number that fits an unsigned 32-bit field."""
     return max(0, min(MAX_UINT32, math.ceil(seconds)))
 
 
@@ -60,11 +66,12 @@ class Encoder(Component):
                 break
             sections.append(section)
             if replicas is None or update.gone_epoch is not None:
+                # The loop returns to this block, which this node may store under another epoch.
                 update.gone_epoch = None
                 continue
-            if replicas.has_live(channel.peer.address):  # others get only the member list
+            if replicas.has_live(channel.peer.address):  # a peer that is no live member gets only the member list
                 room = self._fill(section, update, channel.peer.address, room, now, is_first=len(sections) == 1)
-                if update.addresses:
+                if update.addresses:  # the datagram is full
                     break
                 self._finish(section, update, replicas, channel.peer.address, now)
             if update.asks:
@@ -80,12 +87,9 @@ class Encoder(Component):
         for address in sorted(channel.renewed):
             replicas = self._replica_sets.get(self._context.pool.index_of(address))
             lease = self._leases.at(address)
-            if (
-                replicas is None
-                or not replicas.has_live(channel.peer.address)
-                or lease is None
-                or lease.state is not LEASED
-            ):
+            if replicas is None or not replicas.has_live(channel.peer.address):
+                continue
+            if lease is None or lease.state is not LEASED:
                 continue
             record = self._record(address, channel.peer.address, now)
             head = self._head(replicas, now)
@@ -102,12 +106,13 @@ class Encoder(Component):
         return segments
 
     def _head(self, replicas: ReplicaSet, now: float) -> BlockSection:
+        """Return a block's section with its replica set and this node's claim, but without lease records."""
         own = self._context.address
         index = replicas.index
-        members = [
-            (x.node or own, x.rank, x.state, wire.NOT_LOST if x.lost_at is None else _whole(now - x.lost_at - 1))
-            for x in replicas.members.values()
-        ]
+        members = []
+        for member in replicas.members.values():
+            lost_s = wire.NOT_LOST if member.lost_at is None else _whole(now - member.lost_at - 1)  # rounded down
+            members.append((member.node or own, member.rank, member.state, lost_s))
         flags = 0 if self._leases.is_vacant(index) else wire.IS_USED
         first = self._context.pool.first_address(index)
         section = BlockSection(first, replicas.epoch, replicas.founder or own, members, flags)
@@ -132,11 +137,13 @@ class Encoder(Component):
     def _finish(
         self, section: BlockSection, update: Update, replicas: ReplicaSet, to: NodeIdentity, now: float
     ) -> None:
+        """Complete the section that has a block's last queued record: add the answer, and this node's state."""
         section.answers = update.answers
         if SELF in replicas.intact:
             section.flags |= wire.IS_INTACT
         is_confirmed = self._standing.state.is_confirmed
-        # A newcomer has only its partner's records, so it must not confirm that partner in a missing member's place.
+        # A server that has joined in a member's absence has only its partner's records. It must not tell that partner
+        # that nothing is missing.
         is_confirmed = is_confirmed and not (update.answers and self._waits.lacks_confirmation(replicas.index, now))
         if update.answers and is_confirmed and not replicas.uncovered():
             section.flags |= wire.COVERS_LOSSES
@@ -151,10 +158,12 @@ class Encoder(Component):
             section.flags |= wire.MAY_LEAVE
 
     def _record(self, address: Address, to: NodeIdentity, now: float) -> AddressRecord:
+        """Encode the record of one address for the member ``to``."""
         leases = self._leases
         record = AddressRecord(address, leases.generation(address), leases.allocator(address) or self._context.address)
         lease = leases.at(address)
-        if lease is not None and lease.state is OFFERED:  # a member that was away needs to know of a release
+        # Offers are not replicated, but a release before the offer must be.
+        if lease is not None and lease.state is OFFERED:
             lease = leases.last_client(address)
         record.stamp = 0 if lease is None else lease.stamp
         if lease is None:
@@ -193,7 +202,8 @@ class Encoder(Component):
         is_restored = lease.since is None and lease.renewed_at == LONG_AGO and lease.held_until > lease.expires_at
         if not is_restored and not absence.clock_stopped_s:
             return None
-        # Only a grant earns slack, so the stored row dates it more closely than the expiry does.
+        # A restored expiry may include renewals that never happened. The row's ``held_until`` was set by a real grant,
+        # and so dates it more closely.
         ends_at = (lease.held_until if is_restored else lease.expires_at) - self._context.config.renewal_slack_s
         age_s = with_margin_s(now - (ends_at - lease.term_s))  # the clocks have drifted apart since the grant
         return max(lease.renewed_at, now - age_s) - absence.clock_stopped_s
@@ -212,11 +222,13 @@ class Encoder(Component):
 
 
 def _flags(lease: Lease, to: NodeIdentity) -> int:
+    """Return the flags of a binding's record for the member ``to``."""
     ending = lease.ending
     flags = wire.HAS_AGREED if ending.has_agreed else 0
     if ending.is_proposed and not ending.has_vote_of(to):
         flags |= wire.PROPOSES_END
-    # Only a proposal ends a running lease, so other records can also tell of a release in doubt.
+    # In a proposal, the flag would end the receiver's running lease, so it is set only for an undoubted release. Other
+    # records may also tell of a release that a later grant may have voided.
     is_released = ending.is_early if flags & wire.PROPOSES_END else ending.is_released
     if is_released or lease.state is LeaseState.RELEASED:
         flags |= wire.IS_RELEASED

@@ -1,4 +1,13 @@
-"""Apply replication messages (SYNC): join or merge the replica set, merge leases, answer comparisons."""
+"""Apply replication messages (SYNC): join or merge the replica set, merge leases, answer synchronisations.
+
+A message has one *section* for each block, with the sender's copy of the *replica set* (the nodes that store the
+block's leases) and lease records. A set's *epoch* identifies the claim that founded it, and is 0 before any claim. Two
+epochs for one block mean that two nodes claimed it separately, as in a partition.
+
+A member is *live* unless it is down. Its *join rank* grows each time that it joins. A member's loss is *cleared* once
+all leases that it granted are known. In a *lease synchronisation*, one member ``asks`` with a digest of its records,
+and the other ``answers`` with all its records if its own digest differs.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +30,7 @@ from .lease_sync import Channels
 from .sync_encoding import Encoder
 
 MAX_STORED_ADDRESSES: Final = 1 << 20  # in all stored blocks; beyond that this node joins no further replica set
-MAX_RANK: Final = 1 << 31  # a greater one is corrupt, and would leave a member no rank to rejoin with
+MAX_JOIN_RANK: Final = 1 << 31  # a greater one is corrupt, and would leave a member no higher one to rejoin with
 MAX_LEFT: Final = 4096  # replica sets that this node remembers having left
 
 
@@ -48,7 +57,7 @@ class SyncReceiver(Component):
         self._encoder = encoder
         self._data_loss = data_loss
         self._merge_record = merge
-        self._left: dict[BlockIndex, tuple[int, int]] = {}  # by block: the epoch, and this node's last rank
+        self._left: dict[BlockIndex, tuple[int, int]] = {}  # by block: the epoch, and this node's last join rank
         self.capacity = MAX_STORED_ADDRESSES
 
     def on_sync(self, message: Sync, peer: Peer, now: float) -> None:
@@ -58,7 +67,7 @@ class SyncReceiver(Component):
             if section.flags & wire.IS_GONE:
                 self._on_gone(index, section.epoch, peer, now)
                 continue
-            if any(rank > MAX_RANK for _, rank, _, _ in section.members):
+            if any(join_rank > MAX_JOIN_RANK for _, join_rank, _, _ in section.members):
                 self._context.count("swarm.drop.replica-refused")
                 continue
             if not section.members and not self._has_set(index, section.epoch):
@@ -88,6 +97,7 @@ class SyncReceiver(Component):
         replicas = self._replica_sets.get(index)
         if replicas is None or replicas.epoch != epoch or not replicas.has_live(peer.address):
             return
+        # If the peer assigned all addresses of an unused block, it has released the block, and the set ends.
         if self._is_needed(index) or self._leases.allocator(self._context.pool.first_address(index)) != peer.address:
             self._replica_sets.note_refusal(replicas, peer.address, now)
         else:
@@ -95,6 +105,7 @@ class SyncReceiver(Component):
             self._peer_claims.on_set_dropped(index, peer, now)
 
     def _is_needed(self, index: BlockIndex) -> bool:
+        """Return whether this node claims a block, or the block has bindings or free addresses at several nodes."""
         return self._leases.is_own(index) or not self._leases.is_vacant(index)
 
     def _is_superseded(self, replicas: ReplicaSet, peer: Peer) -> bool:
@@ -113,8 +124,8 @@ class SyncReceiver(Component):
         Of two sets for one block, one that is neither claimed nor in use gives way. Otherwise they merge.
         """
         replicas = self._replica_sets.get(index)
-        # Prune first. A member that is down gets no answer, but is told to rejoin; if its entry were pruned between
-        # those two steps, it would get neither.
+        # Forget long-dead members first. A sender that is listed as down gets no answer, but is told to rejoin. If its
+        # entry were forgotten between those two steps, it would get neither.
         if replicas is not None and not replicas.has_live(peer.address):
             self._replica_sets.prune(replicas, now - self._context.down_remembered_s)
         is_needed_there = bool(section.claim_s or section.flags & wire.IS_USED)
@@ -142,16 +153,16 @@ class SyncReceiver(Component):
             sets.merge(replicas, members)
             if before.lost_at is None or before.is_cleared:  # being declared down takes nothing from this node's store
                 sets.clear(replicas, SELF)
-            if not replicas.has_live(SELF):
+            if not replicas.has_live(SELF):  # another member has declared this node down
                 sets.join(replicas, SELF)
-            if replicas.members[SELF].rank != before.rank:
+            if replicas.members[SELF].rank != before.rank:  # this node has rejoined
                 sets.note_intact(replicas, SELF, before.state == ACTIVE or SELF in replicas.intact)
                 sets.resynchronise(replicas, now)
-            # Prevents: this node has a stale set, and learns the new owner's members; a partition begins before their
-            # records arrive; the stale set's founder allocates under their claim.
-            # A new member that is already active must come from another set, since within one set it is first seen
-            # joining.
+            # A new member may bring leases from another set, so allocation stops until its records have arrived.
+            # Example: this node has a stale set, and learns the new owner's members. A partition begins before their
+            # records arrive, and the stale set's founder would allocate under their claim.
             added = [peer.address for peer in replicas.peers if peer.address not in known]
+            # Within one set, a member is first seen joining. One that is already active comes from another set.
             foreign = [node for node in added if not is_announced or replicas.has_active(node)]
             if foreign and replicas.epoch:
                 sets.await_merge(replicas, foreign, now)
@@ -161,7 +172,10 @@ class SyncReceiver(Component):
             sets.resynchronise(replicas, now)
 
     def _join(self, index: BlockIndex, section: BlockSection, now: float, *, is_needed: bool) -> ReplicaSet | None:
-        """Begin to store an address block's leases as a replica."""
+        """Begin to store a block's leases as a replica. Returns None if this node declines.
+
+        ``is_needed``: the sender claims the block, or the block is in use.
+        """
         sets = self._replica_sets
         pool = self._context.pool
         members = tuple(self._member(member, now) for member in section.members)
@@ -170,8 +184,10 @@ class SyncReceiver(Component):
         if own is None or own.state == DOWN or not (is_needed or is_relearning or own.state == JOINING):
             return None
         left = self._left.get(index)
-        if left is not None and left[0] == section.epoch and own.rank <= left[1]:
-            return None  # the sender has not yet learned that this node left
+        if left is not None:
+            left_epoch, left_join_rank = left
+            if left_epoch == section.epoch and own.rank <= left_join_rank:
+                return None  # the sender has not yet learned that this node left
         has_room = len(sets.all()) * pool.block_size < self.capacity and self._channels.has_room()
         if not has_room or self._context.stopping or not self._peer_claims.include(index):
             self._context.count("swarm.drop.replica-refused")
@@ -186,37 +202,38 @@ class SyncReceiver(Component):
         sets = self._replica_sets
         index = replicas.index
         lost_at = self._data_loss.lost_by()
-        is_intact = self._data_loss.lost_leases_end_at(index) < now
+        is_intact = self._data_loss.lost_leases_end_at(index) < now  # any lease that it may have forgotten has ended
         if is_relearning:
             sets.join(replicas, SELF, lost_at)
         elif own.state != JOINING:  # this node had the block, and has lost it or dropped it while the sender was off
             sets.join(replicas, SELF, None if is_intact else lost_at)
             sets.note_intact(replicas, SELF, is_intact)
-        if is_intact and not is_relearning:  # it has refused or dropped the block, which loses no lease
+        if is_intact and not is_relearning:  # it has only refused or dropped the block, which loses no lease
             sets.clear(replicas, SELF)
 
     def _changed_members(self, replicas: ReplicaSet, section: BlockSection, now: float) -> list[StoredMember]:
-        """Return the received replica set members that may differ from this node's, except those it has pruned."""
-        found = []
+        """Return the received members that may differ from this node's, except those that have long been down."""
+        changed = []
         for member in section.members:
-            address, rank, state, lost_s = member
+            address, join_rank, state, lost_s = member
             known = replicas.members.get(self._node(address))
             if known is None:
-                is_new = state != DOWN or lost_s < self._context.down_remembered_s / 2
+                may_differ = state != DOWN or lost_s < self._context.down_remembered_s / 2
             else:
-                is_new = known.rank != rank or known.state != state or lost_s != wire.NOT_LOST
-            if is_new:
-                found.append(self._member(member, now))
-        return found
+                may_differ = known.rank != join_rank or known.state != state or lost_s != wire.NOT_LOST
+            if may_differ:
+                changed.append(self._member(member, now))
+        return changed
 
     def _member(self, member: wire.Member, now: float) -> StoredMember:
-        address, rank, state, lost_s = member
-        return StoredMember(self._node(address), rank, state, None if lost_s == wire.NOT_LOST else now - lost_s)
+        address, join_rank, state, lost_s = member
+        return StoredMember(self._node(address), join_rank, state, None if lost_s == wire.NOT_LOST else now - lost_s)
 
     def _node(self, address: NodeIdentity) -> NodeIdentity:
         return SELF if address == self._context.address else address
 
     def _apply(self, replicas: ReplicaSet, section: BlockSection, peer: Peer, now: float) -> None:
+        """Apply a live member's section: merge its lease records and its claim, and handle requests and answers."""
         index = replicas.index
         pool = self._context.pool
         for record in section.records:
@@ -235,7 +252,7 @@ class SyncReceiver(Component):
                 update.addresses.update(dict.fromkeys(self._renewed_without(replicas, peer)))
         if section.answers:
             if section.answers == replicas.round:
-                self._on_compared(replicas, peer, section.flags, now)
+                self._on_synchronised(replicas, peer, section.flags, now)
             self._replica_sets.note_intact(replicas, peer.address, bool(section.flags & wire.IS_INTACT))
             self._replica_sets.note_compared(replicas, peer.address, section.answers)
         if section.flags & wire.HAS_OWN_GRANTS and self._awaits_grants_of(replicas, peer, now):
@@ -244,7 +261,7 @@ class SyncReceiver(Component):
             self._leave(replicas, now)
 
     def _awaits_grants_of(self, replicas: ReplicaSet, peer: Peer, now: float) -> bool:
-        """Return whether a further comparison with a member would end the wait that followed its loss."""
+        """Return whether a further synchronisation with a member would end the wait that followed its loss."""
         member = replicas.members[peer.address]
         if member.lost_at is None or member.is_cleared or peer.address in replicas.uncompared:
             return False
@@ -256,10 +273,14 @@ class SyncReceiver(Component):
         if lost_at is None:
             return []
         running = [lease for lease in self._leases.in_block(replicas.index) if lease.state is LEASED]
-        return [x.address for x in running if max(x.renewed_at, x.expires_at - x.granted_s) > lost_at - TRANSIT_S]
+        return [
+            lease.address
+            for lease in running
+            if max(lease.renewed_at, lease.expires_at - lease.granted_s) > lost_at - TRANSIT_S
+        ]
 
-    def _on_compared(self, replicas: ReplicaSet, peer: Peer, flags: int, now: float) -> None:
-        """Apply what a member reports at the end of the current comparison."""
+    def _on_synchronised(self, replicas: ReplicaSet, peer: Peer, flags: int, now: float) -> None:
+        """Apply what a member reports at the end of the current synchronisation."""
         if flags & wire.COVERS_LOSSES:
             self._replica_sets.cover(replicas)
         if flags & wire.HAS_OWN_GRANTS:
@@ -277,6 +298,7 @@ class SyncReceiver(Component):
             self._replica_sets.unfence(replicas)
 
     def _leave(self, replicas: ReplicaSet, now: float) -> None:
+        """Leave a replica set, and tell its members."""
         for member in replicas.peers:
             self._channels.update(member, replicas.index, now).gone_epoch = replicas.epoch
         self._drop(replicas)
@@ -289,6 +311,7 @@ class SyncReceiver(Component):
         self._replica_sets.drop(replicas.index)
 
     def _may_leave(self, replicas: ReplicaSet) -> bool:
+        """Return whether this node has no claim, no free address and no unreplicated lease in a block."""
         leases = self._leases
         index = replicas.index
         has_duties = leases.is_own(index) or bool(leases.unbound_at(index, SELF))
