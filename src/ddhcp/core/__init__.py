@@ -12,8 +12,7 @@ The layers, from the highest to the lowest:
 * ``replication/``: choosing replicas, and exchanging lease records with them
 * ``ownership/``: claiming, announcing and adopting blocks
 * ``membership/``: peer discovery, failure detection, exchange of subnet lists
-* ``authority/``: this node's standing, each partner's state, and the one state per block that says whether this node
-  renews and allocates
+* ``authority/``: whether this node may renew leases and assign free addresses in a block, and until when it waits
 * ``state/``: block, lease, replica set and peer tables; peer authentication; internal events for higher layers
 * ``compat/``: rules for ddhcpd and for older ddhcp releases
 * ``identity/``: what this node knows about each peer, and where it is reached
@@ -22,18 +21,31 @@ The layers, from the highest to the lowest:
 
 Recurring words (see also ``docs/reference/glossary.md``):
 
+* block: an aligned run of addresses. Its *owner* announces a *claim*, which keeps other nodes from taking the block
+* partner: a peer that serves the same clients. In a *mesh*, each node has clients of its own, and so no partners
+* replica set: the nodes (*members*) that store a block's leases. Each of them may renew those leases
+* allocator: the one member of a block's replica set that may assign a given free address
 * scope: addresses that serve the same clients: a subnet, a class's ranges in a subnet, or an IPv6 pool
-* slot: the number that stands for an IPv6 address or delegated prefix, above all IPv4 host addresses
+* slot: the number that stands for an IPv6 address or delegated prefix; it is higher than any IPv4 host address
 * block states: FREE; CLAIMING, then OURS; a peer's TENTATIVE, then CLAIMED; ORPHAN (claim expired); BLOCKED (unusable)
 * lease states: OFFERED; LEASED; KEPT (ended here, not yet free); RELEASED or EXPIRED (free); DECLINED (in quarantine)
+* generation: the version of an address's record; it grows with each change of holder, and the higher one wins a merge
+* lease synchronisation: two members exchange their records of a block. Names in the code call this ``compare``
 * stamp: a number that changes with each grant that a node stores, and tells whether a grant preceded a release
 * slack: the time by which a stored lease or claim overstates its expiry, so that most renewals need no write
-* generation: the version of an address's record; it grows with each change of holder, and the higher one wins a merge
-* allocator: the one member of a block's replica set that may assign a given free address
+* term: a full lease time, as opposed to one shortened grant. The *ledger* lists each partner's terms, and who is lost
+* lead time: the longest lease that a node grants before a replica has stored it (MCLT in RFC 8156)
+* wait: the time for which addresses are withheld after a server's loss, because its unknown leases may still run
+* hold: the pause on one newly adopted block, or one address that the operator has set aside
 * belief: granting a client the address that it says it has, although this node knows no such lease
-* hold: the time for which a failed node's addresses, or a whole block, are withheld because unknown leases may run
 * standing: whether this node's partners may have carried on without it, and so whether it may allocate
+* beacon: a datagram on the client link by which a partner that is unreachable on the server link shows that it runs
+* takeover rank: how far a partner has gone in serving alone, as its beacons tell
+* join rank: a member's number in the order of joining a replica set
+* rival: a DHCP server that leases from this node's ranges without being a peer
 * ``Safeguard``: a safety mechanism that the simulator can switch off, to show the failure that it prevents
+
+A capitalised word in parentheses, such as (Ending), names a rule in ``docs/explanation/protocol.md``.
 """
 
 from ..primitives.pickling import register_frozen
@@ -45,4 +57,5 @@ from .pool import Pool, PoolError, dotted
 
 __all__ = ["ConfigError", "Node", "NodeConfig", "Pool", "PoolError", "dotted"]
 
+# Let these modules' frozen dataclasses be pickled and copied, also when they are compiled.
 register_frozen(*map(vars, (config, effects, events, host_table, policy, pool, records, views)))

@@ -57,11 +57,11 @@ class AddressSet:
         """Return the parts of the address range ``first`` to ``last`` that are not in the set."""
         if not self.overlaps(first, last):
             return [(first, last)] if first <= last else []
-        found: list[Span] = []
+        gaps: list[Span] = []
         for low, high in self.within(first, last):
             if first < low:
-                found.append((first, low - 1))
+                gaps.append((first, low - 1))
             first = high + 1
         if first <= last:
-            found.append((first, last))
-        return found
+            gaps.append((first, last))
+        return gaps

@@ -37,17 +37,17 @@ class NodeConfig:
     """The settings of one node.
 
     ``pool``: the swarm's addresses. ``policy``: subnets, classes, reservations and limits.
-    ``block_timeout_s``: the minimum claim lifetime. ``tentative_timeout_s``: how long an inquiry reserves a block.
+    ``block_timeout_s``: the minimum claim lifetime. ``tentative_timeout_s``: how long an inquiry sets a block aside.
     ``spare_leases``: free addresses to keep ready. ``needless_timeout_s``: the idle time before a block is released.
     ``learning_phase``: listen for up to a block timeout before the first claim.
-    ``lone_start_s``: for how long at least a node listens that has no stored claims and hears nobody.
+    ``lone_start_s``: the minimum time for which a node listens if it has no stored claims and hears no peer.
     ``max_new_blocks_per_min``: the rate and burst limit of new claims.
     ``prefer_availability``: claim any free block during a partition, at the risk of duplicate addresses.
     ``has_registry``: claim blocks in etcd rather than by multicast.
 
     ``lease_time_s``: the default lease time (option 51).
     ``options``: global DHCP options by code; an empty value removes a derived option.
-    ``renewal_slack_s``: for how long one stored row covers renewals; 0 persists each renewal.
+    ``renewal_slack_s``: for how long renewals of a stored lease need no write; 0 persists each renewal.
     ``serves_clients``: false for a node without a client interface (``-S``).
     ``fqdn_policy``: which DNS records the daemon updates, for option 81.
 

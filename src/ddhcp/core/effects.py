@@ -1,8 +1,9 @@
-"""Effects: the actions that ``Node.handle`` asks its driver to perform, in order.
+"""Effects: the actions that ``Node.handle`` asks its driver (the daemon or the simulator) to perform, in order.
 
 The driver writes all ``Save…``/``Forget…`` effects of a batch in one commit. An effect with ``durable=True`` is sent
-only after every earlier store effect is on disk, and is dropped if the commit fails. If it names a ``binding`` (an IPv4
-address or a slot), it waits only for the latest row of that address.
+only after every earlier store effect is on disk, and is dropped if the commit fails. If the effect names a ``binding``,
+it waits only for the latest row of that address. A ``binding`` is an IPv4 address, or a *slot*: the number that stands
+for an IPv6 address or prefix.
 
 Treat all effects as immutable. Those on the packet path are not frozen and have explicit constructors, because frozen
 dataclasses take three times as long to construct and mypyc compiles only explicit constructors.
@@ -29,8 +30,8 @@ from .records import (
 class SendMulticast:
     """Send ``data`` to the swarm, port 1234.
 
-    ``for_ddhcp``: use the group that classic nodes do not join. ``destinations``: on networks without multicast, the
-    nodes that each get a unicast copy.
+    ``for_ddhcp``: use the group that classic (ddhcpd) nodes do not join.
+    ``destinations``: on networks without multicast, the nodes that each get a unicast copy.
     """
 
     data: bytes
@@ -260,7 +261,8 @@ class ForgetLease:
 class ProlongLease:
     """A lease was renewed within the time that its stored row covers, so nothing needs to be written.
 
-    ``after_claim``: the durable multicast (numbered from 1) that must be sent before the reply; 0 for none.
+    The reply must still wait if the block's claim had to be prolonged for this lease, and that claim is not yet sent.
+    ``after_claim`` identifies that multicast, counting the durable multicasts from 1; it is 0 if there is none.
     """
 
     address: Address
@@ -328,7 +330,7 @@ Effect = (
 
 
 def key_of(effect: StoreEffect) -> Key:
-    """Return the row that a lease store write changes. A later effect with the same key supersedes it."""
+    """Return the row that a lease store write changes. A later write to the same row supersedes the earlier one."""
     if isinstance(effect, SaveLease):
         return "lease", effect.lease.address
     if isinstance(effect, ForgetLease):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 
 class ConfigError(ValueError):
-    """A setting is invalid. The message is one line with the cause and the cure."""
+    """A setting is invalid. The message is one line with the cause and the remedy."""
 
 
 class InvariantError(Exception):

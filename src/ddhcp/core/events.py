@@ -1,7 +1,8 @@
 """Events: the inputs of :meth:`ddhcp.core.Node.handle`.
 
 IPv4 addresses are integers, IPv6 addresses 16 bytes and hardware addresses 6 bytes. Times are seconds on a monotonic
-clock that keeps running during suspend.
+clock that keeps running during suspend. The *server link* is the network between the nodes, and a *client link* is an
+interface with DHCP clients.
 """
 
 from __future__ import annotations
@@ -128,7 +129,8 @@ class ClientLinkUp:
     """A client interface is ready (or its address, MAC or MTU changed)."""
 
     link: ClientLink
-    more: tuple[ClientLink, ...] = ()  # further ones; each event costs time for all links
+    # Further interfaces; one event for many is faster, since each event causes work for all links.
+    more: tuple[ClientLink, ...] = ()
 
 
 @dataclass(slots=True, frozen=True)
@@ -142,9 +144,10 @@ class ClientLinkDown:
 class DhcpReceived:
     """A UDP payload has arrived on port 67 of client interface ``link``.
 
-    ``source``, ``destination``: the datagram's IPv4 addresses. ``waited_s``: how long it was queued. ``is_astray``: the
-    route to its giaddr does not use this interface. ``is_overloaded``: many messages of unknown clients are queued.
-    ``repeater``: the source MAC address of a client's own frame if that is not its chaddr, else b"".
+    ``source``, ``destination``: the datagram's IPv4 addresses. ``waited_s``: how long it was queued.
+    ``is_astray``: the route to its giaddr does not use this interface, so it fails the reverse path check.
+    ``is_overloaded``: many messages of unknown clients are queued.
+    ``repeater``: the frame's source MAC address if that differs from chaddr, as behind a Wi-Fi repeater; else b"".
     """
 
     link: str
@@ -170,8 +173,8 @@ class DhcpReceived:
 class ClientLink6:
     """A client interface with its MAC, its link-local address, and (address, prefix length) of its other IPv6 ones.
 
-    ``answers_at``: those with a DNS server, which clients get unless another is configured.
-    ``lifetimes``: of those that expire, the address and until when it is preferred and valid.
+    ``answers_at``: the addresses at which this host runs a DNS server. Clients get them unless another is configured.
+    ``lifetimes``: (address, preferred until, valid until) for each address that expires.
     """
 
     name: str
@@ -187,7 +190,8 @@ class ClientLink6Up:
     """A client interface is ready for DHCPv6, or its addresses changed. It need not have an IPv4 address."""
 
     link: ClientLink6
-    more: tuple[ClientLink6, ...] = ()  # further ones; each event costs time for all links
+    # Further interfaces; one event for many is faster, since each event causes work for all links.
+    more: tuple[ClientLink6, ...] = ()
 
 
 @dataclass(slots=True, frozen=True)
@@ -208,9 +212,10 @@ class ClientLink6Down:
 class Dhcp6Received:
     """A UDP payload has arrived on port 547 of client interface ``link``, from ``source`` (128 bits) and ``port``.
 
-    ``mac``: the source of its frame, b"" if unknown. ``waited_s``: how long it was queued. ``astray``: those of a
-    relayed message's source and link-addresses that fail the reverse path check. ``is_advertised``: the message
-    is a registration, and a router advertises the prefix of ``source`` on that link.
+    ``mac``: the frame's source address, b"" if unknown. ``waited_s``: how long the datagram was queued.
+    ``astray``: for a relayed message, its source address and link-addresses that fail the reverse path check.
+    ``is_advertised``: the message is an address registration (RFC 9686), and a router advertises the prefix of
+    ``source`` on that link.
     """
 
     link: str
@@ -323,10 +328,12 @@ class ClockStoodStill:
 class RegistryAnswered:
     """The result of etcd registry request ``number`` (:class:`~ddhcp.core.effects.AskRegistry`).
 
-    ``problem``: why it failed, or "". ``ttl_s``: the confirmed lifetime of this node's entries, counted from the
-    request. ``standing``: the blocks registered as its own. ``refused``: wanted blocks that another node owns, each
-    with that node's id (8 bytes) and address (16 bytes). ``nodes``: the addresses of all nodes. ``warning``: an error
-    that leaves the result valid, such as a refused write.
+    ``problem``: why the request failed, or "". ``warning``: an error that leaves the result valid, such as a refused
+    write.
+    ``ttl_s``: the confirmed lifetime of this node's entries, counted from the request.
+    ``standing``: the blocks that are registered to this node.
+    ``refused``: the wanted blocks that another node owns, each with that node's id (8 bytes) and address (16 bytes).
+    ``nodes``: the addresses of all nodes.
     """
 
     number: int
@@ -340,7 +347,10 @@ class RegistryAnswered:
 
 @dataclass(slots=True, frozen=True)
 class SendFailed:
-    """A send on the server link has failed. ``left``: block claim multicasts sent before it, 0 if unknown."""
+    """A send on the server link has failed.
+
+    ``left``: how many block claim multicasts had left this node before the failure, 0 if unknown.
+    """
 
     left: int = 0
 

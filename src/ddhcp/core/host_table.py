@@ -1,8 +1,8 @@
 """The reservations of a policy, indexed once, so that no other part of a node goes through all of them.
 
 A table is immutable: a background thread derives the next one while the event loop reads the current one. A *local*
-reservation comes from this node's own file, and a *shared* one from the shared configuration. Two reservations are
-*rivals* if they have an identifier or address in common.
+reservation comes from this node's own file, and a *shared* one from the shared configuration. Two reservations
+*overlap* if they have an identifier or address in common.
 """
 
 from __future__ import annotations
@@ -37,15 +37,17 @@ def identifier_keys(host: Reservation) -> list[bytes]:
 
 
 def is_edge(address: int) -> bool:
-    """Return whether an address ends in .0 or .255."""
+    """Return whether an address ends in .0 or .255, which old clients refuse."""
     return address & _BYTE in (0, _BYTE)
 
 
 @dataclass(frozen=True, slots=True, eq=False)
 class LocalHosts:
-    """The reserved addresses of a node's own file, ascending, which nodes compare by their fingerprints.
+    """The reservations of a node's own file, in a form in which peers can check that they have the same ones.
 
-    ``fingerprints``: all of them, joined. ``checksums``: at each position, the XOR of the CRCs of those before it.
+    ``addresses``: the reserved addresses, ascending. ``fingerprints``: their reservations' fingerprints, concatenated.
+    ``checksums``: entry n is the XOR of the CRCs of the first n fingerprints, so that two entries give the checksum of
+    any address range.
     """
 
     addresses: list[Address]
@@ -58,23 +60,25 @@ class LocalHosts:
 
 
 def _local_hosts(hosts: Iterable[Reservation]) -> LocalHosts:
-    found = {host.address: host.fingerprint() for host in hosts if host.address is not None and not host.is_shared}
-    addresses = sorted(found)
+    by_address = {host.address: host.fingerprint() for host in hosts if host.address is not None and not host.is_shared}
+    addresses = sorted(by_address)
     checksums = [0]
     for address in addresses:
-        checksums.append(checksums[-1] ^ zlib.crc32(found[address]))
-    return LocalHosts(addresses, b"".join([found[address] for address in addresses]), checksums)
+        checksums.append(checksums[-1] ^ zlib.crc32(by_address[address]))
+    return LocalHosts(addresses, b"".join([by_address[address] for address in addresses]), checksums)
 
 
 @dataclass(frozen=True, slots=True, eq=False)
 class HostTable:
-    """Indices of ``reservations``. Build one with :func:`host_table`, or derive it with :meth:`replacing`.
+    """Indices of ``reservations``. Build a table with :func:`host_table`, or derive it with :meth:`replacing`.
 
-    ``by_identifier``: by :func:`identifier_keys`, in the order of ``reservations``.
-    ``addresses``: the keys of ``by_address``, ascending. ``edges``: those for which :func:`is_edge` holds.
-    ``special``: those that are not :attr:`~Reservation.is_plain`; :meth:`replacing` adds to the end.
-    ``rivals``: those that share an identifier or address with another, in order.
-    ``origin``: the ``addresses`` of the table that this one is derived from, and those whose host was edited since.
+    ``by_identifier``: the reservations by :func:`identifier_keys`, in the order of ``reservations``.
+    ``addresses``: the keys of ``by_address``, ascending. ``edges``: the addresses among them that end in .0 or .255.
+    ``special``: the reservations that do more than give MAC addresses an IPv4 address or a name. :meth:`replacing` adds
+    to the end.
+    ``overlapping``: the reservations that share an identifier or address with another, in order.
+    ``origin``: for a derived table, the ``addresses`` list of its parent, which identifies that parent, and the
+    addresses whose reservation was edited. With these, comparing a table with its parent needs no full scan.
     """
 
     reservations: tuple[Reservation, ...] = ()
@@ -83,7 +87,7 @@ class HostTable:
     addresses: list[Address] = field(default_factory=list)
     edges: list[Address] = field(default_factory=list)
     special: tuple[Reservation, ...] = ()
-    rivals: tuple[Reservation, ...] = ()
+    overlapping: tuple[Reservation, ...] = ()
     local: LocalHosts = field(default_factory=lambda: _local_hosts(()))
     origin: tuple[list[Address], frozenset[Address]] | None = None
 
@@ -107,11 +111,12 @@ class HostTable:
     def changed_addresses(self, before: HostTable) -> set[Address]:
         """Return the addresses that only one of the two tables reserves."""
         if self.origin is not None and self.origin[0] is before.addresses:
-            return {x for x in self.origin[1] if (x in self.by_address) != (x in before.by_address)}
+            edited = self.origin[1]
+            return {address for address in edited if (address in self.by_address) != (address in before.by_address)}
         return self.by_address.keys() ^ before.by_address.keys()
 
     def edited_addresses(self, before: HostTable) -> set[Address]:
-        """Return the addresses whose reservation may differ between the two tables; all, unless they are related."""
+        """Return the addresses whose reservation may differ: all, unless this table is derived from ``before``."""
         if self is before:
             return set()
         if self.origin is not None and self.origin[0] is before.addresses:
@@ -123,8 +128,8 @@ class HostTable:
     ) -> HostTable:
         """Return the table of ``result``, which is this table's reservations without ``removed`` and with ``added``.
 
-        All of ``removed`` and ``added`` must be shared reservations without rivals. The indices are copied, and only
-        those reservations are examined.
+        All of ``removed`` and ``added`` must be shared reservations that overlap no other. The indices are copied, and
+        only those reservations are examined.
         """
         by_identifier = self.by_identifier.copy()
         by_address = self.by_address.copy()
@@ -132,7 +137,7 @@ class HostTable:
         edges = self.edges.copy()
         for host in removed:
             for key in identifier_keys(host):
-                require(len(by_identifier.pop(key)) == 1, "a reservation that is removed alone has no rival")
+                require(len(by_identifier.pop(key)) == 1, "a reservation that is removed alone overlaps none")
             if host.address is not None:
                 del by_address[host.address]
                 del addresses[bisect_left(addresses, host.address)]
@@ -140,7 +145,7 @@ class HostTable:
                     del edges[bisect_left(edges, host.address)]
         for host in added:
             for key in identifier_keys(host):
-                require(key not in by_identifier, "a reservation that is added alone has no rival")
+                require(key not in by_identifier, "a reservation that is added alone overlaps none")
                 by_identifier[key] = (host,)
             if host.address is not None:
                 require(host.address not in by_address, "a reservation that is added alone has a free address")
@@ -151,10 +156,11 @@ class HostTable:
         gone = {host for host in removed if not host.is_plain}
         special = [host for host in self.special if host not in gone] if gone else list(self.special)
         special += [host for host in added if not host.is_plain]
-        old, new = ({host.address for host in hosts if host.address is not None} for hosts in (removed, added))
+        removed_addresses = {host.address for host in removed if host.address is not None}
+        added_addresses = {host.address for host in added if host.address is not None}
         return HostTable(
-            result, by_identifier, by_address, addresses, edges, tuple(special), self.rivals, self.local,
-            (self.addresses, frozenset(old | new)),
+            result, by_identifier, by_address, addresses, edges, tuple(special), self.overlapping, self.local,
+            origin=(self.addresses, frozenset(removed_addresses | added_addresses)),
         )  # fmt: skip
 
 
@@ -163,7 +169,7 @@ def host_table(reservations: tuple[Reservation, ...]) -> HostTable:
     by_identifier: dict[bytes, tuple[Reservation, ...]] = {}
     repeated: dict[bytes, list[Reservation]] = {}
     by_address: dict[Address, Reservation] = {}
-    rivals: set[Reservation] = set()
+    overlapping: set[Reservation] = set()
     for host in reservations:
         for key in identifier_keys(host):
             if key in by_identifier:
@@ -172,11 +178,11 @@ def host_table(reservations: tuple[Reservation, ...]) -> HostTable:
                 by_identifier[key] = (host,)
         if host.address is not None:
             if host.address in by_address:
-                rivals.update((host, by_address[host.address]))
+                overlapping.update((host, by_address[host.address]))
             by_address[host.address] = host
     for key, hosts in repeated.items():
         by_identifier[key] = tuple(hosts)
-        rivals.update(hosts)
+        overlapping.update(hosts)
     addresses = sorted(by_address)
     return HostTable(
         reservations,
@@ -185,6 +191,6 @@ def host_table(reservations: tuple[Reservation, ...]) -> HostTable:
         addresses,
         [address for address in addresses if is_edge(address)],
         tuple(host for host in reservations if not host.is_plain),
-        tuple(host for host in reservations if host in rivals) if rivals else (),
+        tuple(host for host in reservations if host in overlapping) if overlapping else (),
         _local_hosts(reservations),
     )

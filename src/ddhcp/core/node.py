@@ -1,4 +1,8 @@
-"""A node as a deterministic state machine from events to requested actions (effects), without I/O or a clock."""
+"""A node as a deterministic state machine from events to requested actions (effects), without I/O or a clock.
+
+This is the entry point of the core. ``Node`` passes each event to the components that ``wiring.py`` builds, and offers
+read-only views of their tables. The package's docstring explains the layers and the recurring words.
+"""
 
 from __future__ import annotations
 
@@ -53,7 +57,7 @@ from .wiring import Components
 if TYPE_CHECKING:
     from .clients.dhcp6.registrations import Registrations
 
-MAX_HELD = MAX_ON_HOLD
+MAX_HELD = MAX_ON_HOLD  # the most addresses that the operator can exclude from allocation
 REFRESH_FACTOR = 4  # shown by classic control tools; ddhcpd refreshes after a quarter of the block timeout
 
 
@@ -119,6 +123,7 @@ class Node:
             return []  # the final announcement would not cover a lease granted now
         self._is_deadline_known = False
         self._handled_at = now
+        # Timeouts that passed since the last event take effect first, even if the timer has not fired yet.
         self._ownership.catch_up(now)
         if self._context.authenticator.has_key:
             self._context.authenticator.catch_up(now)
@@ -127,17 +132,11 @@ class Node:
         if not isinstance(event, e.DhcpReceived) and not isinstance(event, e.Dhcp6Received):
             self._handlers[type(event)](event, now)
         elif event.data.startswith(BEACON):
-            components.detector.on_beacon(event.data, now)
-            if isinstance(event, e.DhcpReceived):
-                components.detector.answer_retired(event.data, Address(event.source))
-                components.rivals.on_beacon(event, now)
-                if not event.data.startswith(NOTICE):
-                    components.absences.on_beacon(now)
-            components.absences.review(now)
+            self._on_beacon(event, now)
         elif components.first_contact.admits_client(now):
             self._on_client_message(event, now)
-        else:
-            components.first_contact.hold(partial(self._on_client_message, event))
+        else:  # the client waits a moment, while this node looks for other servers
+            components.first_contact.delay(partial(self._on_client_message, event))
         components.settle(now)
         components.directory.note(self._context.effects, now)
         if self._context.stopping:
@@ -186,15 +185,17 @@ class Node:
     # --- startup and shutdown ---------------------------------------------------------------------
 
     def _on_start(self, event: e.Start, now: float) -> None:
+        """Load the stored rows into the tables, and begin to synchronise with the peers that they name."""
         components = self._components
         context = self._context
         context.started_at = now
         event = with_wide_slots(event, context.pool, context.effects)
-        replicated = [context.pool.first_address(each.index) for each in event.replica_sets]
+        replicated = [context.pool.first_address(replica_set.index) for replica_set in event.replica_sets]
         components.served_links.include_stored([*replicated, *(lease.address for lease in event.leases)])
         self._ownership.exclude_unusable_blocks()
         components.times.follow_configuration()
-        # Also with an empty store, which may have been lost.
+        # An earlier run may have left claims at the peers. That holds also for an empty store, which may replace a lost
+        # one.
         context.previous_claims_until = now + self._ownership.longest_claim_s
         if event.node is not None:
             components.data_loss.restore(event.node, event.replica_sets)
@@ -224,6 +225,7 @@ class Node:
             components.join_swarm(now)
 
     def _on_stop(self, event: e.Stop, now: float) -> None:
+        """Begin a clean shutdown. :meth:`_finish_stop` then runs after each event, until the shutdown is complete."""
         if self._context.stopping:
             return
         self._context.stopping_since = now
@@ -234,6 +236,7 @@ class Node:
         self._components.supervisor.stop(now)
 
     def _finish_stop(self, now: float) -> None:
+        """Once the replicas are up to date or have had their time, say goodbye to the peers and emit ``Stopped``."""
         components = self._components
         components.handover.pass_addresses(now)
         components.settle(now)
@@ -266,6 +269,7 @@ class Node:
     def _on_server_link_down(self, event: e.ServerLinkDown, now: float) -> None:
         self._components.identity.on_link_down()
         self._context.has_carrier = False
+        # A dead partner takes down the carrier of a direct cable, and this node must go on serving.
         self._context.link_up = self._context.has_partner
         self._components.detector.set_links(self._components.policies.all_links(), now)
 
@@ -274,6 +278,7 @@ class Node:
             self._ownership.send_failed(event.left, now)
 
     def _on_store_health(self, event: e.StoreHealth, now: float) -> None:
+        """Note whether commits succeed. A node with a partner is silent while they fail, and rejoins afterwards."""
         components = self._components
         context = self._context
         was_muted = context.is_muted
@@ -303,8 +308,9 @@ class Node:
         self._components.supervisor.end_waits(now)
 
     def _on_registry_answered(self, event: e.RegistryAnswered, now: float) -> None:
+        """Apply etcd's answer: the blocks that it has granted or refused, and its list of nodes."""
         components = self._components
-        nodes = self._context.nodes
+        former_nodes = self._context.nodes
         # After a restart, a running claim shows that the registration has lasted.
         is_claiming = any(block.expires_at > now for block in components.table.ours.values())
         has_lapsed = components.claims.member_s(now) <= 0 and not is_claiming
@@ -317,9 +323,10 @@ class Node:
         self._ownership.own_granted(now)
         components.settle(now)
         components.claimer.ensure_supply(now)
-        if nodes != self._context.nodes or any(x.peer.is_unreachable for x in components.channels.all()):
+        have_nodes_changed = former_nodes != self._context.nodes
+        if have_nodes_changed or any(channel.peer.is_unreachable for channel in components.channels.all()):
             components.supervisor.review_all()
-        if not nodes and self._context.nodes:  # earlier messages had no recipients
+        if not former_nodes and self._context.nodes:  # earlier messages had no recipients
             components.discovery.discover_peers(now)
             self._ownership.link_up(now)
 
@@ -342,10 +349,12 @@ class Node:
 
     def _on_client_link6_up(self, event: e.ClientLink6Up, now: float) -> None:
         dhcp6 = self._components.load_dhcp6()
-        if not [link for link in (event.link, *event.more) if dhcp6.on_link_up(link, now)]:
+        changed_links = [link for link in (event.link, *event.more) if dhcp6.on_link_up(link, now)]
+        if not changed_links:
             return
         config = self._context.config
-        if (policy := self.with_link_prefixes(config.policy)) is not config.policy:
+        policy = self.with_link_prefixes(config.policy)
+        if policy is not config.policy:  # a link has a new prefix, from which a subnet is derived
             self._reconfigure(replace(config, policy=policy), now)
         else:
             self._components.on_links_changed(now)
@@ -358,6 +367,17 @@ class Node:
     def _on_restore_registrations(self, event: e.RestoreRegistrations, now: float) -> None:
         if event.rows:
             self._components.load_dhcp6().registrations.restore(event.rows, now)
+
+    def _on_beacon(self, event: e.DhcpReceived | e.Dhcp6Received, now: float) -> None:
+        """Handle a datagram on a DHCP port that is no DHCP message, but another server's sign of life."""
+        components = self._components
+        components.detector.on_beacon(event.data, now)
+        if isinstance(event, e.DhcpReceived):
+            components.detector.answer_retired(event.data, Address(event.source))
+            components.rivals.on_beacon(event, now)
+            if not event.data.startswith(NOTICE):  # unlike other beacons, a notice does not come from a partner
+                components.absences.on_beacon(now)
+        components.absences.review(now)
 
     def _on_client_message(self, event: e.DhcpReceived | e.Dhcp6Received, now: float) -> None:
         if isinstance(event, e.DhcpReceived):
@@ -385,26 +405,32 @@ class Node:
         self._reconfigure(replace(event.config, policy=self.with_link_prefixes(event.config.policy)), now)
 
     def _reconfigure(self, config: NodeConfig, now: float) -> None:
+        """Apply a new configuration to all components, and tell the peers what has changed."""
         before = self._context.config
         if config.pool.block_size != self._context.pool.block_size:
             raise ConfigError("the block size of a running node cannot change")
         is_edited = config.policy != before.policy
         if not is_edited:  # the address plan stays, and knows reservations by their identity
             config = replace(config, policy=before.policy)
-        plan = self._leases.plan
+        former_plan = self._leases.plan
         self._context.reconfigure(config)
-        ended = self._components.authority.note_reservations(before.policy, config.policy, now)
+        ended_reservations = self._components.authority.note_reservations(before.policy, config.policy, now)
         self._components.served_links.reconfigure(before, config)
         if is_edited:
             self._server.configure()
             self._components.termination.configure()
         if config.policy.subnets6 or before.policy.subnets6:
             self._components.load_dhcp6().former_prefixes.review(now)
-        is_of_hosts = is_edited and config.policy.differs_only_in_plain_hosts(before.policy)
-        is_of_hosts = is_of_hosts and replace(config, policy=before.policy) == before
-        self._components.on_links_changed(now, self._leases.plan.changed_reservations(plan) if is_of_hosts else None)
-        self._components.ended_reservations.on_ended(ended, now)
-        if self._leases.plan.digest != plan.digest:
+        # Most edits change only simple reservations. Only the blocks of their addresses then need a review.
+        has_only_host_edits = (
+            is_edited
+            and config.policy.differs_only_in_plain_hosts(before.policy)
+            and replace(config, policy=before.policy) == before
+        )
+        edited_addresses = self._leases.plan.changed_reservations(former_plan) if has_only_host_edits else None
+        self._components.on_links_changed(now, edited_addresses)
+        self._components.ended_reservations.on_ended(ended_reservations, now)
+        if self._leases.plan.digest != former_plan.digest:
             self._components.discovery.plan_changed(now)
         elif config.name != before.name:
             self._components.discovery.advertise(now)
@@ -482,7 +508,7 @@ class Node:
         return self._context.config
 
     def with_link_prefixes(self, policy: Policy) -> Policy:
-        """Return a policy as this node would apply it: with a subnet for each prefix that it follows."""
+        """Return a policy as this node would apply it: a subnet ``::/64`` gives one subnet for each link prefix."""
         dhcp6 = self._components.dhcp6
         return policy if dhcp6 is None else dhcp6.prefixes.applied_to(policy)
 
@@ -501,7 +527,7 @@ class Node:
         return None if self._components.dhcp6 is None else self._components.dhcp6.registrations
 
     def dhcp6_clients(self) -> list[tuple[bytes, Binding6, int]]:
-        """Return the recent IAs: the chaddr of each in ``decisions``, its client, and its option code."""
+        """Return the recent DHCPv6 IAs, each as (its key in ``decisions``, its client, its option code)."""
         dhcp6 = self._components.dhcp6
         recent = {} if dhcp6 is None else dhcp6.associations.recent
         return [

@@ -1,7 +1,12 @@
 """Order a node's effects (I/O actions), for both the daemon and the simulator.
 
-A lease is persisted before its ACK is sent. Replies that depend on an unsent claim are withheld. A grant is logged, and
-its hook run, when the reply is sent.
+The node emits store writes and datagrams in one list, but a commit takes time and may fail. The outbox enforces three
+rules:
+
+* A *durable* datagram, such as an ACK, is *deferred* until the rows that it depends on are on disk.
+* If the multicast of a block's claim fails, the replies that may depend on it are *withheld*, that is, dropped. Peers
+  would otherwise not know that they must stay out of the block while the lease runs.
+* A grant is logged, and its hook run, only when its reply is sent.
 """
 
 from __future__ import annotations
@@ -67,8 +72,10 @@ class Outbox:
         self._unsent_claims = 0  # multicasts that failed
         self._claims_done = 0  # durable multicasts that were sent or dropped
         self._after_claim: dict[Address, int] = {}  # lease address -> the multicast that its reply waits for
-        # Positions in the stream of deferred effects: queued, released, and the last that depends on an unsent claim.
-        self._queued = self._released = self._withhold_until = 0
+        # Deferred effects are numbered from 1, in order.
+        self._queued = 0  # how many have been handed to the driver with a batch
+        self._released = 0  # how many of those have since been performed or dropped
+        self._withhold_until = 0  # the number of the last one that was deferred before a claim failed
 
     # --- implemented by the driver ----------------------------------------------------------------
 
@@ -107,13 +114,14 @@ class Outbox:
 
     def perform(self, effects: list[Effect], now: float) -> None:
         """Execute effects in order, deferring those that depend on a lease store commit."""
-        waits = is_withheld = False  # whether the latest DHCP reply was deferred, or withheld
-        unsent_claims = self._unsent_claims
+        # A grant's log line and hook follow its reply in the list, and share the reply's fate.
+        is_deferred = is_withheld = False  # of the latest DHCP reply
+        unsent_claims = self._unsent_claims  # the counter grows if a claim fails to be sent during this loop
         for effect in effects:
-            # Most frequent types first, one per test: isinstance with a tuple is slower.
+            # One flat switch, with the most frequent types first, since this runs for every packet.
             if isinstance(effect, (SendDhcp, SendDhcp6)):
                 is_withheld = effect.durable and self._unsent_claims != unsent_claims
-                waits = not is_withheld and self._send_or_wait(effect, now)
+                is_deferred = not is_withheld and self._send_or_wait(effect, now)
                 if is_withheld:
                     self.withheld()
             elif isinstance(effect, SaveLease):
@@ -121,12 +129,12 @@ class Outbox:
             elif isinstance(effect, Log):
                 if effect.event != GRANTED and effect.event != GRANTED6:
                     self.tell(effect)
-                elif waits:
+                elif is_deferred:
                     self._waiting.append(effect)
                 elif not is_withheld:
                     self.tell(effect)
             elif isinstance(effect, RunHook):
-                if waits:
+                if is_deferred:
                     self._waiting.append(effect)
                 elif not is_withheld or effect.arguments[0] not in _GRANTED_HOOKS:
                     self.call(effect)
@@ -138,7 +146,7 @@ class Outbox:
             elif (
                 isinstance(effect, SendUnicast) and effect.binding is not None and self._unsent_claims != unsent_claims
             ):
-                self.withheld()  # the peer would acknowledge its client on this basis
+                self.withheld()  # this grants a forwarded request, so the peer would send its client an ACK
             elif isinstance(effect, _OTHER_DATAGRAMS):
                 self._send_or_wait(effect, now)
             elif isinstance(effect, _STORE_EFFECTS):
@@ -160,14 +168,14 @@ class Outbox:
 
     def _send_or_wait(self, effect: SendDhcp | SendDhcp6 | SendUnicast | SendMulticast, now: float) -> bool:
         """Send a datagram or defer it until the lease store commit; return whether it was deferred."""
-        waits = effect.durable and self._must_wait(effect)
-        if waits:
+        is_deferred = effect.durable and self._must_wait(effect)
+        if is_deferred:
             self._waiting.append(effect)
         else:
             if effect.durable and isinstance(effect, SendMulticast):
                 self._count_claims_done(1)
             self.send(effect, now)
-        return waits
+        return is_deferred
 
     def _must_wait(self, effect: SendDhcp | SendDhcp6 | SendUnicast | SendMulticast) -> bool:
         """Return whether a message must wait for an uncommitted store row or a deferred address block announcement."""
@@ -242,8 +250,8 @@ class Outbox:
         """Count block claim multicasts that were sent or dropped."""
         self._claims_done += count
         if self._after_claim:
-            left = self._claims_done
-            self._after_claim = {address: number for address, number in self._after_claim.items() if number > left}
+            done = self._claims_done
+            self._after_claim = {address: number for address, number in self._after_claim.items() if number > done}
 
 
 def _depends_on_claims(effect: Effect) -> bool:

@@ -1,8 +1,11 @@
 """DHCP policy as validated values: subnets, classes, reservations and limits.
 
-Nodes that serve the same clients need the same policy, since any of them may answer. Addresses and
-prefixes are integers, hardware addresses 6 bytes, option values the bytes that go on the wire. Errors are
-:class:`ConfigError`, one line each.
+Nodes that serve the same clients need the same policy, since any of them may answer. Addresses and prefixes are
+integers, hardware addresses 6 bytes, option values the bytes that go on the wire. Errors are :class:`ConfigError`, one
+line each.
+
+A *slot* is the number that stands for an IPv6 address or delegated prefix in the lease table. An IPv6 subnet written
+``::/64`` *follows* its link: it applies to whichever prefixes that link has at the moment.
 """
 
 from __future__ import annotations
@@ -40,7 +43,9 @@ DEFAULT_MIN_LEASE_S = 60  # some clients reject shorter leases
 DEFAULT_DECLINE_PROBATION_S = 600  # minutes, not a day: a client that declines in a loop must not empty the pool
 DEFAULT_PROBE_TIMEOUT_S = 0.2
 MAX_PROBE_TIMEOUT_S = 1.0  # clients retransmit or give up after this
-LONGEST_GRANT_S: Final = 65530  # beside classic and older nodes: a claim lasts 65535 s at most, of which 5 s are margin
+# The longest lease beside ddhcpd or ddhcp 0.1 and 0.2: a claim lasts 65535 s at most, of which 5 s are margin.
+LONGEST_GRANT_S: Final = 65530
+# All unicast addresses.
 _HOST_ADDRESSES = AddressSet([(x << 24, x << 24 | 0xFFFFFF) for x in range(256) if is_host_address(x << 24)])
 
 
@@ -130,10 +135,10 @@ class Policy:
     ``trusts_option_82``: use option 82 also if no configured relay sent it, as from a switch (RFC 3046 2.1).
     ``subnets6``, ``relays6``: as ``subnets`` and ``relays``, for DHCPv6. ``slots``: their layout; None without any.
     ``serves_options6``: DHCPv6 clients get options also on a link without an IPv6 subnet.
-    ``followed6``: the subnets ``::/64``. A node adds one to ``subnets6`` for each prefix that they follow.
+    ``followed6``: the subnets ``::/64``. For each prefix of their links, a node adds a real subnet to ``subnets6``.
     ``accepted_servers``: the IPv4 addresses and DUIDs of foreign servers that are meant to serve the same clients.
     ``tftp_server``: the global option 66. An address there is not leased.
-    ``hosts``: the indices of ``reservations``; built anew unless the given table is of that very tuple.
+    ``hosts``: the indices of ``reservations``. They are rebuilt unless the given table indexes that very tuple object.
     """
 
     everyone: Profile = field(default_factory=Profile)
@@ -170,45 +175,52 @@ class Policy:
         for mac in self.denied:
             if len(mac) != _MAC_SIZE:
                 raise ConfigError(f"denied hardware address {mac.hex(':')} does not have {_MAC_SIZE} bytes")
-        _require_unique("class", (each.name for each in self.classes))
+        _require_unique("class", (client_class.name for client_class in self.classes))
         _require_unique("subnet", [each.name for each in self.subnets] + [each.name for each in self.subnets6])
-        known = {KNOWN}
-        for each in self.classes:
-            _require_known(f"class {each.name}", (*each.any_of, *each.all_of, *each.none_of), known)
-            known.add(each.name)
+        known_classes = {KNOWN}  # the built-in class; a class may refer only to the classes before it
+        for client_class in self.classes:
+            referred = (*client_class.any_of, *client_class.all_of, *client_class.none_of)
+            _require_known(f"class {client_class.name}", referred, known_classes)
+            known_classes.add(client_class.name)
         for subnet in self.subnets:
-            _require_known(f"subnet {subnet.name}", subnet.only, known)
-        for each6 in (*self.subnets6, *self.followed6):
-            names6 = [*each6.only, *(name for pool in each6.prefix_pools for name in pool.only)]
-            _require_known(f"subnet {each6.name}", names6, known)
+            _require_known(f"subnet {subnet.name}", subnet.only, known_classes)
+        for subnet6 in (*self.subnets6, *self.followed6):
+            names6 = [*subnet6.only, *(name for pool in subnet6.prefix_pools for name in pool.only)]
+            _require_known(f"subnet {subnet6.name}", names6, known_classes)
         if self.hosts.reservations is not self.reservations:
             object.__setattr__(self, "hosts", host_table(self.reservations))
-        self._check_reservations(known)
+        self._check_reservations(known_classes)
         object.__setattr__(self, "slots", self._lay_out() if self.subnets6 else None)
 
     def _lay_out(self) -> SlotPlan:
+        """Assign slots to the IPv6 ranges, prefix pools and reservations."""
         from .definitions.slot_plan import SlotPlan  # a DHCPv4 server does not load it
 
         prefixes = self.followed_prefixes()
+        # A reservation such as ``::5`` gives only the host part, and applies in each followed prefix.
         suffixed = [host for host in self.hosts.special if host.has_suffix] if prefixes else []
         hosts = [*self.hosts.special, *(host.in_prefix(prefix) for host in suffixed for prefix in prefixes)]
         classes = [_with_ranges_in(prefixes, each) if each.ranges6 else each for each in self.classes]
         return SlotPlan(self.subnets6, classes, hosts)
 
     def followed_prefixes(self) -> list[Prefix]:
-        """Return the prefixes that are followed and in use."""
+        """Return the link prefixes from which subnets are derived, except those that the links no longer have."""
         return [each.network for each in self.subnets6 if each.is_followed and not each.is_retired]
 
     def follower(self, interface: str) -> Subnet6 | None:
         """Return the subnet ``::/64`` of a client interface: the one that names it, else the one that names none."""
-        found = [each for each in self.followed6 if each.interface in (interface, "")]
-        return max(found, key=lambda each: each.interface) if found else None
+        candidates = [subnet for subnet in self.followed6 if subnet.interface in (interface, "")]
+        return max(candidates, key=lambda subnet: subnet.interface) if candidates else None
 
     def _check_reservations(self, known_classes: Set[str]) -> None:
+        """Raise ``ConfigError`` if a reservation names an unknown class, or two share an address or identifier.
+
+        The same identifier may appear in two reservations for different subnets.
+        """
         for host in self.hosts.special:
             if host.classes:
                 _require_known(f"host {host.name}", host.classes, known_classes)
-        hosts = self.hosts.rivals
+        hosts = self.hosts.overlapping
         addresses = [host.address for host in hosts if host.address is not None]
         if len(set(addresses)) < len(addresses):
             _require_unique("reserved address", map(dotted, addresses))
@@ -221,16 +233,17 @@ class Policy:
             identifiers = [value for host in hosts for value in getattr(host, field_name)]
             if len(set(identifiers)) < len(identifiers):  # only then do the subnets matter
                 values = (
-                    value.hex(":") + where for r, where in self._places(hosts) for value in getattr(r, field_name)
+                    value.hex(":") + place for host, place in self._places(hosts) for value in getattr(host, field_name)
                 )
                 _require_unique(f"{what} of two hosts,", values)
-        called = self._places([host for host in hosts if host.hostnames])
-        _require_unique("host name", (x.lower().decode(errors="replace") + at for r, at in called for x in r.hostnames))
+        named = self._places([host for host in hosts if host.hostnames])
+        names = (name.lower().decode(errors="replace") + place for host, place in named for name in host.hostnames)
+        _require_unique("host name", names)
 
     def _places(self, hosts: Sequence[Reservation]) -> list[tuple[Reservation, str]]:
         """Pair each reservation with a label of the subnet in which its identifiers must be unique."""
         subnet_at = finder([subnet.network for subnet in self.subnets])
-        found: list[tuple[Reservation, str]] = []
+        pairs: list[tuple[Reservation, str]] = []
         for reservation in hosts:
             number = subnet_at(reservation.address) if reservation.address is not None else None
             networks = (self.subnets[number].network,) if number is not None else reservation.subnets
@@ -239,8 +252,8 @@ class Policy:
                 places.append(f" in subnet {address_text(reservation.address6 >> 64 << 64)}/64")
             else:
                 places += [f" in subnet {network}" for network in reservation.subnets6]
-            found += [(reservation, place) for place in places or [""]]
-        return found
+            pairs += [(reservation, place) for place in places or [""]]
+        return pairs
 
     @property
     def has_dhcp6(self) -> bool:
@@ -271,7 +284,7 @@ class Policy:
         return address in self.hosts.by_address or (self.slots is not None and address in self.slots.reserved)
 
     def differs_only_in_plain_hosts(self, other: Policy) -> bool:
-        """Return whether the policies are equal but for shared reservations that are :attr:`~Reservation.is_plain`."""
+        """Return whether the policies differ at most in shared reservations that only give a MAC an address or name."""
         ours = self.hosts
         theirs = other.hosts
         names = [each.name for each in fields(self) if each.compare and each.name != "reservations"]
@@ -288,19 +301,23 @@ class Policy:
             raise ConfigError(reason)
 
     def misfits(self, pool: Pool, links: Sequence[Network] | None = None) -> Iterator[tuple[str, int, str]]:
-        """Yield field, position and reason for each reservation, subnet or range that cannot be served.
+        """Yield (field name, index in that field, message) for each reservation, subnet or range that cannot be served.
 
         ``links``: the networks of the client links. If they are not known, any address may be in one.
         """
         subnet_at = finder([subnet.network for subnet in self.subnets])
-        others = [*(links or ()), *([Network(pool.prefix, pool.prefix_len)] if self.serves_prefix else [])]
+        other_networks = [*(links or ()), *([Network(pool.prefix, pool.prefix_len)] if self.serves_prefix else [])]
 
         def network_at(address: int) -> Network | None:
+            """Return the subnet of an address, or else the largest other network that contains the address."""
             at = subnet_at(address)
             if at is not None:
                 return self.subnets[at].network
-            return min((x for x in others if address in x), key=lambda x: x.prefix_len, default=None)
+            containing = [other for other in other_networks if address in other]
+            return min(containing, key=lambda other: other.prefix_len, default=None)
 
+        # Without the links, only a reserved address that is not unicast can be wrong. The check saves a scan of all
+        # reservations.
         may_be_unservable = links is not None or bool(self.hosts.addresses_outside(_HOST_ADDRESSES))
         for number, host in enumerate(self.reservations if may_be_unservable else ()):
             if host.address is None:
@@ -320,16 +337,22 @@ class Policy:
         self, network_at: Callable[[int], Network | None], links: Sequence[Network] | None
     ) -> Iterator[tuple[str, int, str]]:
         """Yield the global and class ranges that lie in no single subnet, and the overlaps between classes."""
-        ranges = [("classes", at, f"class {x.name}: ", each) for at, x in enumerate(self.classes) for each in x.ranges]
-        for table, number, who, addresses in (*ranges, *(("ranges", 0, "", each) for each in self.ranges)):
+        # Each entry has the field name, the index in that field, the beginning of a message, and the range.
+        class_ranges = [
+            ("classes", number, f"class {client_class.name}: ", addresses)
+            for number, client_class in enumerate(self.classes)
+            for addresses in client_class.ranges
+        ]
+        global_ranges = [("ranges", 0, "", addresses) for addresses in self.ranges]
+        for table, number, who, addresses in (*class_ranges, *global_ranges):
             network = network_at(addresses.first)
             if network is None and links is not None:
                 yield table, number, f"{who}range {addresses} is in no subnet or network of a client interface"
             elif network != network_at(addresses.last):
                 yield table, number, f"{who}range {addresses} is not inside one subnet"
-        end = -1
-        owner = 0
-        for table, number, who, addresses in sorted(ranges, key=lambda each: each[3].first):
+        end = -1  # the highest address of the ranges so far
+        owner = 0  # the index of the class that has this address
+        for table, number, who, addresses in sorted(class_ranges, key=lambda entry: entry[3].first):
             if addresses.first <= end and owner != number:
                 yield table, number, f"{who}range {addresses} overlaps a range of class {self.classes[owner].name}"
             if addresses.last > end:
@@ -337,6 +360,7 @@ class Policy:
                 owner = number
 
     def _unservable_subnets(self) -> Iterator[tuple[str, int, str]]:
+        """Yield the subnets that are too large, have no unicast addresses, or lie inside another subnet."""
         outer: Subnet | None = None
         for number, subnet in sorted(enumerate(self.subnets), key=lambda each: _outer_first(each[1].network)):
             network = subnet.network
@@ -351,8 +375,8 @@ class Policy:
 
 
 def _with_ranges_in(prefixes: list[Prefix], client_class: ClientClass) -> ClientClass:
-    """Give a class its ranges of suffixes in each of the followed prefixes."""
-    ranges = [range_in(x, each) for each in client_class.ranges6 if each.first in ANY_LINK for x in prefixes]
+    """Add to a class's ranges that give only host parts, such as ::10 to ::20, their copies in each prefix."""
+    ranges = [range_in(prefix, span) for span in client_class.ranges6 if span.first in ANY_LINK for prefix in prefixes]
     return replace(client_class, ranges6=(*client_class.ranges6, *ranges))
 
 

@@ -1,4 +1,8 @@
-"""The address pool: the parts of the IPv4 address space that a node manages, divided into equal blocks."""
+"""The address pool: the parts of the IPv4 address space that a node manages, divided into equal blocks.
+
+A *block* is the unit that a node claims and replicates. IPv6 addresses and prefixes share this machinery as *slots*:
+numbers that are higher than any IPv4 host address, and may have more than 32 bits. A *classic* node runs ddhcpd.
+"""
 
 from __future__ import annotations
 
@@ -17,9 +21,8 @@ MAX_BLOCK_SIZE = 128  # the wire carries the block size in one byte and classic 
 
 _UNUSABLE = (0, 127)  # first octets: "this network", and loopback (RFC 6890)
 _MULTICAST = 224  # and all above, which are reserved
-FIRST_SLOT: Final = (
-    _MULTICAST << 24
-)  # the numbers from here on stand for IPv6 addresses and prefixes (``ipv6/slots.py``)
+# The numbers from here on stand for IPv6 addresses and prefixes (``ipv6/slots.py``).
+FIRST_SLOT: Final = _MULTICAST << 24
 _OCTETS: Final = tuple(map(str, range(256)))  # precomputed, since every lease logs an address
 _DOTTED: Final = tuple(f"{octet}." for octet in _OCTETS)
 
@@ -50,7 +53,7 @@ class Pool:
     blocks. Raises :class:`PoolError` when these do not fit together.
 
     A block's index is its offset from the home prefix, modulo the address space. Home blocks thus have their classic
-    indices, and adding addresses renumbers nothing. A slot's high half passes into the index unchanged.
+    indices, and adding addresses renumbers nothing. A slot's bits above the 32nd stay in the index.
     ``address_count`` and ``block_count`` cover the whole pool; with ``more``, indices are not contiguous.
     """
 
@@ -120,12 +123,13 @@ class Pool:
 
     def blocks_in(self, spans: Iterable[Span]) -> list[range]:
         """Return the indices of the blocks that the address ranges touch, ascending."""
-        found: list[Span] = []
+        indices: list[Span] = []
         for first, last in spans:
             low = self.index_of(Address(first))
             high = self.index_of(Address(last))
-            found += [(low, high)] if low <= high else [(low, self.index_limit - 1), (0, high)]
-        return [range(low, high + 1) for low, high in merge_spans(found)]
+            # Indices count from the home prefix, so they wrap around in a span that crosses its first address.
+            indices += [(low, high)] if low <= high else [(low, self.index_limit - 1), (0, high)]
+        return [range(low, high + 1) for low, high in merge_spans(indices)]
 
     @property
     def spans(self) -> tuple[Span, ...]:

@@ -1,6 +1,7 @@
 """The records that a node persists, independent of the storage format.
 
-Times are on the core's monotonic clock; the store converts them to and from wall-clock time.
+Times are on the core's monotonic clock; the store converts them to and from wall-clock time. A node's *identity* is the
+first address (16 bytes) that it had on the server link. A block's *replica set* is the nodes that store its leases.
 """
 
 from __future__ import annotations
@@ -23,8 +24,8 @@ class StoredBlock:
 class StoredClaim:
     """Another node's claim of an address block.
 
-    ``owner_id``, ``owner``: its node id and server link address, zeros if unknown. ``closed_until``: the claim expiry
-    plus slack, so that most refreshes need no write.
+    ``owner_id``, ``owner``: that node's id and server link address, zeros if unknown.
+    ``closed_until``: a time after the claim's expiry, so that most refreshes of the claim need no write.
     """
 
     index: BlockIndex
@@ -37,13 +38,16 @@ class StoredClaim:
 class StoredPeer:
     """A known ddhcp peer, by its identity (``address``).
 
-    ``known_until``: until when it is assumed active without further messages. ``partner_address``: its IPv4 address if
-    it is a failover partner, else 0. ``is_down``: it was declared down. ``has_resigned``: it has handed over.
+    ``known_until``: until when the peer is assumed to be active without further messages.
+    ``partner_address``: its IPv4 address if it is a failover partner, else 0.
+    ``is_down``: it was declared down. ``retired_at``: when it was declared down for good.
+    ``has_resigned``: it has stopped cleanly, and left its addresses and blocks to its partners.
     ``locator``: where it is reached, b"" if at ``address``. ``capabilities``: from its HELLO, 0 if unknown.
-    ``silent_s``: for how long this node has listened for it in vain. ``sequence``: its latest commit sequence.
-    ``protected_until``: the end of its unknown leases, before version 0.7. ``retired_at``: when it was retired.
-    ``served_until``: when it can last have granted a lease that is unknown here, in version 0.6.
-    ``takeover_rank``: how far it has served alone while it did not hear this node; 0 after a synchronisation.
+    ``silent_s``: for how long this node has listened for the peer in vain.
+    ``sequence``: the latest value of its commit counter; a lower one later reveals a lost or rolled-back store.
+    ``takeover_rank``: how far it has gone in serving alone while it did not hear this node; 0 after a synchronisation.
+    ``protected_until``: written by versions before 0.7: when its last lease ends that this node does not know.
+    ``served_until``: written by version 0.6: when it can last have granted such a lease.
     """
 
     address: NodeIdentity
@@ -68,11 +72,12 @@ class StoredNode:
     """This node's lasting identity: 16 bytes (``address``) and ``node_id``.
 
     ``sequence`` grows with the commits; a peer that has seen a higher one reveals a lost or rolled-back disk.
-    ``has_partner``: the node has had a failover partner. ``link_address``: its latest address on the server link, b""
-    if that is ``address``. ``alive_at``: when it last ran in step with its partners, None if that is unknown.
-    ``has_resigned``: it handed over at a clean stop, and has not synchronised since.
-    ``forgotten_until``: until then a partner that it does not know may have leases; None without a sign of that.
-    ``ledger``: the encoded terms and losses of the partners, with instants relative to ``ledger_at``.
+    ``has_partner``: the node has had a failover partner.
+    ``link_address``: its latest address on the server link, b"" if that is ``address``.
+    ``alive_at``: when it last ran in step with its partners, None if that is unknown.
+    ``has_resigned``: it left its addresses and blocks to its partners at a clean stop, and has not synchronised since.
+    ``forgotten_until``: until when a partner that this node has forgotten may have leases; None without a sign of one.
+    ``ledger``: the encoded list of the partners' lease times and losses, with times relative to ``ledger_at``.
     """
 
     address: NodeIdentity
@@ -91,10 +96,11 @@ class StoredNode:
 class StoredMember:
     """A member of a replica set.
 
-    ``node``: its identity (16 bytes), b"" for this node. ``rank``: the order of joining, below 2^32.
-    ``state``: 0 joining, 1 active, 2 down. ``lost_at``: when it was declared down or lost its disk, so that what it
-    granted earlier may be unknown; None if neither happened. ``is_covered``: it is down, and this node has every
-    lease that it replicated. ``is_cleared``: this node knows all that it granted before ``lost_at``.
+    ``node``: its identity (16 bytes), b"" for this node. ``rank``: its number in the order of joining, below 2^32.
+    ``state``: 0 joining, 1 active, 2 down.
+    ``lost_at``: when it was declared down or lost its disk, so that its earlier grants may be unknown; else None.
+    ``is_covered``: it is down, and this node has every lease that it replicated.
+    ``is_cleared``: this node knows every lease that it granted before ``lost_at``, replicated or not.
     """
 
     node: NodeIdentity
@@ -109,9 +115,10 @@ class StoredMember:
 class StoredReplicaSet:
     """The nodes that store the leases of address block ``index``.
 
-    ``founder``: the node that claimed the block (16 bytes, b"" for this node); it allocates the addresses that have no
-    record. ``epoch``: a random number below 2^32 that distinguishes separate claims of one block. ``unmerged``: the
-    live members that may have another set's leases.
+    ``founder``: the node that claimed the block (16 bytes, b"" for this node). It assigns the addresses without a
+    record.
+    ``epoch``: a random number below 2^32 that distinguishes separate claims of one block.
+    ``unmerged``: the live members that may have leases from another claim's set, which this node has yet to receive.
     """
 
     index: BlockIndex
@@ -125,20 +132,22 @@ class StoredReplicaSet:
 class StoredLease:
     """The durable record of one address.
 
-    ``address``: IPv4, or a slot. ``identity``: the client's key (see :func:`ddhcp.dhcp.identity`). ``chaddr``: the 16
-    bytes of the BOOTP field.
-    ``state``: ``"leased"``; ``"kept"`` (ended here, but not yet at all replicas); ``"declined"``;
-    ``"released"`` or ``"expired"`` (free, with its last client); ``"free"`` (without one: the identity is a zero byte).
-    ``expires_at``: end of the lease, or of a declined address's probation. ``hostname``: as the client sent it, b"" if
-    it did not. ``relay_info``: option 82. ``fqdn_flags``: the flags of option 81, -1 without it. ``kept_s``: always 0.
-    ``ipv6``: a slot's binding, None for IPv4 or if unknown. ``relay_info`` has it encoded, and suffices to give it.
+    ``address``: IPv4, or a *slot*: the number that stands for an IPv6 address or prefix.
+    ``identity``: the client's key (see :func:`ddhcp.dhcp.identity`). ``chaddr``: the 16 bytes of the BOOTP field.
+    ``state``: ``"leased"``; ``"kept"`` (ended here, but not yet at all replicas); ``"declined"``; ``"released"`` or
+    ``"expired"`` (free, with its last client); ``"free"`` (without one: the identity is a zero byte).
+    ``expires_at``: the end of the lease, or of a declined address's quarantine.
+    ``hostname``: as the client sent it, or b"". ``fqdn_flags``: the flags of option 81, -1 without it.
+    ``relay_info``: option 82; for a slot, the encoded ``ipv6``. The constructor derives either from the other.
+    ``ipv6``: a slot's binding, None for IPv4 or if unknown. ``kept_s``: always 0.
 
-    ``generation`` grows when the holder changes. ``allocator``: the node that may allocate the address while it is free
-    (16 bytes, b"" for this node). ``term_s``: the client's full lease time. ``is_pending``: no replica has stored the
-    binding yet. ``has_agreed``: this node has agreed to end the binding, and does not renew it.
+    ``generation``: the record's version, which grows when the holder changes.
+    ``allocator``: the node that may assign the address while it is free (16 bytes, b"" for this node).
+    ``term_s``: the client's full lease time. ``is_pending``: no replica has stored the binding yet.
+    ``has_agreed``: this node has agreed with a replica to end the binding, and does not renew it.
     ``released_at``: when the client of a kept row sent its RELEASE, None if it did not.
     ``stamp``: 32 bits that change with each stored grant of this node; 0 if there was none, -1 if that is unknown.
-    ``peer_stamps``: the latest stamps of the other replicas.
+    ``peer_stamps``: the other replicas' latest stamps, which tell whether they granted the lease after a release.
 
     Not every renewal is persisted. A row covers renewals of at most ``granted_s`` seconds that end by ``held_until``,
     so after a crash the lease may run until :meth:`latest_end`.

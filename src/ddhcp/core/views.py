@@ -1,4 +1,8 @@
-"""Read-only views of a node, for the control socket, metrics and tests."""
+"""Read-only views of a node, for the control socket, metrics and tests.
+
+A *slot* is the number that stands for an IPv6 address or prefix. A *wait* is a time for which a node withholds
+addresses, because they may have leases that it does not know. A *partner* is a peer that serves the same clients.
+"""
 
 from __future__ import annotations
 
@@ -100,14 +104,15 @@ class PeerView:
 
 @dataclass(frozen=True, slots=True)
 class ReplicaPeerView:
-    """A failover partner, or a node that shares a replica set with this one.
+    """A failover partner, or a node that stores the leases of a block together with this one.
 
     ``state``: "up", "unreachable" or "down". ``silent_s``: seconds since it was last heard, or since this node started.
     ``is_on_client_link``: it is unreachable on the server link, but still heard on a client link.
-    ``phase``: its state in the table of failover states; ``ends_s``: until that or its wait ends by itself, or None.
-    ``locator``: its present address. ``is_heard``: it does not acknowledge, but its own messages arrive.
-    ``withholds_s``: until its own last wait ends, if it runs.
-    ``sooner``: the subnets in which the timer counts a partner as down before ``ends_s``, each with its seconds.
+    ``is_heard``: it does not acknowledge this node's messages, but its own messages arrive.
+    ``phase``: its state in the table of ``docs/reference/failover.md``.
+    ``ends_s``: seconds until that state, or the wait for its leases, ends by itself; None if it does not.
+    ``sooner``: the subnets in which it is automatically declared down before ``ends_s``, each with the seconds left.
+    ``locator``: its present address. ``withholds_s``: if the peer runs, the seconds until its own last wait ends.
     """
 
     address: NodeIdentity
@@ -131,10 +136,11 @@ class ReplicaPeerView:
 
 @dataclass(frozen=True, slots=True)
 class WaitView:
-    """Addresses that this node withholds for ``ends_s`` more seconds, by the name of the ``reason``.
+    """Addresses that this node withholds for ``ends_s`` more seconds. ``reason`` names the kind of wait.
 
     ``subnets``: where, in CIDR notation; empty for everywhere. ``others``: running partners that may wait too.
-    ``lost``: the names of all stores whose unknown leases may run, for any wait; "" for those of this server.
+    ``lost``: the names of all servers that are down or have lost a store, and whose unknown leases may run, also if
+    they cause another wait. The name "" stands for this server.
     """
 
     reason: str
@@ -148,14 +154,17 @@ class WaitView:
 class RedundancyView:
     """How well the leases that this node stores are replicated.
 
-    ``unreplicated``: how many of the ``leases`` are on fewer reachable nodes than intended. ``recovering_s``: for how
-    much longer the node does not allocate because it lost data or was declared down. ``lease_cap_s``: the longest lease
-    in the prefix that classic or older nodes share; None without such nodes. ``takeover_s``: until the free addresses
-    of peers that are down can be used. ``is_strict``: no timer declares a peer down. ``has_resigned``: this node has
-    not synchronised since it handed over. ``unconfirmed_s``: for how much longer it waits for them before it
-    allocates. ``unreached``: the addresses of the named peers, if none has ever answered. ``leases6``,
-    ``unreplicated6``: the part of those two counts that is of IPv6. ``standing``: this node's, by name.
-    ``waits``: all that are running, the longest first.
+    ``unreplicated``: how many of the ``leases`` are on fewer reachable nodes than intended.
+    ``leases6``, ``unreplicated6``: the IPv6 part of those two counts.
+    ``recovering_s``: for how much longer the node does not allocate because it lost data or was declared down.
+    ``lease_cap_s``: the longest lease in the prefix that ddhcpd or older nodes share; None without such nodes.
+    ``takeover_s``: seconds until the free addresses of peers that are down can be used.
+    ``is_strict``: only the operator declares a peer down.
+    ``has_resigned``: this node has not synchronised since it handed over to its partners at a clean stop.
+    ``unconfirmed_s``: for how much longer this node waits for its partners before it allocates.
+    ``unreached``: the addresses of the configured peers, if none has ever answered.
+    ``standing``: how far this node trusts its tables after an absence, by its name in ``authority/standing.py``.
+    ``waits``: all running waits, the longest first.
     """
 
     leases: int
@@ -257,10 +266,10 @@ class Wait:
 
 @dataclass(frozen=True, slots=True)
 class Census:
-    """Address block ownership counts for a part of the pool.
+    """Who owns the blocks of a part of the pool, counted in *cells*: groups of adjacent blocks.
 
-    ``cells``: for each non-empty cell, the number of blocks by (owner address, state). ``node_ids``: the id of each
-    owner. ``next_index``: where to continue, None at the end.
+    ``cells``: for each non-empty cell, the number of blocks by (owner address, state).
+    ``node_ids``: the id of each owner. ``next_index``: the block at which to continue, None at the end of the pool.
     """
 
     cells: dict[int, dict[tuple[NodeIdentity, int], int]]

@@ -1,4 +1,9 @@
-"""Construct a node's components in dependency order, and dispatch internal events from lower layers to higher ones."""
+"""Construct a node's components in dependency order, and dispatch internal events from lower layers to higher ones.
+
+A component gets the components of lower layers that it calls as constructor arguments. To reach a higher layer, it
+queues an *internal event* or marks a block for review. ``Node`` calls :meth:`Components.settle` after each external
+event to work both off. The package's docstring explains the layers and the recurring words.
+"""
 
 from __future__ import annotations
 
@@ -129,7 +134,7 @@ class Components(State):
     def __init__(self, config: NodeConfig, rng: random.Random) -> None:
         super().__init__(config, rng)
 
-        # authority: this node's standing, its partners' states, and what it may do in each block
+        # authority: what this node may do in each block, given its own absences and those of its partners
         standing = self.standing = Standing(self)
         losses = self.losses = Losses(self, standing)
         partners = self.partners = Partners(self, standing, losses)
@@ -299,7 +304,8 @@ class Components(State):
 
         self.dhcp6: Server6 | None = None
 
-        # All timed work, in the order in which it runs. A stopping node only completes its replication.
+        # All timed work, in the order in which it runs. A schedule's first argument says when it is enabled.
+        # A stopping node only completes its replication.
         context = self.context
         while_linked = Schedule(
             lambda: context.link_up, orphans, claimer, Step(ownership.own_granted), claims, sync, announcer,
@@ -307,8 +313,7 @@ class Components(State):
         )  # fmt: skip
         while_running = self._while_running = Schedule(
             lambda: not context.stopping, self.other_sizes, self.identity, self.absences, roster, ack_gate, detector,
-            balancer, discovery, self.subnet_exchange,
-            self.foreign_servers, self.rivals, self.first_contact,
+            balancer, discovery, self.subnet_exchange, self.foreign_servers, self.rivals, self.first_contact,
             directory, lookup.pending, borrowing.pending, release_forwarding.pending, self.persisted_peers,
             termination, self.server, conflicts, self.wait_queue, ownership, learning, own_blocks, persisted_claims,
             while_linked, self.peer_log, Step(lowered_terms.run), Step(self.settle), Step(self.ensure_supply),
@@ -333,7 +338,7 @@ class Components(State):
     def on_links_changed(self, now: float, only: set[Address] | None = None) -> None:
         """Apply changed client links, subnets or options, and tell the peers.
 
-        ``only``: nothing has changed but whether these addresses are reserved.
+        If ``only`` is given, the sole change is that these addresses have gained or lost a reservation.
         """
         if self.dhcp6 is not None:
             self.dhcp6.refresh()
@@ -345,6 +350,7 @@ class Components(State):
             self.times.note_serving(now)
 
     def _advertise_links(self, now: float, only: set[Address] | None = None) -> None:
+        """Tell the peers which subnets this node serves, and have the affected blocks reviewed."""
         served = self.policies.subnets.served()
         if self.dhcp6 is not None:
             served |= self.dhcp6.links.served()
@@ -366,7 +372,10 @@ class Components(State):
         self.detector.set_links(self.policies.all_links(), now)
 
     def ensure_supply(self, now: float) -> None:
-        """Claim blocks for the directly attached clients if few addresses are free. Blocks count once reviewed."""
+        """Claim blocks for the directly attached clients if few addresses are free.
+
+        The addresses of a new block count as free only after the block's review.
+        """
         self.claimer.ensure_supply(now)
         self.served_links.ensure_supply(now)
         if self.dhcp6 is not None:
@@ -377,6 +386,7 @@ class Components(State):
         """Finish an event: dispatch internal events, then review and publish changed replica sets."""
         sets = self.replica_sets
         self._dispatch(now)
+        # Only a node that is not in its normal state has to check after every event whether that has changed.
         if self.standing.state is not CURRENT or not self.context.can_commit or self.standing.has_forgotten(now):
             self.absences.review(now)
             self._dispatch(now)
@@ -393,6 +403,7 @@ class Components(State):
             self.channels.send_sets(now)
 
     def _review_ledger(self, now: float) -> None:
+        """Update the ledger (the partners' lease times and losses), and send it to the peers if it has changed."""
         self.losses.review(now)
         if self.ledger.have_waits_changed:
             self.ledger.have_waits_changed = False
@@ -450,6 +461,7 @@ class Components(State):
                 self.offers.serve_waiting(now)
 
     def _on_scopes_renumbered(self, now: float) -> None:
+        """After a change of the subnets, redo or drop all pending work that refers to a subnet by its number."""
         self.directory.replan()
         self.lookup.pending.clear()  # their clients retransmit
         self.borrowing.pending.clear()
@@ -458,6 +470,7 @@ class Components(State):
         self.context.internal_events.append(AddressesFree())
 
     def _on_peer_changed(self, peer: Peer, now: float) -> None:
+        """Notify the components that a peer has become a partner, failed, returned or restarted."""
         if peer.partner_address and not self.context.has_partner:
             self.context.has_partner = True
             self.ledger.note_changed()  # the ledger is stored only once there is a partner

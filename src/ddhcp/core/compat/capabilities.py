@@ -1,7 +1,10 @@
 """What a peer can do, depending on its release. All tests of a peer's version are in this package.
 
-Most tests are false until the peer has sent a HELLO since this node's start. A test marked "heard or stored" also works
-before that, with the capabilities in the lease store.
+A peer lists its capabilities as bits in its HELLO. Most tests are false until the peer has sent a HELLO since this
+node's start. A test marked "heard or stored" also works before that, with the capabilities in the lease store.
+
+A *partner* is a peer that serves the same clients. A *slot* is the 62-bit number that stands for an IPv6 address or
+prefix. Words in capitals are message types.
 """
 
 from __future__ import annotations
@@ -101,7 +104,7 @@ def lends_addresses(peer: Peer) -> bool:
 
 
 def keeps_directory(peer: Peer) -> bool:
-    """Return whether a peer stores its part of the client directory."""
+    """Return whether a peer stores its part of the directory that tells at which node a client has its lease."""
     return peer.can(CAN_KEEP)
 
 
@@ -149,17 +152,17 @@ def plan_differs(peer: Peer) -> bool:
     """Return whether a peer's subnets or reservations conflict with this node's. Older ones send only a digest."""
     if has_subnets(peer):
         return bool(peer.differences)
-    ours, its_own = peer.plans
-    return bool(its_own) and its_own != ours
+    ours, theirs = peer.plans
+    return bool(theirs) and theirs != ours
 
 
 def takes_handovers(peer: Peer) -> bool:
-    """Return whether a partner, heard or stored, follows the rules for clean stops and for ranks in beacons."""
+    """Return whether a partner, heard or stored, takes over at a clean stop, and tells how far it serves alone."""
     return bool(peer.capabilities & CAN_INHERIT_SHARE)
 
 
 def stands_by(peer: Peer) -> bool:
-    """Return whether a peer is a partner that keeps free addresses of a subnet in which it has no address yet."""
+    """Return whether a peer is a partner that keeps free addresses for a subnet in which it has no address yet."""
     return bool(peer.partner_address) and peer.can(CAN_STAND_BY)
 
 
@@ -169,7 +172,7 @@ def wants_standby(peer: Peer) -> bool:
 
 
 def reads_beacon_flags(peer: Peer) -> bool:
-    """Return whether a partner, heard or stored, can tell a node that receives nothing from one that serves."""
+    """Return whether a partner, heard or stored, understands when this node signals that it receives nothing."""
     return bool(peer.capabilities & CAN_STAND_BY)
 
 
@@ -205,6 +208,6 @@ def has_narrow_slots(peer: Peer) -> bool:
 
 
 def knows_nodes_by_address(peer: Peer) -> bool:
-    """Return whether a peer runs a ddhcp without envelopes, and so identifies nodes by their source address."""
+    """Return whether a peer runs a ddhcp that knows nodes only by their source address, so that none can move."""
     is_ddhcp = peer.is_ddhcp or peer.awaited_until > LONG_AGO or peer.is_pinned
     return is_ddhcp and not peer.capabilities & CAN_IDENTIFY

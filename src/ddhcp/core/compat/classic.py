@@ -12,7 +12,8 @@ from ..identity.peer import HELLO_ATTEMPTS, Peer
 from ..instants import LONG_AGO
 from ..pool import Pool
 
-CLASSIC_NEWCOMER_FACTOR: Final = 2.4  # refreshes per block timeout: a starting classic node listens for only one
+# Refreshes per block timeout; a starting classic node listens for only one timeout.
+CLASSIC_NEWCOMER_FACTOR: Final = 2.4
 CLASSIC_LEASE_S: Final = 300  # by default a classic owner holds a renewed address for this long, plus 10 s
 CLASSIC_COUNTS_S: Final = 3600.0  # classic nodes are assumed present for this long after the last one was seen
 UNKNOWN_COUNTS_S: Final = 120.0  # an unidentified peer counts as classic for this long
@@ -109,8 +110,10 @@ def decode_address(field: bytes, peer: Peer, pool: Pool) -> Address | None:
 def learn_byte_order(echoed: bytes, peer: Peer, pool: Pool) -> None:
     """Record which byte order a peer understands, from the address field that its reply echoes."""
     reading = read_address(echoed, pool.prefix, pool.prefix_len, None)
-    if reading is not None and reading[2]:
-        peer.order = reading[1]
+    if reading is not None:
+        _, order, is_unambiguous = reading
+        if is_unambiguous:
+            peer.order = order
 
 
 def approved_lease_s(peer: Peer, requested_s: int, default_s: int) -> int:

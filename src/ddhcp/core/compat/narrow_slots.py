@@ -1,6 +1,7 @@
 """Translate the *narrow* slots of ddhcp 0.4, which are the low 32 bits of today's slots.
 
-Two of today's slots may have the same low half, so a narrow slot can have several translations.
+A *slot* is the number that stands for an IPv6 address or prefix. Two of today's slots may have the same low half, so a
+narrow slot can have several translations.
 """
 
 from __future__ import annotations
@@ -24,7 +25,7 @@ class SlotsByLowHalf:
 
     def __init__(self, pool: Pool) -> None:
         self.pool = pool
-        self._spans: dict[int, list[Span]] = {}
+        self._spans: dict[int, list[Span]] = {}  # the pool's spans of slots, by the top 16 bits of their low half
         for first, last in pool.more:
             if first > LOW_HALF:
                 for bucket in range((first & LOW_HALF) >> _BUCKET_BITS, ((last & LOW_HALF) >> _BUCKET_BITS) + 1):
@@ -33,4 +34,5 @@ class SlotsByLowHalf:
     def find(self, low: int) -> list[Address]:
         """Return the slots that ddhcp 0.4 knows under this number."""
         near = self._spans.get(low >> _BUCKET_BITS, [])
-        return [Address(first & HIGH_HALF | low) for first, last in near if first <= first & HIGH_HALF | low <= last]
+        candidates = [(first & HIGH_HALF | low, first, last) for first, last in near]
+        return [Address(slot) for slot, first, last in candidates if first <= slot <= last]

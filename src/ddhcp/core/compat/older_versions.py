@@ -1,7 +1,8 @@
 """Accommodate peers that run ddhcp 0.1 or 0.2.
 
-These share the home prefix and forward renewals, but join no replica set. Version 0.1 also lacks arbiters and
-registrars: it needs multicasts on the classic (ddhcpd) group, and must consent to every claim.
+Such peers share the home prefix (``-N``) and forward renewals, but do not replicate leases with this version. Later
+versions ask only a few nodes for consent to a claim, and look roaming clients up in a directory. Version 0.1 has
+neither: it must consent to every claim, and hears only the multicast group of ddhcpd.
 """
 
 from __future__ import annotations
@@ -29,7 +30,8 @@ from ..instants import LONG_AGO
 from ..policy import Policy, network_of
 from ..pool import Pool
 
-RETIRED_MESSAGES: Final[tuple[type, ...]] = (HandoverMessage, HandoverAck, Replicate, ReplicateAck)  # dropped
+# Only those versions send these, and they are dropped.
+RETIRED_MESSAGES: Final[tuple[type, ...]] = (HandoverMessage, HandoverAck, Replicate, ReplicateAck)
 STORES_REPLICAS: Final = CAN_SYNC | CAN_REPLICATE  # either capability: the peer stores other nodes' leases
 RESCAN_S: Final = 5.0  # between scans of the peer table
 UPGRADE_S: Final = 60.0  # for a node to stop, return upgraded and register its leases in the client directory
@@ -78,6 +80,7 @@ class OlderPeers:
         return self.are_present(now) or now < self._present_at + UPGRADE_S
 
     def _scan(self, now: float) -> None:
+        """Look at the versions of all peers again, unless that was done within ``RESCAN_S``."""
         if not 0.0 <= now - self._scanned_at <= RESCAN_S:
             self._present_at = now if self._are_present else self._present_at
             running = self._running(now)

@@ -1,8 +1,17 @@
 """Make this node synchronise with its peers after an absence, before it relies on its tables again.
 
-An absence is any time in which the peers may have carried on without this node: it was off, paused, suspended or
-unregistered. A node whose store is empty or damaged may even have forgotten that it has partners. The standings that
-result are defined in ``authority/standing.py``.
+An absence is any time in which the peers may have carried on without this node: it was off, paused, suspended, or not
+registered in etcd. A node whose store is empty or damaged may even have forgotten that it has partners.
+
+This file sets the node's *standing* (``authority/standing.py``):
+
+* CURRENT, or *confirmed*: it has synchronised since its last absence.
+* WAITING: it may have been declared down, and serves no new clients until its partners have had time to answer.
+* ALONE: it serves new clients, although it has not synchronised.
+* DEMOTED: it leaves new clients to a running partner with which it cannot synchronise.
+
+Partners that cannot synchronise send *beacons* on the client link. A beacon carries its sender's *takeover rank*: how
+far the sender has gone in serving alone.
 """
 
 from __future__ import annotations
@@ -28,7 +37,7 @@ from ..state.component import Component, State
 from ..state.internal_events import WaitEnded
 from .supervisor import Supervisor
 
-MIN_NOTE_INTERVAL_S: Final = 5.0
+MIN_NOTE_INTERVAL_S: Final = 5.0  # between two writes that record that this node runs
 PAUSED_S: Final = 5.0  # a timer that is this late shows that the process did not run
 INTRODUCTION_S: Final = 3.0  # from a peer's first message until it is known as a partner, and has told its claims
 
@@ -49,9 +58,11 @@ class Absences(Component):
         self._channels = channels
         self._data_loss = data_loss
         self._supervisor = supervisor
-        self._noted_at = self._empty_until = LONG_AGO
-        self._introduced_at = self._review_at = math.inf
-        self._was_called = False  # by a partner's beacon, so this node is in no mesh
+        self._noted_at = LONG_AGO  # when this node last stored that it runs
+        self._empty_until = LONG_AGO  # after a start with an empty store, signs of a forgotten partner count until then
+        self._introduced_at = math.inf  # by when the first peer has had the time to become known as a partner
+        self._review_at = math.inf
+        self._has_heard_beacon = False  # only partners send beacons, so this node is not in a mesh
 
     def catch_up(self, now: float) -> None:
         """Notice a pause of the process, and the end of a wait. Called before every event."""
@@ -62,9 +73,9 @@ class Absences(Component):
             self.end_wait(now)
 
     def on_absence(self, cause: Cause, now: float, absent_s: float = 0.0) -> None:
-        """After an absence, stop allocating until the records are compared.
+        """After an absence of ``absent_s`` seconds, stop allocating until the leases are synchronised.
 
-        If this node was away for so long that it was probably declared down, stop renewing too.
+        If this node was away for so long that it was probably declared down, stop renewing too (*fence* its blocks).
         """
         context = self._context
         sets = self._replica_sets
@@ -73,17 +84,21 @@ class Absences(Component):
         absence.ended_at = now
         clock_stopped_s = absent_s if cause is Cause.CLOCK_STOP else 0.0
         if not context.config.has_registry:
-            self._doubt(cause, absent_s, now)
+            self._lower_standing(cause, absent_s, now)
         if cause is Cause.CLOCK_STOP:
             absence.clock_stopped_s += clock_stopped_s
             absence.clock_resumed_at = now
-            if clock_stopped_s > context.claim_lifetime_s / 2:  # its last message may be much older than the stop
+            if clock_stopped_s > context.claim_lifetime_s / 2:
+                # Peers may have given this node up, since its last message may be much older than the stop.
                 absence.bypassed_until = now + context.claim_lifetime_s
-        # A partner is not fenced: after a mere step of its clock, it may be its clients' only server.
+        # A node with a partner is not fenced: its clock may merely have been stepped, and it may be its clients' only
+        # server.
         is_timed_out = clock_stopped_s > context.claim_lifetime_s and not context.has_partner
         for replicas in sets.all():
             if is_unregistered:
-                for node in [x for x in replicas.members if x in context.nodes and not replicas.has_live(x)]:
+                # Readmit the members that were down, if etcd lists them again.
+                returned = [node for node in replicas.members if node in context.nodes and not replicas.has_live(node)]
+                for node in returned:
                     sets.join(replicas, node)
             if is_unregistered or (is_timed_out and not all(peer.has_left for peer in replicas.peers)):
                 # One member may have seen this node unregistered although another did not.
@@ -94,7 +109,8 @@ class Absences(Component):
             sets.resynchronise(replicas, now)
         self._supervisor.review_all()
         if cause is Cause.CLOCK_STOP:
-            # Claims keep out the nodes that do not store a block. Partners do, and must go on renewing its leases.
+            # The claims may have expired during the stop. That matters only if there are nodes other than partners: a
+            # partner stores the blocks, so it needs no claim to keep out.
             has_outsiders = context.config.has_registry or not self._peers.are_all_partners(MAX_PARTNERS)
             self._ownership.on_clock_stop(clock_stopped_s if has_outsiders else 0.0, now)
 
@@ -113,9 +129,9 @@ class Absences(Component):
     def on_beacon(self, now: float) -> None:
         """Handle a beacon. Only partners send beacons, so a node with an empty store must have forgotten a partner."""
         if self._standing.has_forgotten(now) or (now < self._empty_until and not self._peers.partners):
-            self._was_called = True
+            self._has_heard_beacon = True
             self.on_unknown_partner(now)
-        if not self._peers:  # the sender looks for this machine's predecessor, and may multicast nothing for hours
+        if not self._peers:  # the sender has known this node's former store, and may multicast nothing for hours
             self._discovery.discover_again(now)
 
     def on_peers_named(self, now: float) -> None:
@@ -142,14 +158,16 @@ class Absences(Component):
         if self._peers and self._introduced_at == math.inf:
             self._introduced_at = self._review_at = now + INTRODUCTION_S
         is_introduced = now >= self._introduced_at
-        is_in_mesh = is_introduced and not (self._peers.partners or self._was_called or self._ownership.is_learning)
-        has_partner = any(self._channels.has_compared(peer, self._context.started_at) for peer in partners)
-        # Blocks that this node has claimed without its partner are compared only once the rival claims are known.
-        if is_in_mesh or (has_partner and (is_introduced or not self._table.ours)):
+        may_have_partner = bool(self._peers.partners) or self._has_heard_beacon or self._ownership.is_learning
+        is_in_mesh = is_introduced and not may_have_partner
+        has_synchronised = any(self._channels.has_compared(peer, self._context.started_at) for peer in partners)
+        # If this node has claimed blocks without its partner, they are synchronised only once the partner's competing
+        # claims are known.
+        if is_in_mesh or (has_synchronised and (is_introduced or not self._table.ours)):
             self.overrule(now)
 
     def overrule(self, now: float) -> None:
-        """Stop waiting for the partners, known or not."""
+        """Stop waiting for the partners, whether this node knows them or has forgotten them."""
         self._empty_until = LONG_AGO
         self.end_wait(now)
         if self._standing.has_forgotten(now):
@@ -161,7 +179,7 @@ class Absences(Component):
     def _live_partners(self) -> list[Peer]:
         return [peer for peer in self._peers.partners.values() if not peer.is_down]
 
-    def _doubt(self, cause: Cause, absent_s: float, now: float) -> None:
+    def _lower_standing(self, cause: Cause, absent_s: float, now: float) -> None:
         """After an absence, hold new clients back if a partner may have taken over, or this node may be a clone."""
         context = self._context
         standing = self._standing
@@ -169,9 +187,10 @@ class Absences(Component):
         if cause is Cause.CLOCK_STOP:  # after a mere step of the clock, a dead partner's clients must not wait
             partners = [peer for peer in partners if not peer.is_unreachable]
         is_back_from_stop = cause is Cause.START and standing.is_back_from_stop
-        if is_back_from_stop:  # shows a partner of version 0.5 that this process has run, even if it sends nothing
+        if is_back_from_stop:  # the commit shows a partner of version 0.5 that this process has run
             self._data_loss.sequence(now)
-        # No takeover happens sooner than the lead time. A partner that has handed over waits a whole lease time.
+        # A partner takes over no sooner than the lead time. If all partners have stopped cleanly, it takes a whole
+        # lease time.
         are_stopped = all(map(self._partners.is_stopped, partners))
         takeover_s = context.longest_term_s if are_stopped else self._times.lead_s
         is_long = absent_s > max(takeover_s, 2 * MIN_NOTE_INTERVAL_S)
@@ -189,11 +208,11 @@ class Absences(Component):
         before = standing.state
         if standing.has_forgotten(now):
             self._review_forgotten(now)
-        if self._is_outranked(now):
+        if self._must_yield_to_partner(now):
             if before is not DEMOTED:
                 standing.demote(now)
         elif before is DEMOTED and any(peer.takeover_rank for peer in self._peers.partners.values()):
-            standing.serve_alone(now)  # a longer wait applies
+            standing.serve_alone(now)  # that partner has taken over, so a longer wait applies
         elif before is DEMOTED:
             standing.wait(now)
         if not standing.state.is_confirmed and standing.state is not DEMOTED:
@@ -202,13 +221,14 @@ class Absences(Component):
             self.note_alive(now)
             self._supervisor.review_all()
 
-    def _is_outranked(self, now: float) -> bool:
-        """Return whether a partner that runs serves without this node."""
+    def _must_yield_to_partner(self, now: float) -> bool:
+        """Return whether a running partner serves without this node, so that this node must be DEMOTED."""
         context = self._context
         partners = self._partners
-        if context.is_muted:
+        if context.is_muted:  # this node cannot commit
             return any(partners.is_heard(peer, now) for peer in self._live_partners())
-        # A beacon may be older than the synchronisation with a reachable partner.
+        # While this node is confirmed, only an unreachable partner's beacon counts. That of a reachable partner may be
+        # older than the last synchronisation.
         is_confirmed = self._standing.state.is_confirmed
         return any(
             (peer.is_unreachable or not is_confirmed) and partners.outranks(peer, now)
@@ -216,26 +236,29 @@ class Absences(Component):
         )
 
     def _review_unconfirmed(self, now: float) -> None:
+        """Move this node from WAITING to ALONE, and on to CURRENT, as its partners answer."""
         standing = self._standing
         live = self._live_partners()
-        compared = [peer for peer in live if self._channels.has_compared(peer, standing.unconfirmed_at)]
-        missing = [peer for peer in live if peer not in compared]
-        if standing.note_synchronised([peer.address for peer in compared]):
+        synchronised = [peer for peer in live if self._channels.has_compared(peer, standing.unconfirmed_at)]
+        missing = [peer for peer in live if peer not in synchronised]
+        if standing.note_synchronised([peer.address for peer in synchronised]):
             self._supervisor.review_all()
-        # Two stale nodes must not vouch for each other while the one that carried on is still off.
-        is_vouched = any(not peer.is_unconfirmed for peer in compared)
-        are_known = bool(live) and all(self._partners.has_told_rank(peer, now) for peer in missing)
-        if standing.state is WAITING and (is_vouched or are_known) and not standing.has_forgotten(now):
+        # Only a partner that is confirmed itself can confirm this node. Otherwise two stale nodes would confirm each
+        # other, while the one that carried on is still off.
+        is_confirmed_by_one = any(not peer.is_unconfirmed for peer in synchronised)
+        are_ranks_known = bool(live) and all(self._partners.has_told_rank(peer, now) for peer in missing)
+        if standing.state is WAITING and (is_confirmed_by_one or are_ranks_known) and not standing.has_forgotten(now):
             standing.serve_alone(now)
-        if standing.state is not WAITING and self._is_confirmed(missing, now, is_vouched=is_vouched):
+        if standing.state is not WAITING and self._is_confirmed(missing, now, is_confirmed_by_one=is_confirmed_by_one):
             standing.become_current(now)
 
-    def _is_confirmed(self, missing: list[Peer], now: float, *, is_vouched: bool) -> bool:
+    def _is_confirmed(self, missing: list[Peer], now: float, *, is_confirmed_by_one: bool) -> bool:
         """Return whether this node may trust its tables, although the ``missing`` partners have not synchronised."""
-        if is_vouched:
+        if is_confirmed_by_one:
             # A missing partner may still count this node as stopped, unless it has handed over itself.
             return not self._standing.is_back_from_stop or all(map(self._partners.is_stopped, missing))
-        return not missing and all(x.gone_at <= now for x in self._peers.partners.values() if x.is_down)
+        # Without such a partner, all others must have synchronised, or be down for so long that their leases are over.
+        return not missing and all(peer.gone_at <= now for peer in self._peers.partners.values() if peer.is_down)
 
     def on_verdict(self, now: float) -> None:
         """After the operator has declared a peer down, stop waiting for the partners if all of them are now down."""
@@ -262,6 +285,7 @@ class Absences(Component):
         return min(min(self._note_at(), self._review_at), self._standing.ends_at)
 
     def _note_at(self) -> float:
+        """Return when to store again that this node runs; infinity unless it has partners and is CURRENT."""
         context = self._context
         if not self._peers.partners or self._standing.state is not CURRENT:
             return math.inf

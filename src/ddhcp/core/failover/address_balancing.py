@@ -1,6 +1,10 @@
-"""Pass free addresses to other replica set members, so that each server of a subnet can serve new clients alone.
+"""Pass free addresses to other nodes, so that each server of a subnet can serve new clients alone.
 
-Addresses are counted by *scope*: a part of the pool from which clients are served (``AddressPlan``).
+Each free address may be assigned by only one node. If a server fails, its partner can use that server's addresses only
+after a wait. So partners keep their numbers of free addresses about equal.
+
+Addresses are counted by *scope*: a subnet, a class's ranges in a subnet, or an IPv6 pool. A node's *share* is the
+unclaimed blocks that it may claim without another node's consent.
 """
 
 from __future__ import annotations
@@ -22,21 +26,18 @@ from ..state.lease import SELF
 from ..state.replica_sets import ReplicaSet
 from .address_takeover import AddressTakeover
 
-INTERVAL_S: Final = 0.5
+INTERVAL_S: Final = 0.5  # between two rounds of balancing
 RETRY_S: Final = 5.0  # while blocks are claimed for a partner
 SCOPES_AT_ONCE: Final = 128
 SAMPLED_BLOCKS: Final = 64  # of a subnet, to estimate the unclaimed shares without a scan
 FAIR: Final = 0.7  # a partner with less than this fraction of this node's free addresses gets more
-KEPT_SHARE: Final = 8  # a node that stops keeps one in so many of its free addresses
-KEPT_AT_LEAST: Final = 8
+KEEP_ONE_IN: Final = 8  # a node that stops keeps one in so many of its free addresses
+KEEP_AT_LEAST: Final = 8
 PLENTY: Final = 2048  # a partner with this many free addresses gets no more
 
 
 class AddressBalancer(Component):
-    """Evens out the free addresses of failover partners.
-
-    The addresses of an unclaimed block count for the node that may claim the block without consent.
-    """
+    """Evens out the free addresses of failover partners. A node's share of the unclaimed blocks counts as its own."""
 
     def __init__(
         self, state: State, placement: Placement, claimer: BlockClaimer, publisher: Publisher, takeover: AddressTakeover
@@ -67,21 +68,23 @@ class AddressBalancer(Component):
         for peer in replicas.current_peers():
             if not self._can_allocate(replicas, peer, now):
                 continue
-            # In a mesh the owner holds all free addresses, so that it can release the block.
-            # Two members can each take the other for the owner, so addresses move to the senior one only.
+            # In a mesh, the block's owner collects all free addresses, so that it can release the block. Two members
+            # can each take the other for the owner, so addresses move only to the one that takes precedence.
             is_owner = block is not None and block.is_claimed_by(peer.address)
-            is_standby = bool(peer.partner_address) and not self._is_obsolete(index, peer)
-            collects = is_owner and not is_standby and self._replica_sets.precedes(replicas, peer.address)
-            # A partner keeps its share while its client link is down, since it may be the survivor when that returns.
-            served = self._context.ever_served if is_standby else self._context.served_addresses
+            is_partner = bool(peer.partner_address) and not self._is_obsolete(index, peer)
+            is_collector = is_owner and not is_partner and self._replica_sets.precedes(replicas, peer.address)
+            # A node keeps its addresses while its client link is down, since its partner may have failed by the time
+            # that the link returns.
+            served = self._context.ever_served if is_partner else self._context.served_addresses
             for address in leases.unbound_at(index, SELF):
-                here = address in served or self._stands_by_for(peer, address)
-                there = peer.serves(address)
-                if there > here or (collects and there == here):
+                is_useful_here = address in served or self._stands_by_for(peer, address)
+                is_useful_there = peer.serves(address)
+                is_needed_only_there = is_useful_there and not is_useful_here
+                if is_needed_only_there or (is_collector and is_useful_there == is_useful_here):
                     self._publisher.transfer(address, peer.address, now)
 
     def _is_obsolete(self, index: BlockIndex, peer: Peer) -> bool:
-        """Return whether a block of IPv6 slots is empty, and in neither partner's pools.
+        """Return whether a block of IPv6 addresses or prefixes is empty, and in neither partner's pools.
 
         Each change of the provider's prefix leaves such blocks behind.
         """
@@ -91,13 +94,13 @@ class AddressBalancer(Component):
         return not self._leases.plan.scopes_in(index) and not peer.knows(first)
 
     def _stands_by_for(self, peer: Peer, address: Address) -> bool:
-        """Return whether this node keeps an address as a partner's standby, although it may not serve the subnet yet.
+        """Return whether this node keeps an address although it may not serve the subnet yet.
 
-        This node will need the address if the router's address moves here.
+        The partner serves it from the router's address (VRRP). This node will need addresses if that moves here.
         """
         return wants_standby(peer) and self._leases.plan.is_dynamic(address) and address < FIRST_SLOT
 
-    def _gets_share(self, peer: Peer, scope: ScopeNumber) -> bool:
+    def _needs_addresses(self, peer: Peer, scope: ScopeNumber) -> bool:
         """Return whether a partner serves a scope, or may do so once this node has failed."""
         address = self._leases.plan.address_in(scope)
         if peer.serves(address):
@@ -134,27 +137,33 @@ class AddressBalancer(Component):
         This node keeps a few, in case it returns while the partners are off.
         """
         for scope in self._leases.plan.scope_numbers:
-            heirs = [peer for peer in partners if self._gets_share(peer, scope)]
+            heirs = [peer for peer in partners if self._needs_addresses(peer, scope)]
             free = self._leases.free_in_scope(scope)
-            surplus = max(0, free - max(KEPT_AT_LEAST, math.ceil(free / KEPT_SHARE)))
-            for position, peer in enumerate(heirs):  # the last ones get the remainder
-                if count := (surplus + position) // len(heirs):
+            surplus = max(0, free - max(KEEP_AT_LEAST, math.ceil(free / KEEP_ONE_IN)))
+            for position, peer in enumerate(heirs):
+                count = (surplus + position) // len(heirs)  # the last ones get the remainder
+                if count:
                     self._pass(scope, peer, count, now)
 
     def _balance(self, scope: ScopeNumber, partners: list[Peer], now: float) -> None:
+        """Give each partner that has clearly fewer free addresses in a scope half of the difference.
+
+        If this node has too few at hand, it claims blocks of its share, and tries again later.
+        """
         leases = self._leases
         total = leases.free_in_scope(scope) + sum(leases.free_at(scope, peer.address) for peer in partners)
-        # Partners that store different blocks can each count fewer at the other, and would transfer forever.
+        # A partner is balanced once for each total. Partners that store different blocks can each count fewer addresses
+        # at the other, and would otherwise pass addresses back and forth for ever.
         unbalanced = [peer for peer in partners if self._balanced.get((scope, peer.address)) != total]
         if not unbalanced:
             return
-        shares, claimable = self._unclaimed(scope, unbalanced, now)
+        shares, claimable = self._unclaimed_shares(scope, unbalanced, now)
         for peer in unbalanced:
             self._balanced.pop((scope, peer.address), None)
             ours = leases.free_in_scope(scope) + shares.get(self._context.address, 0)
             theirs = leases.free_at(scope, peer.address) + shares.get(peer.address, 0)
             count = min((ours - theirs) // 2, PLENTY - theirs)
-            if count <= 0 or theirs >= FAIR * ours or not self._gets_share(peer, scope):
+            if count <= 0 or theirs >= FAIR * ours or not self._needs_addresses(peer, scope):
                 continue
             # This node keeps its spare addresses, or its own clients would have to wait until it claims a block.
             at_hand = max(0, leases.free_in_scope(scope) - min(self._context.config.spare_leases, ours - count))
@@ -173,7 +182,9 @@ class AddressBalancer(Component):
         self._retry_at = min(self._retry_at, now + RETRY_S)
 
     def _is_ready(self, peer: Peer, now: float) -> bool:
-        return all(self._can_allocate(x, peer, now) for x in self._replica_sets.shared_with(peer.address))
+        """Return whether a partner may allocate in all blocks that it stores with this node."""
+        shared = self._replica_sets.shared_with(peer.address)
+        return all(self._can_allocate(replicas, peer, now) for replicas in shared)
 
     def _pass(self, scope: ScopeNumber, peer: Peer, count: int, now: float) -> int:
         """Pass up to ``count`` addresses to a failover partner, those that would be used last. Returns how many."""
@@ -189,7 +200,7 @@ class AddressBalancer(Component):
                     return passed
         return passed
 
-    def _unclaimed(
+    def _unclaimed_shares(
         self, scope: ScopeNumber, partners: list[Peer], now: float
     ) -> tuple[dict[NodeIdentity, int], list[BlockIndex]]:
         """Estimate the addresses in each node's share of a scope's unclaimed blocks.
@@ -198,7 +209,7 @@ class AddressBalancer(Component):
         """
         plan = self._leases.plan
         extents = plan.blocks_of(scope)
-        weight = 1 + sum(map(len, extents)) // SAMPLED_BLOCKS
+        weight = 1 + sum(map(len, extents)) // SAMPLED_BLOCKS  # each sampled block stands for this many
         offset = self._context.rng.randrange(weight)
         sample = [BlockIndex(index) for blocks in extents for index in blocks[offset::weight]]
         shares: dict[NodeIdentity, int] = {}

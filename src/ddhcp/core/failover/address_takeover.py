@@ -1,4 +1,10 @@
-"""Decide when this node may allocate in a block, and take over the free addresses of replicas that are down."""
+"""Decide when this node may allocate in a block, and take over the free addresses of replicas that are down.
+
+``supervisor.py`` calls these steps for each block's replica set, whose members store the block's leases. A member is
+JOINING until it has all records, then ACTIVE, and may later be DOWN. It is *lost* if it was declared down or lost its
+disk, and *intact* if it rejoins with all the records that it had. A loss is *covered* once this node has every lease
+that the member replicated, and *cleared* once it knows every lease that the member granted.
+"""
 
 from __future__ import annotations
 
@@ -18,8 +24,8 @@ from ..state.replica_sets import ACTIVE, DOWN, ReplicaSet
 class AddressTakeover(Component):
     """Delays the takeover of a lost peer's free addresses until the leases that it granted unseen have expired.
 
-    An unreplicated lease ends within the lead time. If two members are lost with no comparison in between, both copies
-    of a lease may be lost, and the wait is a full lease time.
+    An unreplicated lease ends within the lead time. If two members are lost with no lease synchronisation in between,
+    both copies of a lease may be lost, and the wait is a full lease time.
     """
 
     def __init__(self, state: State, partners: Partners, waits: Waits, publisher: Publisher) -> None:
@@ -32,25 +38,33 @@ class AddressTakeover(Component):
         """Make this node an active member of a replica set once it has all records. Returns when to recheck."""
         if replicas.has_active(SELF) or (replicas.uncompared and not self._knows_as_much_as_partner(replicas)):
             return math.inf
-        has_source = any(replicas.has_active(peer.address) for peer in replicas.peers)
-        lost_at = replicas.members[SELF].lost_at
-        may_lack = not has_source or (lost_at is not None and replicas.losses() > 1)
-        # An intact store lacks nothing, even without a source. Example: the owner releases an empty block, and this
-        # node drops the block; the owner is then restored from an older backup.
-        if SELF in replicas.intact and (lost_at is None or lost_at < replicas.joined_at):
-            may_lack = False
-        # After a long partition each side has declared the other down, but no record was lost.
-        is_whole = all(
-            x.state == ACTIVE or (x.state != DOWN and x.node in replicas.intact) for x in replicas.members.values()
-        )
         complete_at = self._waits.for_full_copy(replicas).ends_at
-        if may_lack and not is_whole and complete_at > now:
+        if self._may_lack_leases(replicas) and complete_at > now:
             return complete_at
-        has_forgotten = lost_at is not None and not replicas.members[SELF].is_cleared
+        own = replicas.members[SELF]
+        has_forgotten = own.lost_at is not None and not own.is_cleared
         if has_forgotten or any(node != SELF and self._replica_sets.is_unmet(node) for node in replicas.members):
+            # The lease times of this node's former store, or of a server that it has never met, may be unknown.
+            # The leases that were received show them.
             self._times.assume_from([lease.stored() for lease in self._leases.in_block(replicas.index)], now)
         self._replica_sets.set_state(replicas, SELF, ACTIVE)
         return math.inf
+
+    def _may_lack_leases(self, replicas: ReplicaSet) -> bool:
+        """Return whether a full-length lease may run that this joining node has received from no member."""
+        lost_at = replicas.members[SELF].lost_at
+        # An intact store lacks nothing, even without an active member to copy from. Example: the owner releases an
+        # empty block, and this node drops the block; the owner is then restored from an older backup.
+        if SELF in replicas.intact and (lost_at is None or lost_at < replicas.joined_at):
+            return False
+        # After a long partition each side has declared the other down, but no record was lost.
+        if all(
+            member.state == ACTIVE or (member.state != DOWN and member.node in replicas.intact)
+            for member in replicas.members.values()
+        ):
+            return False
+        has_source = any(replicas.has_active(peer.address) for peer in replicas.peers)
+        return not has_source or (lost_at is not None and replicas.losses() > 1)
 
     def _knows_as_much_as_partner(self, replicas: ReplicaSet) -> bool:
         """Return whether this joining member has an active partner's records, and all other sources are unreachable.
@@ -61,12 +75,14 @@ class AddressTakeover(Component):
         unless all missing members have stopped cleanly.
         """
         own = replicas.members[SELF]
-        missing = [x for x in replicas.peers if x.address in replicas.uncompared]
-        is_known = own.lost_at is None or (own.is_cleared and all(map(self._partners.is_stopped, missing)))
-        if not is_known or replicas.syncing_since is not None:
+        missing = [peer for peer in replicas.peers if peer.address in replicas.uncompared]
+        has_own_addresses = own.lost_at is None or (own.is_cleared and all(map(self._partners.is_stopped, missing)))
+        if not has_own_addresses or replicas.syncing_since is not None:
             return False
-        has_source = any(x.partner_address and replicas.has_active(x.address) for x in replicas.current_peers())
-        return has_source and all(x.is_unreachable for x in missing)
+        has_source = any(
+            peer.partner_address and replicas.has_active(peer.address) for peer in replicas.current_peers()
+        )
+        return has_source and all(peer.is_unreachable for peer in missing)
 
     def cover_losses(self, replicas: ReplicaSet, now: float) -> float:
         """Once this node has the survivors' leases, mark the lost replicas as covered. Returns when to recheck."""
@@ -85,14 +101,17 @@ class AddressTakeover(Component):
         return self._waits.for_recovery(replicas, node).ends_at
 
     def inherit(self, replicas: ReplicaSet, now: float) -> float:
-        """If this node is the senior member, take the free addresses of former members. Returns when to recheck."""
+        """Take the free addresses of former members, if this node joined before all other live members.
+
+        Returns when to recheck.
+        """
         sets = self._replica_sets
         index = replicas.index
         former = [node for node in self._leases.allocators(index) if not replicas.has_live(node)]
         former = [node for node in former if not self._partners.keeps_addresses(node)]
         if not former or not replicas.epoch or replicas.uncompared or self._waits.awaits_partner():
             return math.inf
-        if any(sets.seniority(replicas, x.address) < sets.seniority(replicas, SELF) for x in replicas.peers):
+        if any(sets.seniority(replicas, peer.address) < sets.seniority(replicas, SELF) for peer in replicas.peers):
             return math.inf
         safe_at = self._waits.for_takeover(replicas).ends_at
         if safe_at > now:

@@ -1,4 +1,9 @@
-"""Keep each replicated block claimed by one replica, so that nodes outside its replica set do not claim it."""
+"""Keep each replicated block claimed by one replica, so that nodes outside its replica set do not claim it.
+
+A block's *replica set* is the nodes (*members*) that store its leases. If the member that announces the block's claim
+fails, the *leader* takes the claim over: the first reachable member in the order of precedence. That gives it no free
+addresses (``address_takeover.py``). A set's *epoch* is 0 until a member has claimed the block.
+"""
 
 from __future__ import annotations
 
@@ -19,14 +24,16 @@ from ..state.component import Component, State
 from ..state.lease import SELF, is_taken
 from ..state.replica_sets import ReplicaSet
 
-RESCAN_S: Final = 15.0
-ASK_GAP_S: Final = 1.0
+RESCAN_S: Final = 15.0  # between checks of a block that has no claim
+ASK_GAP_S: Final = 1.0  # between two requests for a missing claim
 TRANSFER_POLL_S: Final = 0.75  # while etcd is asked to transfer a block
-QUIET_S: Final = 5.0  # since an unreachable member's last announcement; bounds the contest over a one-way link
+# A claim is taken over only this long after its last announcement, which bounds the contest if a link works in one
+# direction only.
+QUIET_S: Final = 5.0
 
 
 class ClaimTakeover(Component):
-    """Takes an address block's claim over when this node is the first reachable replica, and drops abandoned blocks."""
+    """Takes a block's claim over when this node is the leader, and drops abandoned blocks."""
 
     def __init__(
         self, state: State, announcer: Announcer, claimer: BlockClaimer, own_blocks: OwnBlocks,
@@ -37,7 +44,7 @@ class ClaimTakeover(Component):
         self._claimer = claimer
         self._own_blocks = own_blocks
         self._channels = channels
-        self._unannounced: list[Block] = []
+        self._unannounced: list[Block] = []  # the blocks whose claim ``flush`` is to announce
         self._may_be_contested = False  # one of them was taken from a node that may still run
 
     def abandoned_at(self, replicas: ReplicaSet, now: float) -> float:
@@ -48,13 +55,14 @@ class ClaimTakeover(Component):
         if replicas.syncing_since is not None or index in self._table.ours or index in self._table.claiming:
             return math.inf
         if block is not None and block.state is BlockState.CLAIMED:
-            if replicas.is_represented_by(block.owner_address) or (
-                block.owner_address == UNKNOWN_ADDRESS and replicas.peers
-            ):
+            is_claimed_by_member = replicas.is_represented_by(block.owner_address)
+            may_be_claimed_by_member = block.owner_address == UNKNOWN_ADDRESS and bool(replicas.peers)
+            if is_claimed_by_member or may_be_claimed_by_member:
                 return math.inf
-            # The new owner may be about to join the set.
+            # An outsider claims the block. It may be about to join the set, so even an empty block stays for a moment.
             joined_at = block.announced_at + QUIET_S if replicas.peers else LONG_AGO
-            return max((x.expires_at for x in leases.in_block(index) if is_taken(x.state)), default=joined_at)
+            ends = [lease.expires_at for lease in leases.in_block(index) if is_taken(lease.state)]
+            return max(ends, default=joined_at)
         is_allocator = bool(replicas.peers) and bool(leases.unbound_at(index, SELF))
         if is_allocator or not leases.is_vacant(index):
             return math.inf
@@ -71,25 +79,33 @@ class ClaimTakeover(Component):
         self._replica_sets.drop(replicas.index)
 
     def review(self, replicas: ReplicaSet, now: float) -> float:
-        """Take over a block's claim if this node is its first reachable replica. Returns when to recheck."""
+        """Take over a block's claim if this node is the leader. Returns when to recheck."""
         context = self._context
-        index = replicas.index
-        block = self._table.get(index)
+        block = self._table.get(replicas.index)
         is_able = context.link_up and context.can_commit and not context.stopping and context.has(Safeguard.GUARDIAN)
         if not is_able or replicas.syncing_since is not None:
             return math.inf
         if block is not None and block.state is BlockState.OURS:
-            # A member that rejoins may bring leases, which the short claim of an empty block would not cover.
-            has_rejoined = any(replicas.members[peer.address].lost_at is not None for peer in replicas.peers)
-            if has_rejoined and not signals_leases(block.timeout_s, context.config.block_timeout_s):
-                self._unannounced.append(block)
+            self._review_own(replicas, block)
             return math.inf
         is_leader = self._replica_sets.is_leader(replicas)
         if block is not None and block.state is BlockState.CLAIMED:
-            is_members = replicas.is_represented_by(block.owner_address)
-            is_forgotten = block.owner_address == UNKNOWN_ADDRESS and bool(replicas.peers)
-            may_take = is_leader and replicas.epoch and (is_members or is_forgotten)
+            is_claimed_by_member = replicas.is_represented_by(block.owner_address)
+            may_be_claimed_by_member = block.owner_address == UNKNOWN_ADDRESS and bool(replicas.peers)
+            may_take = is_leader and replicas.epoch and (is_claimed_by_member or may_be_claimed_by_member)
             return self._take_over(block, now) if may_take else math.inf
+        return self._review_unclaimed(replicas, block, now, is_leader=is_leader)
+
+    def _review_own(self, replicas: ReplicaSet, block: Block) -> None:
+        """Announce an empty block's short claim anew if a member has rejoined, since that member may bring leases."""
+        has_rejoined = any(replicas.members[peer.address].lost_at is not None for peer in replicas.peers)
+        if has_rejoined and not signals_leases(block.timeout_s, self._context.config.block_timeout_s):
+            self._unannounced.append(block)
+
+    def _review_unclaimed(self, replicas: ReplicaSet, block: Block | None, now: float, *, is_leader: bool) -> float:
+        """Have the leader claim a stored block that has no valid claim. Returns when to recheck."""
+        context = self._context
+        index = replicas.index
         if not is_leader:
             self._ask_for_claim(replicas, now)
         elif not replicas.epoch:
@@ -107,6 +123,7 @@ class ClaimTakeover(Component):
                 self._replica_sets.note_claim_asked(replicas, now)
 
     def _take_over(self, block: Block, now: float) -> float:
+        """Take a claim from another member, once that member is quiet and etcd agrees. Returns when to recheck."""
         former = self._peers.get(block.owner_address)
         quiet_at = block.announced_at + QUIET_S
         is_contested = former is not None and not former.has_left and not block.is_relayed
@@ -124,7 +141,7 @@ class ClaimTakeover(Component):
 
     def _log(self, block: Block, now: float, *, has_failed: bool) -> None:
         context = self._context
-        leases = self._leases.usage(block.index)[1]
+        _, leases = self._leases.usage(block.index)
         if has_failed:
             context.count("swarm.blocks_adopted")
             context.log(logging.WARNING, "block-adopted", block=block.index, leases=leases, held_seconds=0)
@@ -138,7 +155,8 @@ class ClaimTakeover(Component):
             taken = self._unannounced
             self._unannounced = []
             self._announcer.announce(taken, now)
-            if self._may_be_contested or self._context.has_partner:  # a mesh is spared the repetition at a reboot
+            # Repeat the announcement, except in a mesh if no former owner has failed, as at a reboot.
+            if self._may_be_contested or self._context.has_partner:
                 self._announcer.refresh_soon(now)
             else:
                 for block in taken:  # the former owner's last claim may cross this announcement

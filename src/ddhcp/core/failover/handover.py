@@ -1,4 +1,8 @@
-"""A clean stop (Handover): the node hands its free addresses and its share of the blocks over to its partners."""
+"""A clean stop: the node hands its free addresses and its share of the unclaimed blocks over to its partners.
+
+After a crash, the partners must wait before they use a server's addresses. A *handover* spares them that wait. ``Node``
+calls ``begin``, then ``pass_addresses`` after each event, and ``complete`` just before it stops.
+"""
 
 from __future__ import annotations
 
@@ -34,7 +38,7 @@ class Handover(Component):
         self._channels = channels
         self._publisher = publisher
         self._balancer = balancer
-        self._has_passed = False
+        self._has_passed = False  # the free addresses have been passed on
 
     def _heirs(self) -> list[Peer]:
         """Return the running peers that replicate with this node; none unless all are partners that can take over.
@@ -44,9 +48,9 @@ class Handover(Component):
         """
         if self._context.stopping_since < self._losses.ends_at(SELF):
             return []  # this node's share of the blocks may have leases that it has forgotten
-        watched = [x.peer for x in self._channels.all() if self._channels.is_watched(x.peer)]
-        peers = [x for x in watched if not x.is_down and not self._partners.is_stopped(x)]
-        are_able = all(x.partner_address and not x.is_unreachable and not x.is_stopping for x in peers)
+        watched = [channel.peer for channel in self._channels.all() if self._channels.is_watched(channel.peer)]
+        peers = [peer for peer in watched if not peer.is_down and not self._partners.is_stopped(peer)]
+        are_able = all(peer.partner_address and not peer.is_unreachable and not peer.is_stopping for peer in peers)
         return peers if are_able and self._context.can_commit and not self._context.config.has_registry else []
 
     def begin(self, now: float) -> None:
@@ -56,14 +60,18 @@ class Handover(Component):
             self._publisher.report_expiries(now)
 
     def _have_answered(self, heirs: list[Peer]) -> bool:
-        return bool(heirs) and all(self._channels.has_compared(x, self._context.stopping_since) for x in heirs)
+        """Return whether there are heirs, and all have synchronised since the shutdown began."""
+        return bool(heirs) and all(self._channels.has_compared(peer, self._context.stopping_since) for peer in heirs)
 
     def pass_addresses(self, now: float) -> None:
         """Pass the free addresses on once the partners have answered.
 
         Without that check, the addresses could go to a partner that has just died, and nobody could use them.
         """
-        if not self._has_passed and self._have_answered(heirs := self._heirs()):
+        if self._has_passed:
+            return
+        heirs = self._heirs()
+        if self._have_answered(heirs):
             self._has_passed = True
             self._balancer.hand_over(heirs, now)
 

@@ -1,7 +1,10 @@
 """After a lease time or the lead time is lowered, decide when the old value stops counting (``model/terms.pml``).
 
+A server's *terms* are its lease times and its lead time. Its partners store them, to know how long its leases can run
+if it fails.
+
 Example: the lease time drops from a day to an hour. If this node fails now, its partner must still wait a day for
-unknown leases. Once the partner has all the longer leases, an hour is enough.
+unknown leases. Once the partner has all the longer leases, the old term is *settled*, and an hour is enough.
 """
 
 from __future__ import annotations
@@ -32,10 +35,13 @@ class LoweredTerms(Component):
         terms = self._ledger.own.terms
         if terms.former and not terms.is_settled():
             self._settle(now)
-        elif self._times.assumes_former and all(self._has_lowered(x.peer, now) for x in self._channels.all()):
-            self._times.assume_configured(now)
+        elif self._times.assumes_former:  # this node still allows for the old terms at peers that tell none
+            have_all_lowered = all(self._has_lowered(channel.peer, now) for channel in self._channels.all())
+            if have_all_lowered:
+                self._times.assume_configured(now)
 
     def _settle(self, now: float) -> None:
+        """Settle the old terms, once all partners have acknowledged the longer leases."""
         terms = self._ledger.own.terms
         partners = [peer for peer in self._peers.partners.values() if peer.address not in self._peers.retired]
         if partners:

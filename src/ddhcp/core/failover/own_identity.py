@@ -1,8 +1,12 @@
 """Keep this node's identity when its address changes, and give the identity up if this node is a clone.
 
-A node's *identity* is the first server link address that it had, and its *locator* is its present address. Two
-processes with one identity would both allocate its free addresses. So a node that starts at another address first asks
-whether its identity is in use, and sends nothing else until it knows.
+A node's *identity* is the first server link address that it had, and its *locator* is its present address. A node that
+starts at another address has either moved, or is a *clone*: it runs on a copy of another node's disk. Two processes
+with one identity would both allocate its free addresses. So such a node first asks in CLONE-CHECK messages whether its
+identity is in use, and sends nothing else until it knows.
+
+Each process has a random *incarnation*. Of two processes with one identity, the one that started later takes a new
+identity, and becomes the other's replica. An address is *routed* if it lies beyond the server link.
 """
 
 from __future__ import annotations
@@ -31,9 +35,9 @@ from ..state.internal_events import IdentitySettled
 from ..state.limits import RateLimiter
 from .roster import RosterExchange
 
-CHECKS: Final = 4
+CHECKS: Final = 4  # unanswered CLONE-CHECKs after which a node uses its identity
 CHECK_GAP_S: Final = 0.3
-CHECKS_PER_S: Final = 5.0  # to one address, in reply to what arrives from there
+CHECKS_PER_S: Final = 5.0  # the rate limit of CLONE-CHECKs in reply to datagrams from one address
 STILL_THERE_S: Final = 60.0  # a peer that moves this soon after it was heard may be a clone
 
 
@@ -67,13 +71,13 @@ class OwnIdentity(Component):
         """Handle this node's present address on the server link."""
         context = self._context
         transport = self._context.transport
-        is_first = not self._mac or transport.is_checking
+        is_starting = not self._mac or transport.is_checking
         has_changed = address != transport.local
         self._mac = mac
         transport.local = address
         if context.address == UNKNOWN_ADDRESS:
             context.identify(mac, NodeIdentity(address))
-        elif is_first and (has_changed or transport.is_checking) and not context.config.has_registry:
+        elif is_starting and (has_changed or transport.is_checking) and not context.config.has_registry:
             transport.is_checking = True
             self._checks_left = CHECKS
             self._check_at = now
@@ -95,16 +99,19 @@ class OwnIdentity(Component):
         transport = self._context.transport
         transport.is_checking = False
         self._check_at = math.inf
-        known = [x for x in self._peers if not x.is_down and (x.is_ddhcp or x.is_pinned or x.awaited_until > now)]
-        is_unknown = not known and not self._peers.partners and not transport.contacts
-        if transport.has_moved and (
-            context.config.has_registry or is_unknown or any(map(knows_nodes_by_address, known))
-        ):
+        ddhcp_peers = [
+            peer
+            for peer in self._peers
+            if not peer.is_down and (peer.is_ddhcp or peer.is_pinned or peer.awaited_until > now)
+        ]
+        is_alone = not ddhcp_peers and not self._peers.partners and not transport.contacts
+        must_follow = context.config.has_registry or is_alone or any(map(knows_nodes_by_address, ddhcp_peers))
+        if transport.has_moved and must_follow:
             self._follow_address(now)
         elif has_changed:
             context.effects.append(self._data_loss.row())
         if transport.has_moved and self._peers.partners:
-            self._check_at = now + context.config.heartbeat_s
+            self._check_at = now + context.config.heartbeat_s  # ``run`` goes on checking while no partner answers
         context.internal_events.append(IdentitySettled(may_be_clone))
 
     def on_peer_started(self, peer: Peer, now: float) -> None:
@@ -132,15 +139,17 @@ class OwnIdentity(Component):
         """Record where an authenticated message of a peer came from."""
         transport = self._context.transport
         before = transport.routes.get(node)
-        if node == locator and before is None:
+        if node == locator and before is None:  # the usual case: the peer is at its first address
             transport.node_at.pop(locator, None)  # a peer that had moved here has left
             return
         if not transport.learn(node, node_id, locator, now):
             return
-        # The peer's classic messages may have arrived before its first envelope, and created a second peer.
+        # The peer's messages in ddhcpd's format name no identity. If they came first, they have created a second peer.
         stray = self._peers.get(NodeIdentity(locator))
         if stray is not None and node != locator and not stray.is_ddhcp and not stray.is_pinned:
             self._peers.remove(stray)
+        # Two routed addresses in quick succession may be two processes. They share no link, so tell the new one of the
+        # other.
         if (
             before is not None
             and transport.is_routed(before.locator)
@@ -150,7 +159,8 @@ class OwnIdentity(Component):
             self._send(CloneCheck(node, locator=before.locator), locator, now)
         self._detector.review_routes()
         self._roster.on_peer_started(now)
-        if (peer := self._peers.get(node)) is not None:
+        peer = self._peers.get(node)
+        if peer is not None:
             self._persisted_peers.changed(peer, now)
 
     # --- clones -----------------------------------------------------------------------------------
@@ -164,7 +174,8 @@ class OwnIdentity(Component):
         if now < self._check_at:
             return
         if not self._context.transport.is_checking:
-            # Silence proves nothing: the original may be beyond a partition, where it looks for the same partners.
+            # The unanswered checks have proved nothing, since the original may be beyond a partition. So ask again for
+            # as long as no partner is reachable.
             self._check_at = now + self._context.config.heartbeat_s
             if all(peer.is_unreachable for peer in self._peers.partners.values()) and self._peers.partners:
                 self._ask_all(now)
@@ -185,7 +196,7 @@ class OwnIdentity(Component):
         context = self._context
         if context.config.has_registry:
             return
-        if context.transport.is_routed(locator):  # anybody can send from there; a clone's multicasts prove the key
+        if context.transport.is_routed(locator):  # anybody can send from there, so first verify the swarm key
             try:
                 context.authenticator.open_without_session(data, context.address)
             except DecodeError:
@@ -201,22 +212,23 @@ class OwnIdentity(Component):
         message = self._decode(data, source)
         if message is None or context.config.has_registry or not self._mac:
             return
-        if message.identity != context.address:
+        if message.identity != context.address:  # about another node: tell the sender where that identity is known
             elsewhere = context.transport.locator(message.identity)
             if elsewhere != locator and context.transport.is_routed(elsewhere) and message.locator == NO_LOCATOR:
                 self._send(CloneCheck(message.identity, locator=elsewhere), locator, now)
-        elif message.locator != NO_LOCATOR:
+        elif message.locator != NO_LOCATOR:  # a third node knows this node's identity at another address
             if context.authenticator.has_key:
                 self._send(self._check(now), message.locator, now)
-        elif message.incarnation == context.incarnation:
+        elif message.incarnation == context.incarnation:  # this node's own check has come back
             self._roster.note_own(locator, now)
-        elif message.addressee != context.incarnation:
+        elif message.addressee != context.incarnation:  # the sender has yet to learn this node's incarnation
             self._send(self._check(now, message.incarnation), locator, now)
         elif message.must_yield:
             self._become_replica(locator, now)
-        elif context.incarnation < message.incarnation:  # one side decides, so that exactly one yields
+        # Only the higher incarnation decides, so that exactly one yields.
+        elif context.incarnation < message.incarnation:
             self._send(self._check(now, message.incarnation), locator, now)
-        elif message.uptime_ms / 1000 > now - context.started_at:
+        elif message.uptime_ms / 1000 > now - context.started_at:  # the other process has run for longer
             self._become_replica(locator, now)
         else:
             self._send(self._check(now, message.incarnation, must_yield=True), locator, now)
@@ -229,9 +241,9 @@ class OwnIdentity(Component):
         former = context.address
         former_id = context.node_id
         local = NodeIdentity(transport.local)
-        is_usable = transport.has_moved and self._peers.get(local) is None
-        mac = self._mac if self._mac != former_id[:6] else b"\x02" + rng.randbytes(5)
-        context.identify(mac, local if is_usable else NodeIdentity(former[:8] + rng.randbytes(8)))
+        is_address_unused = transport.has_moved and self._peers.get(local) is None
+        mac = self._mac if self._mac != former_id[:6] else b"\x02" + rng.randbytes(5)  # a made-up MAC if it is copied
+        context.identify(mac, local if is_address_unused else NodeIdentity(former[:8] + rng.randbytes(8)))
         context.log(logging.WARNING, "clone-detected", address=address_text(original))
         transport.learn(former, former_id, original, now)
         self._restorer.change_identity(former, now, is_running=True)
@@ -244,6 +256,7 @@ class OwnIdentity(Component):
         context.internal_events.append(IdentitySettled())
 
     def _check(self, now: float, addressee: bytes = NO_INCARNATION, *, must_yield: bool = False) -> CloneCheck:
+        """Build a CLONE-CHECK about this node's identity. ``addressee``: the other process's incarnation, if known."""
         context = self._context
         uptime_ms = max(0, int(1000 * (now - context.started_at)))
         return CloneCheck(context.address, context.incarnation, addressee, uptime_ms, must_yield=must_yield)

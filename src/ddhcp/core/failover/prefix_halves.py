@@ -1,9 +1,12 @@
 """Divide each new block of delegated prefixes between two partners, by a rule that needs no message.
 
-A prefix pool may be a single block, and appears unannounced when the provider's prefix changes. Shares of whole blocks
-would leave a survivor with nothing. So the node that claims a block passes the partner's half on before it allocates,
-and a node that cannot get consent takes its own half without a claim. Both write the same records, which later merge as
-equals. A *slot* is the number that stands for one prefix in blocks and records.
+Partners normally divide the unclaimed blocks: each may claim its *share* alone, and needs the other's consent for the
+rest. But a prefix pool may be a single block, and appears unannounced when the provider's prefix changes. If one
+partner has failed by then, the survivor might get nothing.
+
+So the node that claims such a block passes the partner's half on before it allocates, and a node that cannot get
+consent takes its own half without a claim. Both write the same records, which later merge as equals. A *slot* is the
+number that stands for one prefix, and its *allocator* is the one node that may assign it.
 """
 
 from __future__ import annotations
@@ -26,12 +29,12 @@ from ..state.replica_sets import NOBODY, ReplicaSet
 def first_allocator(slot: Address, nodes: list[NodeIdentity]) -> NodeIdentity:
     """Return the node that gets a slot which has no record yet.
 
-    A pair splits every two neighbouring slots. Of two nodes that know each other, at most one gets the slot, whichever
-    other nodes they know.
+    The nodes are ordered by a hash. Of two neighbouring slots, the first node gets the even one and the last node the
+    odd one. So of two nodes that know each other, at most one gets a slot, whichever other nodes they know.
     """
     neighbours = (slot >> 1).to_bytes(8, "big")
-    ranked = sorted([(blake2b(neighbours + node, digest_size=8).digest(), node) for node in nodes])
-    return ranked[-1 if slot & 1 else 0][1]
+    ordered = sorted([(blake2b(neighbours + node, digest_size=8).digest(), node) for node in nodes])
+    return ordered[-1 if slot & 1 else 0][1]
 
 
 class PrefixHalves(Component):
@@ -59,10 +62,13 @@ class PrefixHalves(Component):
         if not self._arbitration.is_halved(index):
             return
         others = [peer.address for peer in self._pair_partners(index) if self._may_have_taken(peer, replicas, now)]
-        for slot in self._unrecorded(index, SELF) if others else ():
+        if not others:
+            return
+        for slot in self._unrecorded(index, SELF):
             node = first_allocator(slot, [self._context.address, *others])
             if node != self._context.address:
-                if node not in replicas.members:  # it is down, and its addresses must wait like a lost member's
+                # The partner is down; as a member, it keeps its half until its wait is over.
+                if node not in replicas.members:
                     self._replica_sets.join(replicas, node)
                 self._publisher.transfer(slot, node, now)
 
@@ -91,15 +97,17 @@ class PrefixHalves(Component):
                 return
 
     def _pair_partners(self, index: BlockIndex) -> list[Peer]:
-        """Return the partners that may count this node as their only peer, and the block as unclaimed.
+        """Return the partners that may count this node as their only peer, and so may have taken half of a block.
 
-        A missing partner may have retired the others unheard, or may never have met them.
+        Even with three servers, an unreachable one may have retired the third unheard, or may never have met it.
         """
         partners = list(self._peers.partners.values())
         block = self._table.get(index)
         if len(partners) == 1 or all(peer.is_unreachable for peer in partners):
             return partners
-        return [x for x in partners if x.is_unreachable and block is not None and x.failed_at <= block.claimed_since]
+        if block is None:
+            return []
+        return [peer for peer in partners if peer.is_unreachable and peer.failed_at <= block.claimed_since]
 
     def _may_have_taken(self, peer: Peer, replicas: ReplicaSet, now: float) -> bool:
         """Return whether a partner may be using its half of a block.
@@ -111,6 +119,7 @@ class PrefixHalves(Component):
         return peer.address in replicas.members or peer.is_unreachable or peer.is_down
 
     def _unrecorded(self, index: BlockIndex, allocator: NodeIdentity) -> list[Address]:
+        """Return the slots of a block that ``allocator`` may assign, and that have neither record nor reservation."""
         leases = self._leases
         unbound = leases.unbound_at(index, allocator)
         return [slot for slot in unbound if not leases.generation(slot) and leases.plan.reservation(slot) is None]

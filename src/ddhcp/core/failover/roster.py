@@ -1,6 +1,8 @@
 """Tell all nodes what they cannot find out alone: where routed peers are, and the operator's verdicts.
 
-A *verdict* is the command ``peer-down`` or ``retire``. The ROSTER message carries both kinds of news.
+A *routed* peer shares no link with this node, so no multicast finds it. Its address (*locator*) is named in the
+configuration, or reported by another peer; this node then *greets* it with HELLOs. A *verdict* is the command
+``peer-down`` or ``retire``, which the operator gives on one node only. The ROSTER message carries both kinds of news.
 """
 
 from __future__ import annotations
@@ -52,9 +54,10 @@ class RosterExchange(Component):
         self._detector = detector
         self._persisted_peers = persisted_peers
         self._channels = channels
-        self._named: tuple[bytes, ...] = ()
+        self._named: tuple[bytes, ...] = ()  # the peer addresses in the configuration
         self._own: set[bytes] = set()  # named addresses that are this node's
-        self._introduced: dict[bytes, float] = {}  # until when, by address
+        # The addresses that peers have reported, and until when each is greeted.
+        self._introduced: dict[bytes, float] = {}
         self._declared_at: dict[NodeIdentity, float] = {}  # the peers that the operator has declared down
         self._send_at: list[float] = []
         self._check_at = math.inf
@@ -75,12 +78,13 @@ class RosterExchange(Component):
     def unreached(self) -> tuple[bytes, ...]:
         """Return the configured peer addresses if no peer at all has answered, and otherwise none."""
         is_alone = not any(peer.is_ddhcp or peer.partner_address for peer in self._peers)
-        return tuple(x for x in self._named if x not in self._own) if is_alone else ()
+        return tuple(address for address in self._named if address not in self._own) if is_alone else ()
 
     def _update_contacts(self, now: float) -> None:
+        """Update the list of routed addresses that get this node's greetings and multicasts."""
         addresses = dict.fromkeys([*self._named, *self._introduced])
         self._own.intersection_update(addresses)
-        self._context.transport.contacts = tuple(x for x in addresses if x not in self._own)
+        self._context.transport.contacts = tuple(address for address in addresses if address not in self._own)
         self._check_at = now
 
     def _is_reached(self, locator: bytes) -> bool:
@@ -114,14 +118,14 @@ class RosterExchange(Component):
 
     def _remove_retired(self, now: float) -> bool:
         """Remove the retired peers that nothing depends on. Returns whether any retired peer is still needed."""
-        remain = False
+        is_any_needed = False
         sets = self._replica_sets
         for node in self._peers.retired:
             peer = self._peers.get(node)
             if peer is None:
                 continue
             if sets.shared_with(node) or (peer.is_down and self._partners.held_until(peer) > now):
-                remain = True
+                is_any_needed = True
                 continue
             self._detector.remove_retired(peer)
             self._channels.close(peer)
@@ -129,7 +133,7 @@ class RosterExchange(Component):
             self._context.transport.forget(node)
             self._detector.review_routes()
             self._persisted_peers.save_retired(node)
-        return remain
+        return is_any_needed
 
     # --- messages ---------------------------------------------------------------------------------
 
@@ -147,6 +151,7 @@ class RosterExchange(Component):
     def on_roster(self, message: Roster, sender: Peer, now: float) -> None:
         """Apply a peer's roster. Ignore that a node was declared down or retired if the node has been heard since."""
         context = self._context
+        # A roster may also hold a copy of the beacon (a partner's sign of life on the client link) for this node.
         for beacon in message.beacons:
             if beacon.node == context.address:
                 self._partners.on_beacon_copy(sender, beacon.rank, beacon.flags, now)
@@ -157,8 +162,9 @@ class RosterExchange(Component):
                 self._partners.on_retired_by(sender, now)
             if entry.node == context.address or entry.node in self._peers.retired:
                 continue
-            is_silent = peer is None or (peer.last_sign_at < at - 1 and not self._may_answer(peer))
-            if entry.verdict == IS_RETIRED and is_silent and peer is not None:
+            # The age is in whole seconds, hence the margin of one.
+            is_silent = peer is not None and peer.last_sign_at < at - 1 and not self._may_answer(peer)
+            if entry.verdict == IS_RETIRED and is_silent:
                 self.retire(entry.node, at, now)
             elif entry.verdict == IS_DECLARED_DOWN and is_silent and peer is not None:
                 self.declare_down(peer, at, now)
@@ -177,15 +183,18 @@ class RosterExchange(Component):
         return self._channels.is_watched(peer) and not peer.is_unreachable and not peer.is_down
 
     def _entries(self, now: float) -> list[RosterEntry]:
+        """List the routed peers and the verdicts, after forgetting those about peers that are no longer down."""
         transport = self._context.transport
-        self._declared_at = {
-            node: at for node, at in self._declared_at.items() if (x := self._peers.get(node)) is not None and x.is_down
-        }
-        entries = [RosterEntry(x, transport.locator(x)) for x in transport.routed() if x not in self._peers.retired]
-        for verdict, nodes in ((IS_DECLARED_DOWN, self._declared_at), (IS_RETIRED, self._peers.retired)):
-            entries += [
-                RosterEntry(x, NO_LOCATOR, verdict, max(0, min(MAX_UINT32, int(now - at)))) for x, at in nodes.items()
-            ]
+        for node in list(self._declared_at):
+            peer = self._peers.get(node)
+            if peer is None or not peer.is_down:
+                del self._declared_at[node]
+        routed = [node for node in transport.routed() if node not in self._peers.retired]
+        entries = [RosterEntry(node, transport.locator(node)) for node in routed]
+        for verdict, given_at in ((IS_DECLARED_DOWN, self._declared_at), (IS_RETIRED, self._peers.retired)):
+            for node, at in given_at.items():
+                age_s = max(0, min(MAX_UINT32, int(now - at)))
+                entries.append(RosterEntry(node, NO_LOCATOR, verdict, age_s))
         return entries
 
     def deadline(self) -> float:
@@ -203,7 +212,9 @@ class RosterExchange(Component):
         if now < self._check_at:
             return
         self._introduced = {
-            x: until for x, until in self._introduced.items() if until > now and not self._is_reached(x)
+            address: until
+            for address, until in self._introduced.items()
+            if until > now and not self._is_reached(address)
         }
         self._update_contacts(now)
         contacts = self._context.transport.contacts

@@ -1,6 +1,8 @@
 """Review a replica set whenever its members, their reachability or its block claim change.
 
-A *review* applies all failover rules to one block, and returns when the block needs its next review.
+A block's *replica set* is the nodes (*members*) that store its leases. Any component can queue a block in
+``ReplicaSets.to_review``. A *review* then applies all failover rules to that block, and returns when the block needs
+its next review. The rules themselves are in the other files; this file holds their order.
 """
 
 from __future__ import annotations
@@ -33,7 +35,7 @@ from .prefix_halves import PrefixHalves
 
 REVIEWS_AT_ONCE: Final = 256  # more would keep clients waiting
 GATHER_S: Final = 0.2  # peers that appear together cause one review
-COMPARE_EVERY_S: Final = 3600.0
+SYNCHRONISE_EVERY_S: Final = 3600.0  # members synchronise all leases this often, even without a cause
 STOP_WITHIN_S: Final = 3.5  # a stopping node waits no longer for its replicas
 
 
@@ -58,11 +60,11 @@ class Supervisor(Component):
         self._halves = halves
         self._ended_reservations = ended_reservations
         self._review_at: Timers[BlockIndex] = Timers()
-        self._review_all_at = self._compare_at = self._stop_by = math.inf
+        self._review_all_at = self._synchronise_at = self._stop_by = math.inf
         self._reviewed_at = LONG_AGO
 
     def on_peer_changed(self, peer: Peer, now: float) -> None:
-        """When a peer has failed or returned, compare the lease records of the blocks that it shares with this node."""
+        """When a peer has failed or returned, synchronise the leases of the blocks that it shares with this node."""
         if peer.partner_address:
             self._channels.to(peer, now)
         self._ended_reservations.on_peer_changed(peer, now)
@@ -88,7 +90,8 @@ class Supervisor(Component):
 
     def review_addresses(self, addresses: set[Address]) -> None:
         """Like :meth:`review_all`, but review only the blocks of ``addresses``."""
-        self._replica_sets.to_review.update((self._context.pool.index_of(x), None) for x in sorted(addresses))
+        pool = self._context.pool
+        self._replica_sets.to_review.update((pool.index_of(address), None) for address in sorted(addresses))
         self._balancer.reset()
 
     def end_waits(self, now: float) -> None:
@@ -96,7 +99,7 @@ class Supervisor(Component):
         sets = self._replica_sets
         for replicas in sets.all():
             # A running member keeps its own wait, and would not use the addresses that this node passed to it.
-            for node in [x for x in replicas.members if x == SELF or not replicas.has_live(x)]:
+            for node in [node for node in replicas.members if node == SELF or not replicas.has_live(node)]:
                 sets.clear(replicas, node)
             sets.cover(replicas)
             sets.unfence(replicas)
@@ -121,7 +124,7 @@ class Supervisor(Component):
             if replicas.index not in self._table.ours or not replicas.peers:
                 continue
             if is_idle and replicas.current_peers():
-                leases = self._leases.usage(replicas.index)[1]
+                _, leases = self._leases.usage(replicas.index)
                 self._context.log(logging.INFO, "block-handed-over", block=replicas.index, leases=leases)
             else:
                 self._context.count("swarm.handovers_unanswered")
@@ -132,19 +135,19 @@ class Supervisor(Component):
     def deadline(self) -> float:
         """Return when :meth:`run` must next review replica sets, infinity if never."""
         if self._replica_sets.to_review:
-            return self._reviewed_at
-        return min(min(self._review_at.next_at(), self._compare_at), min(self._review_all_at, self._stop_by))
+            return self._reviewed_at  # in the past, so at once
+        return min(min(self._review_at.next_at(), self._synchronise_at), min(self._review_all_at, self._stop_by))
 
     def run(self, now: float) -> None:
-        """Queue the replica set reviews and lease comparisons that are due."""
+        """Queue the replica set reviews and lease synchronisations that are due."""
         sets = self._replica_sets
         while (index := self._review_at.pop(now)) is not None:
             sets.to_review[index] = None
         if now >= self._review_all_at:
             self._review_all_at = math.inf
             self.review_all()
-        if now >= self._compare_at:
-            self._compare_at = math.inf
+        if now >= self._synchronise_at:
+            self._synchronise_at = math.inf
             for replicas in sets.all():
                 if not any(peer.is_unreachable for peer in replicas.peers):
                     sets.compare(replicas)
@@ -169,33 +172,38 @@ class Supervisor(Component):
     def _review(self, replicas: ReplicaSet, now: float) -> float:
         """Apply all failover rules to one address block. Returns when to review it again."""
         self._ended_reservations.review(replicas.index, now)
+        # ``due`` collects the times at which the rules want to be applied again. First the members and their records.
         due = [self._selector.remove_down(replicas, now), self._replica_sets.finish_sync(replicas, now)]
         if self._replica_sets.settle_dispute(replicas):
-            self._own_blocks.lift(replicas.index, now)
+            self._own_blocks.lift(replicas.index, now)  # the competing claimant's leases are known now
         abandoned_at = self._claim_takeover.abandoned_at(replicas, now)
         if abandoned_at <= now:
             self._claim_takeover.drop(replicas)
             return math.inf
+        # Then who belongs to the set, and who claims the block.
         self._selector.reconcile(replicas, now)
         due.append(self._data_loss.review(replicas, now))
         due += (abandoned_at, self._takeover.activate(replicas, now), self._claim_takeover.review(replicas, now))
         due.append(self._takeover.cover_losses(replicas, now))
+        # A member claims it, or nobody ever has.
         if replicas.is_announced(self._table.get(replicas.index)) or not replicas.epoch:
             if replicas.syncing_since is None and self._replica_sets.is_leader(replicas):
                 due.append(self._selector.adjust_members(replicas, now))
             if not replicas.is_settling(now):
                 self._context.internal_events += (BlockSettled(replicas.index), AddressesFree())
+        # Last the addresses: ended bindings become free, and free addresses move.
         self._agreement.review(replicas.index, now)
         due.append(self._review_allocation(replicas, now))
         if replicas.peers:
-            self._compare_at = min(self._compare_at, now + COMPARE_EVERY_S)
+            self._synchronise_at = min(self._synchronise_at, now + SYNCHRONISE_EVERY_S)
         return min(due)
 
     def _review_allocation(self, replicas: ReplicaSet, now: float) -> float:
+        """Decide whether this node allocates in a block, and move its free addresses. Returns when to recheck."""
         self._silences.review(replicas, now)
         state = self._authority.review(replicas.index, now)
         due = [self._authority.ends_at(replicas.index, now)]
-        if not state.is_allocating and state is not HELD:
+        if not state.is_allocating and state is not HELD:  # in a block on hold, free addresses move but are not offered
             return due[0]
         self._leases.changed_scopes.update(dict.fromkeys(self._leases.plan.scopes_in(replicas.index)))
         if state.is_allocating:

@@ -10,7 +10,7 @@ from ...primitives.identifiers import NodeIdentity
 from .peer import MAX_PEERS
 
 _DUID_UUID: Final = b"\0\4"  # RFC 6355
-_UUID_FIXED_BITS: Final = 0xF << 76 | 3 << 62
+_UUID_FIXED_BITS: Final = 0xF << 76 | 3 << 62  # the version and variant fields of a UUID
 _UUID_VERSION_8: Final = 8 << 76 | 2 << 62  # RFC 9562 5.8
 
 

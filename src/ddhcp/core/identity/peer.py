@@ -1,4 +1,9 @@
-"""The state of one peer: identity, capabilities, liveness and subnets."""
+"""The state of one peer: identity, capabilities, liveness and subnets.
+
+Terms in the comments: a *partner* serves the same clients as this node. If partners cannot reach each other on the
+server link, they send *beacons* on the client link. A beacon carries its sender's *takeover rank*: how far the sender
+has gone in serving alone. The *ledger* lists the partners' lease times and losses. A *classic* peer runs ddhcpd.
+"""
 
 from __future__ import annotations
 
@@ -29,7 +34,7 @@ def address_text(address: bytes) -> str:
 
 
 def _lists(addresses: AddressSet, address: Address) -> bool:
-    """Return whether an address is in a peer's subnet list. ddhcp 0.4 lists only the low 32 bits of IPv6 slots."""
+    """Return whether an address is in a peer's subnet list. ddhcp 0.4 lists only the low half of IPv6 entries."""
     return address in addresses or (address > LOW_HALF and address & LOW_HALF in addresses)
 
 
@@ -48,24 +53,24 @@ class Peer:
     queued_at: float = -math.inf  # ``heard_at`` when it entered the eviction queue
     name: str = ""
     home: Pool | None = None  # its home prefix; set exactly if that differs from this node's
-    has_share: bool = False  # it is on the hash ring
+    has_share: bool = False  # it is on the hash ring, and so has a share of the free blocks
     is_pinned: bool = False  # it is not evicted; true of every partner and replica
     partner_address: Address = NO_ADDRESS  # on the client link; set exactly if it is in ``Peers.partners``
-    sequence: int = 0  # its highest commit sequence; falls only for a new store after a handover
+    sequence: int = 0  # the highest value of its commit counter; falls only for a new store after a clean stop
     confirmed: AddressSet | None = None  # this node's pool as it last saw it; None if it has seen the current one
 
     # Its HELLOs, membership/discovery.py.
-    is_ddhcp: bool = False  # it has sent one since this node's start
+    is_ddhcp: bool = False  # it has sent a HELLO since this node's start
     capabilities: int = 0  # without ``is_ddhcp``, these are from the store
-    incarnation: bytes = b""
+    incarnation: bytes = b""  # random bytes that change at each of its restarts
     software: str = ""
     restarted_at: float = -math.inf  # when its incarnation last changed
     joined_at: float = -math.inf  # when it joined or restarted, if that was after this node's start
     has_left: bool = False  # its last message announced its shutdown
-    stopped_at: float = -math.inf  # when it last announced one
-    hello_count: int = 0  # of this node's requests to it
-    hello_at: float = -math.inf  # the last of those
-    was_asked_by_unicast: bool = False  # after it had ignored the multicasts
+    stopped_at: float = -math.inf  # when it last announced its shutdown
+    hello_count: int = 0  # how often this node has asked it for a HELLO
+    hello_at: float = -math.inf  # when this node last asked
+    was_asked_by_unicast: bool = False  # this node has also asked by unicast, after the multicasts were ignored
 
     # Its claims, membership/peer_activity.py.
     claims_at: float = 0.0  # its last announcement; 0 without one
@@ -81,16 +86,17 @@ class Peer:
     served: AddressSet | None = None  # its subnets with clients; None if unknown
     differences: tuple[str, ...] = ()  # how its subnets conflict with this node's
     compared: tuple[int, int] = (0, 0)  # checksums of the two lists that ``differences`` is about
-    shorter_lease_s: int = NEVER  # its least lease time that is shorter than here; NEVER if it keeps a ledger
+    shorter_lease_s: int = NEVER  # its least lease time that is shorter than here; NEVER if it has a ledger
 
     # Whether it answers, membership/failure_detection.py. None of these frees an address.
-    is_unreachable: bool = False  # it does not acknowledge; lifted on trial after this node's own absence
-    has_failed: bool = False  # it has acknowledged nothing since it was unreachable; outlasts that trial
+    is_unreachable: bool = False  # it does not acknowledge; reset, to try again, after this node's own absence
+    has_failed: bool = False  # it has acknowledged nothing since it became unreachable; outlasts that reset
     failed_at: float = -math.inf  # when it last became unreachable
     silent_since: float = math.inf  # includes its silence before this node's start; infinity once it is heard
 
     # What the store says about it, membership/persisted_peers.py.
-    awaited_until: float = -math.inf  # it counts as active without a message; a beacon prolongs that, a HELLO ends it
+    # Until then it counts as active without a message; a beacon prolongs that, a HELLO ends it.
+    awaited_until: float = -math.inf
     awaited_since: float = -math.inf  # this node's start, at which a stored partner or routed peer counts as heard
 
     # membership/peer_log.py.
@@ -98,25 +104,31 @@ class Peer:
 
     # Its state as a partner, authority/partners.py. What it may have promised is in the ledger.
     gone_at: float = math.inf  # when its last unknown lease ends; finite exactly while it is down
-    is_stopping: bool = False  # by its last SYNC
-    has_handed_over: bool = False  # it claims no block until it replicates again, also once it is down
-    back_at: float = math.inf  # its first beacon after that handover
-    is_unconfirmed: bool = False  # at the last comparison, so it cannot confirm this node
-    known_terms: dict[int, int] = field(default_factory=dict)  # this node's, as acknowledged; empty while others travel
+    is_stopping: bool = False  # its last SYNC said that it is shutting down
+    # It has stopped cleanly, and claims no block until it replicates again, even if it is declared down.
+    has_handed_over: bool = False
+    back_at: float = math.inf  # its first beacon after that stop
+    # At the last synchronisation it did not trust its own tables, so it cannot confirm this node's.
+    is_unconfirmed: bool = False
+    # This node's lease times, as it has acknowledged them; empty while new ones are under way.
+    known_terms: dict[int, int] = field(default_factory=dict)
 
-    # Its beacons, by the same writer. An acknowledgement resets all but ``takeover_rank`` and the two below it.
+    # Its beacons, also authority/partners.py. An acknowledgement resets all but the last three fields.
     beacon_at: float = -math.inf
-    beacon_rank: int | None = None  # how far it serves without this node; None if its beacons do not tell
+    beacon_rank: int | None = None  # its takeover rank; None if its beacons do not tell
     deaf_since: float = math.inf  # its beacons say that it does not hear this node
     idle_since: float = math.inf  # its beacons say that it hears no client either
     takeover_told_at: float = -math.inf  # its last beacon that told of a takeover while it was deaf
-    takeover_rank: int = 0  # the highest rank in those; stored, and 0 again once its leases are known
+    takeover_rank: int = 0  # the highest takeover rank in those; stored, and 0 again once its leases are known
     alone_at: float = -math.inf  # its last beacon which said that it serves, and has declared this node down
-    beacons_since: float = -math.inf  # it has believed no client of this node since then, while beacons last
+    # Since then it has heard this node, and its beacons had no gap; so it has not granted this node's clients the
+    # addresses that they claim.
+    beacons_since: float = -math.inf
 
     # ddhcpd and older versions, compat/.
     order: AddressOrder | None = None  # its byte order in lease messages; None if unknown
-    plans: tuple[bytes, bytes] = (b"", b"")  # this node's and its address plan digests at the last comparison
+    # The digests of this node's and of its subnets and reservations, as last compared.
+    plans: tuple[bytes, bytes] = (b"", b"")
 
     def is_unaware_of(self, address: Address) -> bool:
         """Return whether this node has added ``address`` to its pool and the peer has not confirmed that yet."""
@@ -139,6 +151,7 @@ class Peer:
         if self.claims_at and interval_s < SAME_REFRESH_S:
             return
         if self.claims_at:
+            # A gap is a loss only while its claims are valid: a peer without claims has nothing to announce.
             if interval_s > self.expected_s and self.expected_s and self.claimed_until >= now:
                 self.refreshes_lost += max(0, math.ceil(interval_s / self.expected_s - PERIOD_SLACK) - 1)
             self.refresh_s += (REFRESH_WEIGHT if self.refresh_s else 1.0) * (interval_s - self.refresh_s)

@@ -18,8 +18,8 @@ from .peer import MAX_PEERS
 
 MAX_ROUTED: Final = 64  # peers without a common link; each gets a copy of every multicast
 LINK_PREFERRED_S: Final = 12.0  # a peer that was heard on the link this recently is not reached by a route
-RETURN_CHECK_S: Final = 1.0  # for two processes with one identity to find each other
-MOVING_S: Final = 6.0  # a datagram waits no longer for its commit
+RETURN_CHECK_S: Final = 1.0  # the time for two processes with one identity to find each other
+MOVING_S: Final = 6.0  # the longest time for which a datagram waits for a commit
 _LINK_LOCAL: Final = b"\xfe\x80"
 
 
@@ -36,16 +36,19 @@ class Route:
 
 
 class Transport:
-    """Maps identities to locators, and adds envelopes. With ``is_direct``, no address counts as routed."""
+    """Maps identities to locators, and adds envelopes.
+
+    An address is *routed* if it is not link-local. With ``is_direct``, as with etcd, no address counts as routed.
+    """
 
     def __init__(self, is_direct: bool) -> None:
         self._is_direct = is_direct
         self.identity = NodeIdentity(bytes(16))  # this node's
-        self.local = bytes(16)  # its address on the server link
-        self.is_checking = False  # for a clone: nothing but that check is sent or read
+        self.local = bytes(16)  # this node's present address on the server link
+        self.is_checking = False  # this node is checking whether it is a clone, and sends and reads nothing else
         self.routes: dict[NodeIdentity, Route] = {}  # by identity, for the peers that are elsewhere or have a route too
         self.node_at: dict[bytes, NodeIdentity] = {}  # the identity at each address of those peers
-        self.contacts: tuple[bytes, ...] = ()  # routed addresses that are named or were introduced
+        self.contacts: tuple[bytes, ...] = ()  # the routed addresses that are configured, or that peers have reported
 
     @property
     def has_moved(self) -> bool:
@@ -72,7 +75,10 @@ class Transport:
         return list(dict.fromkeys([*self.contacts, *map(self.locator, self.routed())]))
 
     def sender(self, data: bytes, source: bytes) -> NodeIdentity:
-        """Return the identity of the node that sent a datagram without an envelope."""
+        """Return the identity of the node that sent a datagram without an envelope.
+
+        That is the source address, except for a message in ddhcpd's format from a peer that has moved there.
+        """
         node = self.node_at.get(source)
         route = self.routes.get(node) if node is not None else None
         if node is not None and route is not None and _is_classic(data) and data.startswith(route.node_id):
@@ -119,10 +125,12 @@ class Transport:
         is_routed = self.is_routed(locator)
         if route is None and (len(self.routes) >= MAX_PEERS or (is_routed and len(self.routed()) >= MAX_ROUTED)):
             return False
+        # A peer on the link is also heard by a route.
         if is_routed and route is not None and not self.is_routed(route.locator):
             self.node_at[locator] = node
             if now < route.heard_at + LINK_PREFERRED_S:
                 return False
+        # Forget the former address, unless a routed peer now appears on the link: its route may still deliver.
         if route is not None and (is_routed == self.is_routed(route.locator) or is_routed):
             self.node_at.pop(route.locator, None)
         self.routes[node] = Route(locator, node_id, now)
@@ -136,4 +144,5 @@ class Transport:
 
 
 def _is_classic(data: bytes) -> bool:
+    """Return whether a message is of a type that ddhcpd reads."""
     return (command_of(data) or 0) < FIRST_EXTENSION
