@@ -55,8 +55,8 @@ def decode_names(data: bytes) -> list[tuple[bytes, ...]]:
 def _read_name(data: bytes, position: int) -> tuple[tuple[bytes, ...], int]:
     """Decode the domain name at ``position``; return its labels and the position after it."""
     labels: list[bytes] = []
-    size = 1
-    after = 0
+    size = 1  # bytes of the name without compression, with the final root label
+    after = 0  # the position behind the first pointer, where the next name begins; 0 before any pointer
     earliest = position
     while True:
         if position >= len(data):

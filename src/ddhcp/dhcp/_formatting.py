@@ -1,4 +1,7 @@
-"""Format option values and messages, including malformed ones, as human-readable text."""
+"""Format option values and messages, including malformed ones, as human-readable text.
+
+Each value type has a formatter, which raises ValueError for a malformed value. The value is then shown in hexadecimal.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +16,7 @@ from ._routes import decode_routes
 from ._suboptions import suboptions, vendor_identifying
 
 _ADDRESS_SIZE = 4
-_SHORT_NUMBER = (2, 4, 6)  # digits of a VLAN, port or duration that are also whole bytes
+_SHORT_NUMBER = (2, 4, 6)  # with this many digits, a text could be a decimal number, or whole bytes in hexadecimal
 
 
 def message_type_name(message_type: int) -> str:
@@ -61,12 +64,14 @@ def unambiguous(text: str, value: bytes) -> str:
 
 
 def _unambiguous_item(item: str, value: bytes) -> str:
+    """Mark one comma-separated item, such as ``20`` or ``1=20``, with ``hex:`` if its digits are hexadecimal."""
     tag, equals, digits = item.rpartition("=")
     digits = digits.strip()
     if not (digits.isascii() and digits.isdecimal()) or digits[0] == "0" or len(digits) not in _SHORT_NUMBER:
         return item
     data = bytes.fromhex(digits)
-    is_hexadecimal = bytes((len(data),)) + data in value if equals else data == value
+    # The digits are hexadecimal if the value has those bytes: as a sub-option behind its length, or as the whole value.
+    is_hexadecimal = (bytes((len(data),)) + data in value) if equals else (data == value)
     return f"{tag}{equals}hex:{digits}" if is_hexadecimal else item
 
 
@@ -88,6 +93,7 @@ def format_message(message: Message) -> str:
 
 
 def chunks(data: bytes, size: int) -> Iterable[bytes]:
+    """Split a value into pieces of ``size`` bytes. Raises ValueError if it is empty, or bytes are left over."""
     if not data or len(data) % size:
         raise ValueError
     return (data[start : start + size] for start in range(0, len(data), size))

@@ -33,8 +33,12 @@ class FqdnPolicy:
 
     def label(self, client_name: bytes, reserved_name: bytes = b"") -> bytes:
         """Return the host name to publish in DNS for a client, or b"". Whether the name is taken is not checked."""
-        label = host_label(reserved_name or client_name) if self.publishes or self.forward or self.reverse else None
-        return label.encode() if label is not None and (reserved_name or label not in FORBIDDEN_NAMES) else b""
+        if not (self.publishes or self.forward or self.reverse):
+            return b""
+        label = host_label(reserved_name or client_name)
+        if label is None or (not reserved_name and label in FORBIDDEN_NAMES):
+            return b""
+        return label.encode()
 
     def reply(self, fqdn: Fqdn, domain: str, client_name: bytes, reserved_name: bytes = b"") -> bytes:
         """Encode option 81 for the reply to a client that sent ``fqdn`` and is named ``client_name``.
@@ -48,7 +52,7 @@ class FqdnPolicy:
         try:
             if not label or not (updates_a or updates_ptr or self.publishes):
                 return encode_fqdn_reply(fqdn, domain=domain)
-            published = Fqdn(fqdn.flags, (label,), False)
+            published = Fqdn(fqdn.flags, (label,), False)  # a partial name, which ``domain`` completes
             return encode_fqdn_reply(published, updates_a=updates_a, updates_ptr=updates_ptr, domain=domain)
         except ValueError:  # the domain is malformed, or makes the name too long
             return encode_fqdn_reply(fqdn)

@@ -1,4 +1,8 @@
-"""Encode and decode Ethernet/IPv4/UDP frames, for clients that cannot answer ARP yet."""
+"""Encode and decode Ethernet/IPv4/UDP frames, for clients that cannot answer ARP yet.
+
+A client without an address can be reached by unicast only at its MAC address. The kernel would first ask for that MAC
+by ARP, so such a reply is sent as a complete frame through a raw socket.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +13,7 @@ from typing import Final
 _HEADERS: Final = struct.Struct("!6s6sH BBHHHBBHII HHHH")  # Ethernet, IPv4 without options, UDP
 # The same headers with the constant fields merged, and UDP length and checksum as one integer.
 _pack_headers: Final = struct.Struct("!6s6s4s HH4sHII HHI").pack
-_number: Final = int.from_bytes  # bound once: the attribute lookup costs as much as the division
+_number: Final = int.from_bytes  # bound once, since the attribute lookup costs as much as the checksum's division
 _ETHERNET_SIZE: Final = 14
 _IP_SIZE: Final = 20
 _UDP_SIZE: Final = 8
@@ -22,7 +26,7 @@ _FRAGMENT: Final = 0x3FFF  # "more fragments" and the offset
 _TYPE_AND_VERSION: Final = struct.pack("!HBB", _ETHERTYPE_IPV4, 0x45, _TOS_LOW_DELAY)
 _FLAGS_AND_PROTOCOL: Final = struct.pack("!HBB", _DONT_FRAGMENT, _TTL, _PROTOCOL_UDP)
 _IP_CONSTANT: Final = 0x4510 + 0x4000 + 0x4011  # the words of the IPv4 header that are the same in every frame
-# The sname and file fields are zero in most replies, so the checksum can skip them.
+# The offsets of a DHCP message's sname and file fields. These are zero in most replies, so the checksum skips them.
 _NAMES_AT: Final = 44
 _NAMES_END: Final = 236
 _NO_NAMES: Final = bytes(_NAMES_END - _NAMES_AT)
@@ -30,6 +34,7 @@ _NO_NAMES: Final = bytes(_NAMES_END - _NAMES_AT)
 
 def checksum(data: bytes) -> int:
     """Return the Internet checksum of ``data`` (RFC 1071)."""
+    # Modulo 65535, the data as one number equals the sum of its 16-bit words. An odd length is padded with a zero byte.
     total = int.from_bytes(data, "big") << (8 if len(data) & 1 else 0)
     return -total % 0xFFFF if total else 0xFFFF
 
@@ -59,12 +64,14 @@ def udp_frame(
     if udp_size & 1:
         words <<= 8
     addresses = source + destination
+    # The UDP length counts twice: in the pseudo header and in the UDP header.
     words += addresses + _PROTOCOL_UDP + udp_size + source_port + destination_port + udp_size
+    udp_checksum = 0xFFFF - words % 0xFFFF  # never 0, which would mean "no checksum" (RFC 768)
+    ip_checksum = -(_IP_CONSTANT + ip_size + ip_id + addresses) % 0xFFFF
     return (
         _pack_headers(
-            destination_mac, source_mac, _TYPE_AND_VERSION, ip_size, ip_id, _FLAGS_AND_PROTOCOL,
-            -(_IP_CONSTANT + ip_size + ip_id + addresses) % 0xFFFF, source, destination, source_port, destination_port,
-            udp_size << 16 | 0xFFFF - words % 0xFFFF,  # never 0, which would mean "no checksum" (RFC 768)
+            destination_mac, source_mac, _TYPE_AND_VERSION, ip_size, ip_id, _FLAGS_AND_PROTOCOL, ip_checksum, source,
+            destination, source_port, destination_port, udp_size << 16 | udp_checksum,
         )
         + payload
     )  # fmt: skip

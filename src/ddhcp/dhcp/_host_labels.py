@@ -22,7 +22,8 @@ _TO_ASCII: Final = {
     ord(" "): "-",
     ord("_"): "-",
 }
-_CP850: Final = "ÇüéâäàåçêëèïîìÄÅÉæÆôöòûùÿÖÜø"  # from 0x80, where Latin-1 has control characters
+# The characters of the DOS code page 850 from 0x80 on, where Latin-1 has control characters.
+_CP850: Final = "ÇüéâäàåçêëèïîìÄÅÉæÆôöòûùÿÖÜø"
 _FROM_CP850: Final = {0x80 + offset: letter for offset, letter in enumerate(_CP850)}
 
 

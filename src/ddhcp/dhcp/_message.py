@@ -27,10 +27,10 @@ _END: Final = b"\xff"
 _NO_CHADDR: Final = bytes(c.CHADDR_SIZE)
 _NO_SNAME: Final = bytes(c.SNAME_SIZE)
 _NO_FILE: Final = bytes(c.FILE_SIZE)
-_OVERLOADS: Final = (b"\1", b"\2", b"\3")
+_OVERLOADS: Final = (b"\1", b"\2", b"\3")  # the valid values of option 52
 _OVERLOAD_FILE: Final = 1
 _OVERLOAD_SNAME: Final = 2
-_DUID_OFFSET: Final = 5
+_DUID_OFFSET: Final = 5  # in a client identifier: after type 255 and the IAID
 
 
 class DecodeError(ValueError):

@@ -233,7 +233,7 @@ def option_code(option: int | str) -> int:
 
 def _code_of(name: str) -> int | None:
     name = name.strip().lower().replace("_", "-").replace(" ", "-")
-    other_number = name[:-1] if name.endswith("s") else f"{name}s"
+    other_number = name[:-1] if name.endswith("s") else f"{name}s"  # singular and plural match each other
     for each in (name, other_number):
         if each in _CODES:
             return _CODES[each]

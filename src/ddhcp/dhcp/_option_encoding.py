@@ -1,6 +1,8 @@
 """Encode option values from their configuration syntax.
 
 :func:`encode_option` is the inverse of :func:`~ddhcp.dhcp.format_option` for well-formed values.
+
+Each value type has an encoder. The functions without an underscore also serve DHCPv6 options.
 """
 
 from __future__ import annotations
@@ -51,7 +53,7 @@ def verbatim(value: object) -> bytes | None:
 def as_items(value: object, *, between: str | None = ",") -> list[object]:
     """Split a list, comma-separated string or single value into at least one element.
 
-    ``between``: None also splits at whitespace.
+    ``between``: the separator for a string that has no comma. None splits such a string at whitespace.
     """
     items: list[object]
     if isinstance(value, str):
@@ -105,11 +107,13 @@ def as_number(value: object, low: int, high: int) -> int:
 
 
 def unsigned(size: int) -> Callable[[object], bytes]:
+    """Return an encoder for one unsigned number of ``size`` bytes."""
     high = (1 << 8 * size) - 1
     return lambda value: as_number(value, 0, high).to_bytes(size, "big")
 
 
 def unsigned_list(size: int) -> Callable[[object], bytes]:
+    """Return an encoder for a list of unsigned numbers of ``size`` bytes each."""
     one = unsigned(size)
     return lambda value: b"".join(map(one, as_items(value, between=None)))
 
@@ -175,6 +179,7 @@ def _encode_routes(value: object) -> bytes:
 
 
 def _hex(text: str) -> bytes | None:
+    """Parse hexadecimal bytes, with or without separators; return None for any other text."""
     try:
         return bytes.fromhex(text.strip().removeprefix("0x").replace(":", " ").replace("-", " "))
     except ValueError:
@@ -223,7 +228,7 @@ def _encode_sip_servers(value: object) -> bytes:
 
 
 def _tagged(value: object, high: int) -> list[tuple[int, bytes]]:
-    """Parse elements like ``1=0a0b`` into number and bytes."""
+    """Parse a list of items such as ``1=0a0b`` into numbers and bytes. ``high``: the highest allowed number."""
     found = []
     for item in as_items(value):
         tag, equals, data = as_text(item).partition("=")
@@ -282,6 +287,7 @@ _ENCODERS: Mapping[Kind, Callable[[object], bytes]] = {
     Kind.SIP_SERVERS: _encode_sip_servers,
     Kind.BYTES: encode_opaque,
 }
+# The types for which a list of one element is taken as that element.
 _SINGLE = frozenset(Kind) - {
     Kind.ADDRESSES, Kind.PAIRS, Kind.U8S, Kind.U16S, Kind.DOMAINS, Kind.ROUTES, Kind.SUBOPTIONS, Kind.VENDOR,
 }  # fmt: skip

@@ -1,4 +1,9 @@
-"""Encode OFFER, ACK and NAK messages (RFC 2131 Table 3)."""
+"""Encode OFFER, ACK and NAK messages (RFC 2131 Table 3).
+
+:func:`build_reply` is on the path of every packet, so it has shortcuts for the usual case: an ``OptionSet`` caches the
+encoded options, and one ``struct`` format packs the header together with the lease times. A reply that is too large
+takes the slow way, in which options overflow into the file and sname fields.
+"""
 
 from __future__ import annotations
 
@@ -25,15 +30,16 @@ _XID_AT: Final = 4
 _T1_AT: Final = struct.calcsize("!7I16s192x9sI 2sI2s")  # offset of T1; option 59 with T2 follows
 _pack_xid_into: Final = struct.Struct("!I").pack_into
 _pack_timers_into: Final = struct.Struct("!I2sI").pack_into
-_BOOTREPLY_AT: Final = c.BOOTREPLY << 24  # in the word of op, htype, hlen and hops
+_OP_BOOTREPLY: Final = c.BOOTREPLY << 24  # in the header's first word, which holds op, htype, hlen and hops
 # By message type: the magic cookie, the message type, and the server identifier's code and size.
 _OPENINGS: Final = [
     c.MAGIC_COOKIE + bytes((c.OPT_MESSAGE_TYPE, 1, kind, c.OPT_SERVER_ID, 4)) for kind in range(c.LEASEACTIVE + 1)
 ]
-# offsets in the header
+# Offsets in the header.
 _SNAME_AT = 44
 _FILE_AT = 108
 _COOKIE_AT = 236
+# The code and length with which options 51, 58 and 59 begin.
 _LEASE_TIME: Final = bytes((c.OPT_LEASE_TIME, 4))
 _T1: Final = bytes((c.OPT_T1, 4))
 _T2: Final = bytes((c.OPT_T2, 4))
@@ -162,6 +168,7 @@ def build_reply(
     if message_type == c.NAK:
         if request.giaddr:
             flags |= c.FLAG_BROADCAST
+        # A NAK carries no addresses, lease times or configured options (RFC 2131 Table 3).
         ciaddr = your_address = next_server = NO_ADDRESS
         lease_time_s = None
         boot_file = server_name = b""
@@ -170,7 +177,7 @@ def build_reply(
     else:
         # DISCOVER has no ciaddr to copy, even where an ACK answers it.
         ciaddr = request.ciaddr if message_type == c.ACK else NO_ADDRESS
-        if lease_time_s is None and request.giaddr:
+        if lease_time_s is None and request.giaddr:  # a relayed reply to an INFORM
             flags |= c.FLAG_BROADCAST
         if boot_file or server_name:
             boot_file, server_name, options, forced = _place_boot(request, boot_file, server_name, options, forced)
@@ -178,19 +185,21 @@ def build_reply(
             encoded = options.encoded(request)
         else:
             encoded = pack_options(_reply_options(options, request, forced))
-    kinds = _BOOTREPLY_AT | request.htype << 16 | request.hlen << 8
+    # The head is the fixed header, with options 53 and 54 and the lease times.
+    first_word = _OP_BOOTREPLY | request.htype << 16 | request.hlen << 8
     if lease_time_s is not None and t1_s and t2_s and not server_name and not boot_file:
         head: bytes = _pack_usual_head(
-            kinds, request.xid, flags, ciaddr, your_address, next_server, request.giaddr, request.chaddr,
+            first_word, request.xid, flags, ciaddr, your_address, next_server, request.giaddr, request.chaddr,
             _OPENINGS[message_type], server_identifier, _LEASE_TIME, lease_time_s, _T1, t1_s, _T2, t2_s,
         )  # fmt: skip
     else:
         head = _pack_head(
-            kinds, request.xid, flags, ciaddr, your_address, next_server, request.giaddr, request.chaddr, server_name,
-            boot_file, _OPENINGS[message_type], server_identifier,
+            first_word, request.xid, flags, ciaddr, your_address, next_server, request.giaddr, request.chaddr,
+            server_name, boot_file, _OPENINGS[message_type], server_identifier,
         )  # fmt: skip
         if lease_time_s is not None:
             head += _lease_options(lease_time_s, t1_s, t2_s)
+    # Options 61 and 82 are echoed from the request, and come last.
     client_id = request.options.get(c.OPT_CLIENT_ID) if echo_client_id else None
     client_echo = pack_option(c.OPT_CLIENT_ID, client_id) if client_id else b""
     relay = request.options.get(c.OPT_RELAY_AGENT)
@@ -201,8 +210,9 @@ def build_reply(
     limit = _payload_limit(request.max_size, mtu)
     if len(packet) <= limit:
         return packet
+    # The reply is too large. A NAK may not use file and sname for options (Table 3), so it can only drop some.
     if message_type == c.NAK:
-        return _fit_with_overload(head, options, (client_echo, relay_echo), limit, 0, omitted)  # no overload: Table 3
+        return _fit_with_overload(head, options, (client_echo, relay_echo), limit, 0, omitted)
     free_fields = (0 if boot_file else _FILE) | (0 if server_name else _SNAME)
     wanted = _reply_options(options, request, forced)
     return _fit_with_overload(head, wanted, (client_echo, relay_echo), limit, free_fields, omitted)
@@ -232,7 +242,8 @@ def _payload_limit(max_size: int | None, mtu: int) -> int:
 
     A client limit below 576 is illegal (RFC 2132 9.10) and treated as 576. The result is at least ``MIN_REPLY``.
     """
-    return max(min(max(max_size or _MIN_DATAGRAM, _MIN_DATAGRAM), mtu) - _IP_UDP_HEADERS, MIN_REPLY)
+    client_limit = max(max_size or _MIN_DATAGRAM, _MIN_DATAGRAM)
+    return max(min(client_limit, mtu) - _IP_UDP_HEADERS, MIN_REPLY)
 
 
 def _lease_options(lease_time_s: int, t1_s: int | None, t2_s: int | None) -> bytes:
@@ -267,6 +278,7 @@ def _reply_options(options: Mapping[int, bytes], request: Message, forced: Colle
 
 
 def _select(values: Mapping[int, bytes], request: Message, forced: Collection[int]) -> dict[int, bytes]:
+    """Pick the subnet mask, the requested and the forced options, and those that answer an option of the client."""
     chosen: dict[int, bytes] = {}
     if c.OPT_SUBNET_MASK in values:  # must come before the routers (RFC 2132 3.3)
         chosen[c.OPT_SUBNET_MASK] = values[c.OPT_SUBNET_MASK]
@@ -343,7 +355,7 @@ def _fit_with_overload(
             tail += echo
             free_bytes -= len(echo)
         else:
-            left_out.append(echo[0])
+            left_out.append(echo[0])  # the option's code
     in_options, in_file, in_sname = areas = (
         _Area(free_bytes),
         _Area(c.FILE_SIZE - len(_END) if free_fields & _FILE else 0),

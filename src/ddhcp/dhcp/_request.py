@@ -1,4 +1,7 @@
-"""Validate incoming requests."""
+"""Decode a message that a DHCPv4 server has received, and reject it if no server should answer it.
+
+Each rejection has a stable reason, which names its drop counter.
+"""
 
 from __future__ import annotations
 
@@ -43,14 +46,14 @@ def parse_request(data: bytes, *, leasequery: bool = False) -> Message:
     chaddr = message.chaddr
     if hlen != c.ETHERNET_ADDRESS_SIZE or htype != c.HTYPE_ETHERNET:
         _check_hardware(message)
-    elif chaddr[0] & 1:
+    elif chaddr[0] & 1:  # a multicast address
         raise DecodeError("hardware-address")
     client_id = message.options.get(c.OPT_CLIENT_ID)
     if client_id and len(client_id) > MAX_CLIENT_ID:
         raise DecodeError("client-id-too-long")
-    has_address = bool(hlen and chaddr[0]) or any(chaddr[:hlen])
-    if not has_address and kind != c.LEASEQUERY and (not client_id or _repeats_hardware(message, client_id)):
-        raise DecodeError("no-identity")
+    has_hardware_address = bool(hlen and chaddr[0]) or any(chaddr[:hlen])  # the first byte is a shortcut
+    if not has_hardware_address:
+        _check_identity(message, kind, client_id)
     if message.giaddr and not is_unicast(message.giaddr):
         raise DecodeError("bad-giaddr")
     if message.ciaddr:
@@ -69,7 +72,7 @@ def _type_drop_reason(message: Message, kind: int) -> str:
 
 
 def _check_hardware(message: Message) -> None:
-    """Validate a hardware address other than 6-byte Ethernet. An empty one is treated like all zeros."""
+    """Validate a hardware address other than 6-byte Ethernet. An empty address passes, like one of all zeros."""
     htype = message.htype
     hlen = message.hlen
     if hlen > c.CHADDR_SIZE:
@@ -78,6 +81,9 @@ def _check_hardware(message: Message) -> None:
         raise DecodeError("hardware-address")
 
 
-def _repeats_hardware(message: Message, client_id: bytes) -> bool:
-    """Return whether the client identifier is just the hardware type and address."""
-    return client_id[0] == message.htype and client_id[1:] == message.chaddr[: message.hlen]
+def _check_identity(message: Message, kind: int, client_id: bytes | None) -> None:
+    """Require a client without a hardware address to send an identifier that does not just repeat the empty address."""
+    if kind == c.LEASEQUERY:
+        return
+    if not client_id or (client_id[0] == message.htype and client_id[1:] == message.chaddr[: message.hlen]):
+        raise DecodeError("no-identity")

@@ -34,14 +34,15 @@ def decode_routes(data: bytes) -> list[tuple[int, int, bytes]]:
 def routes_through(routes: bytes, is_reachable: Callable[[int], bool]) -> bytes:
     """Keep on-link routes and those with a reachable gateway. A malformed value is returned unchanged."""
     try:
-        found = [(*route, int.from_bytes(route[2], "big")) for route in decode_routes(routes)]
+        decoded = decode_routes(routes)
     except ValueError:
         return routes
-    return b"".join(
-        encode_route(prefix, prefix_len, gateway)
-        for prefix, prefix_len, gateway, address in found
-        if not address or is_reachable(address)
-    )
+    kept = []
+    for prefix, prefix_len, gateway in decoded:
+        address = int.from_bytes(gateway, "big")
+        if not address or is_reachable(address):  # gateway 0.0.0.0 marks an on-link route
+            kept.append(encode_route(prefix, prefix_len, gateway))
+    return b"".join(kept)
 
 
 def route_gateways(routes: bytes) -> list[int]:

@@ -51,7 +51,7 @@ def suboption_at(code: int, data: bytes | None, path: tuple[int, ...]) -> bytes 
     for depth, step in enumerate(path):
         if data is None:
             break
-        if code in BY_ENTERPRISE:
+        if code in BY_ENTERPRISE:  # the first step is an enterprise number
             data = (suboptions(data) if depth else vendor_identifying(data)).get(step)
         else:
             data = suboptions(data, has_pad_and_end=code != OPT_RELAY_AGENT).get(step)

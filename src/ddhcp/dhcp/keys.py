@@ -27,15 +27,16 @@ _CONFLICT: Final = b"\3"
 _USUAL_ID: Final = b"\4"
 _IA: Final = b"\5"
 
-IA_NA: Final = 3  # the option codes of DHCPv6; a node without IPv6 does not load that codec
+# DHCPv6 option codes, repeated here since a node without IPv6 does not load that codec
+IA_NA: Final = 3
 IA_PD: Final = 25
 NO_CLIENT: Final = _CLIENT_ID  # in the row of an address that has never been leased
 NO_CHADDR: Final = bytes(16)  # of a client without a hardware address, as with InfiniBand (RFC 4390)
-_FORMER_HOST: Final = b"former-host-of-"  # and the address, as a client identifier or DUID
-_ETHERNET_KEY: Final = b"\1\1"
+_FORMER_HOST: Final = b"former-host-of-"  # followed by an address; see for_former_host()
+_ETHERNET_KEY: Final = b"\1\1"  # kind 1 and the hardware type of Ethernet
 _MAC_SIZE: Final = 6
 _MAX_SIZE: Final = 256
-_DUID_IN_IA: Final = 6
+_DUID_IN_IA: Final = 6  # after the kind, the IA type and the IAID
 _DUID_IN_CLIENT_ID: Final = 5  # after type 255 and the IAID (RFC 4361 6.1)
 _HTYPE_EUI64: Final = 27
 _EUI64_SIZE: Final = 8
@@ -75,6 +76,7 @@ def binding_identity(message: Message, *, ignore_client_id: bool = False) -> byt
     Such a client matches a lease that has no identifier, but not a lease that has a different identifier.
     """
     key = identity(message, ignore_client_id=ignore_client_id)
+    # The key is of kind 1 although the client has sent an identifier, so that identifier repeats the hardware address.
     is_repeated = key[0] and not ignore_client_id and message.options.get(c.OPT_CLIENT_ID)
     return _USUAL_ID + key[1:] if is_repeated else key
 
@@ -100,7 +102,7 @@ def for_conflict(mac: bytes) -> bytes:
 
 
 def for_former_host(address: int, kind: int = 0) -> bytes:
-    """Return a key for the host of a removed reservation, made from the reserved address.
+    """Return a made-up key for the host of a removed reservation, which may still use the reserved address.
 
     ``kind``: for DHCPv6, the option code of the IA.
     """
@@ -142,7 +144,7 @@ def on_other_hardware(key: bytes) -> bytes:
 
 
 def names_client(key: bytes) -> bool:
-    """Return whether a record's key stands for any client."""
+    """Return whether a record's key stands for a client at all, unlike ``NO_CLIENT``."""
     return len(key) > 1
 
 
@@ -167,6 +169,7 @@ def names_former_host(identifier: bytes) -> bool:
 
 
 def _as_sent(key: bytes) -> bytes:
+    """Return a key without the prefix that :func:`for_clone` may have added."""
     return key[1 + _MAC_SIZE :] if is_clone(key) else key
 
 
@@ -212,6 +215,7 @@ def hardware(key: bytes, chaddr: bytes) -> tuple[int, bytes]:
 
     Type and length are not stored beside a distinct client identifier. They are then inferred from ``chaddr``.
     """
+    # These kinds hold hardware type and address after their first byte. They count unless chaddr has a longer address.
     if key[:1] in (_HARDWARE, _USUAL_ID) and names_client(key) and not any(chaddr[len(key) - 2 :]):
         return key[1], key[2:]
     size = len(chaddr.rstrip(b"\0"))

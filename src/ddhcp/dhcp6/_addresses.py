@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Final
 
-_EUI_64_MARK: Final = 0xFFFE
-_LOCAL_BIT: Final = 2 << 40
+_EUI_64_MARK: Final = 0xFFFE  # inserted between the two halves of the MAC address
+_LOCAL_BIT: Final = 2 << 40  # the bit of the MAC address that EUI-64 inverts
 _MAC_SIZE: Final = 6
 _DUIDS_WITH_MAC: Final = {b"\0\1\0\1": 14, b"\0\3\0\1": 10}  # DUID-LLT and DUID-LL of Ethernet, with their sizes
 
@@ -19,7 +19,9 @@ def mac_in_address(address: int) -> bytes:
     """Return the MAC address from which an EUI-64 address derives (RFC 4291, appendix A), or b""."""
     if (address >> 24) & 0xFFFF != _EUI_64_MARK:
         return b""
-    return ((((address >> 40) & 0xFFFFFF) << 24 | address & 0xFFFFFF) ^ _LOCAL_BIT).to_bytes(_MAC_SIZE, "big")
+    first_half = (address >> 40) & 0xFFFFFF
+    second_half = address & 0xFFFFFF
+    return ((first_half << 24 | second_half) ^ _LOCAL_BIT).to_bytes(_MAC_SIZE, "big")
 
 
 def mac_in_duid(duid: bytes) -> bytes:

@@ -12,7 +12,7 @@ from ._option_definitions import Kind, kind_of
 from ._option_encoding import NTP_ADDRESS, NTP_MULTICAST, NTP_NAME, encode_option
 from ._wire import read_options, read_strings
 
-_NUMBER_SIZE = 4  # a value up to this size may be printable by chance
+_NUMBER_SIZE = 4  # bytes of an enterprise number; a value up to this size may be printable by chance
 
 
 def format_option(code: int, data: bytes) -> str:

@@ -8,8 +8,8 @@ from ..dhcp import Fqdn, FqdnPolicy, host_label
 from ..dhcp._domain_names import FQDN_ENCODED, FQDN_NO_UPDATES, FQDN_OVERRIDE, FQDN_SERVER_UPDATES, decode_fqdn
 
 _SHARED_FLAGS: Final = FQDN_SERVER_UPDATES | FQDN_OVERRIDE
-_NO_UPDATES: Final = 4  # option 39 has no flag E, and N in its place
-_NAME_IN_OPTION_81: Final = 3
+_NO_UPDATES: Final = 4  # flag N; option 39 has no flag E, and N takes its bit
+_NAME_IN_OPTION_81: Final = 3  # the offset of the name, after the flags and two obsolete codes
 
 
 def decode_fqdn6(value: bytes) -> Fqdn | None:

@@ -16,6 +16,7 @@ _PREFIX: Final = struct.Struct("!IIB16s")  # preferred and valid lifetime, lengt
 _HEADER_SIZE: Final = 12
 _ADDRESS_SIZE: Final = 24
 _PREFIX_SIZE: Final = 25
+# Methods are bound once, to save the attribute lookup for each message.
 _number: Final = int.from_bytes
 _read_header: Final = _HEADER.unpack_from
 _read_address: Final = _ADDRESS.unpack_from

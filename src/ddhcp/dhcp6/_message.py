@@ -86,7 +86,7 @@ class Message:
     def decode(cls, data: bytes) -> Message:
         """Decode a message of either direction. Raises :class:`DecodeError`."""
         relays: list[Relay] = []
-        direction = data[0] if data else 0
+        direction = data[0] if data else 0  # all levels must be Relay-forwards, or all Relay-replies
         while data and data[0] in (c.RELAY_FORWARD, c.RELAY_REPLY):
             if data[0] != direction:
                 raise DecodeError("bad-relay")
@@ -170,12 +170,12 @@ class Message:
 
         The innermost non-zero address counts. A link-local address fits any link, so it is used only as a last resort.
         """
-        found = 0
+        link_local = 0
         for relay in reversed(self.relays):
             if relay.link_address and not is_link_local(relay.link_address):
                 return relay.link_address
-            found = found or relay.link_address
-        return found
+            link_local = link_local or relay.link_address
+        return link_local
 
     @property
     def interface_id(self) -> bytes:

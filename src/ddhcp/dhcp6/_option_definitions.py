@@ -135,7 +135,7 @@ def _code_of(written: str) -> int:
     for prefix in _PREFIXES:
         if name not in _CODES:
             name = name.removeprefix(prefix)
-    for each in (name, name[:-1] if name.endswith("s") else f"{name}s"):
+    for each in (name, name[:-1] if name.endswith("s") else f"{name}s"):  # singular and plural match each other
         if each in _CODES:
             return _CODES[each]
     if name.isascii() and name.isdecimal() and len(name) <= len(str(_MAX_CODE)):

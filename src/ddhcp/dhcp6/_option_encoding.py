@@ -102,6 +102,7 @@ def _encode_vendor(value: object) -> bytes:
 
 
 def _encode_vendor_class(value: object) -> bytes:
+    """Encode option 16 from hexadecimal, or from texts after an enterprise number, which defaults to that of UEFI."""
     try:
         return values.encode_hex(value)
     except ValueError:
@@ -128,6 +129,7 @@ _ENCODERS: Mapping[Kind, Callable[[object], bytes]] = {
     Kind.VENDOR_CLASS: _encode_vendor_class,
     Kind.BYTES: values.encode_opaque,
 }
+# The types for which a list of one element is taken as that element.
 _SINGLE = frozenset(
     (Kind.ADDRESS, Kind.U8, Kind.U32, Kind.MAX_RT, Kind.STRING, Kind.DOMAIN, Kind.VENDOR_CLASS, Kind.BYTES)
 )

@@ -1,4 +1,8 @@
-"""Tell the type, sender and relays of a DHCPv6 message without decoding it."""
+"""Tell the type, sender and relays of a DHCPv6 message without decoding it.
+
+The code that receives datagrams needs these few facts before the server parses the message. The functions accept any
+bytes, and never raise.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +13,7 @@ from .constants import OPT_CLIENT_ID, OPT_RELAY_MESSAGE, RELAY_FORWARD
 
 _RELAY_HEADER: Final = 34
 _CLIENT_HEADER: Final = 4
-_MAX_OPTIONS: Final = 64  # looked at in all levels together
+_MAX_OPTIONS: Final = 64  # the most options that are examined, in all relay levels together
 
 
 def summarise(data: bytes) -> tuple[int, bytes]:
@@ -17,7 +21,7 @@ def summarise(data: bytes) -> tuple[int, bytes]:
     kind = 0
     at = 0
     size = len(data)
-    is_at_message = True
+    is_at_message = True  # ``at`` is at the start of a message, and not at an option
     for _ in range(_MAX_OPTIONS):
         if is_at_message and at < size:
             kind = data[at]
@@ -37,13 +41,14 @@ def summarise(data: bytes) -> tuple[int, bytes]:
 
 def link_addresses(data: bytes) -> list[int]:
     """Return the link-address of each Relay-forward around a message, outermost first."""
-    found: list[int] = []
+    addresses: list[int] = []
     at = 0
     size = len(data)
-    while at + _RELAY_HEADER <= size and data[at] == RELAY_FORWARD and len(found) < MAX_RELAYS:
-        found.append(int.from_bytes(data[at + 2 : at + 18], "big"))
+    while at + _RELAY_HEADER <= size and data[at] == RELAY_FORWARD and len(addresses) < MAX_RELAYS:
+        addresses.append(int.from_bytes(data[at + 2 : at + 18], "big"))
         at += _RELAY_HEADER
+        # Skip the options before the relayed message. Each has a code and a length of two bytes.
         while at + 4 <= size and data[at] << 8 | data[at + 1] != OPT_RELAY_MESSAGE:
             at += 4 + (data[at + 2] << 8 | data[at + 3])
         at += 4
-    return found
+    return addresses
