@@ -1,1 +1,4 @@
-"""The values of which a DHCP policy consists. ``ddhcp.core.policy`` joins and exports them."""
+"""The values of which a DHCP configuration consists: subnets, classes, reservations and their options.
+
+``ddhcp.core.policy`` joins them into a ``Policy``, and exports them.
+"""

@@ -1,4 +1,8 @@
-"""Client classes and their criteria."""
+"""Client classes and their criteria, as the configuration defines them.
+
+A class groups clients by what they send, to give them their own options or ranges, or to deny them. Clients are matched
+against these definitions in ``clients/classification/client_classes.py``.
+"""
 
 from __future__ import annotations
 
@@ -33,15 +37,20 @@ class Pattern:
         spare = len(value) - self.size
         if spare < 0:
             return False
-        starts = range(0 if self.has_any_end else spare, (spare if self.has_any_start else 0) + 1)
+        # The offsets in the value at which the pattern may begin.
+        first_start = 0 if self.has_any_end else spare
+        last_start = spare if self.has_any_start else 0
+        starts = range(first_start, last_start + 1)
         return any(all(value.startswith(piece, start + at) for at, piece in self.pieces) for start in starts)
 
 
 @dataclass(frozen=True, slots=True)
 class Sent:
-    """A client class criterion: an option equals, starts with (``beginnings``) or contains (``parts``) a value.
+    """A class criterion that tests what a client has sent in option ``code``.
 
-    ``patterns``: further alternatives.
+    The criterion is met if the option equals one of ``values``, starts with one of ``beginnings``, contains one of
+    ``parts``, or fits one of ``patterns``.
+
     ``path``: the codes that lead to a sub-option, which is tested instead. In options 124 and 125 the first is an
     enterprise number. Sub-options of option 82 count only if they are trusted.
     """

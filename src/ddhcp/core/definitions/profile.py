@@ -12,8 +12,9 @@ from ..errors import ConfigError
 
 INFINITE_LEASE_S: Final = 0xFFFFFFFF  # RFC 2131 3.3
 MAX_LEASE_S = INFINITE_LEASE_S
-_BOOT_FILE_MAX = 254  # option 67 with the NUL that firmware wants
+_BOOT_FILE_MAX = 254  # leaves room in option 67 for the final NUL that firmware needs
 _SERVER_NAME_MAX = 254
+# The DHCPv4 and DHCPv6 options that belong to the protocol itself, and so cannot be configured.
 OWN_OPTIONS = frozenset((0, 50, 51, 52, 53, 54, 55, 56, 57, 58, 59, 61, 82, 255))
 OWN_OPTIONS6 = frozenset((1, 2, 3, 4, 5, 6, 8, 9, 11, 12, 13, 14, 18, 19, 20, 25, 26, 39))
 

@@ -31,7 +31,7 @@ class Reservation:
     ``address``: the fixed address, None for a dynamic one. ``hostname``: sent as option 12.
     ``deny``: the host is not served.
     ``name``: for display; defaults to the host name or first MAC.
-    ``is_shared``: it comes from the swarm-wide list rather than the local configuration.
+    ``is_shared``: the reservation comes from the list that all servers share, not from the local configuration.
     ``subnets``, ``subnets6``: where it applies; both empty for all. ``classes``: classes assigned to the host.
     ``address6``, ``prefix6``: its fixed IPv6 address and delegated prefix.
     """
@@ -77,26 +77,31 @@ class Reservation:
         """The lookup key (:func:`port_key`) of each pair of option 82 circuit and remote id in this reservation."""
         if not self.circuit_ids and not self.remote_ids:
             return []
-        return [port_key(x, y) for x in self.circuit_ids or (b"",) for y in self.remote_ids or (b"",)]
+        circuit_ids = self.circuit_ids or (b"",)
+        remote_ids = self.remote_ids or (b"",)
+        return [port_key(circuit_id, remote_id) for circuit_id in circuit_ids for remote_id in remote_ids]
 
     @property
     def has_suffix(self) -> bool:
-        """Whether ``address6`` is only an interface identifier, such as ::5, which applies in each followed prefix."""
+        """Whether ``address6`` is only an interface identifier, such as ::5.
+
+        Such a suffix applies in each *followed* prefix: each prefix that a subnet ``::/64`` takes from its interface.
+        """
         return self.address6 is not None and self.address6 in ANY_LINK
 
     def addresses6(self, prefixes: Sequence[Prefix]) -> list[int]:
-        """Return its IPv6 address, or the one that its suffix has in each of the followed ``prefixes``."""
+        """Return the reserved IPv6 address or, for a suffix, the address in each of the followed ``prefixes``."""
         if self.address6 is None:
             return []
         return [each.first | self.address6 for each in prefixes] if self.has_suffix else [self.address6]
 
     def in_prefix(self, network: Prefix) -> Reservation:
-        """Return a copy in which the suffix is completed to an address in the /64 ``network``, without the prefix."""
+        """Return a copy whose suffix is completed to an address in the /64 ``network``. The copy has no ``prefix6``."""
         return replace(self, address6=network.first | (self.address6 or 0), prefix6=None)
 
     @property
     def is_plain(self) -> bool:
-        """Whether it only gives MAC addresses an IPv4 address or a name, as most do."""
+        """Whether the reservation only gives MAC addresses an IPv4 address or a name, as most do."""
         return not (
             self.client_ids or self.duids or self.hostnames or self.circuit_ids or self.remote_ids or self.classes
             or self.subnets or self.subnets6 or self.address6 is not None or self.prefix6 is not None

@@ -2,6 +2,10 @@
 
 A *slot* is the number under which the lease table keeps an IPv6 address or prefix (``core/ipv6/slots.py``). That
 mapping is a hash, so the way back from a slot to its address needs the tables here.
+
+A ``SlotPlan`` is built for each configuration. It divides the configured addresses into *pools*, each of which serves
+one set of clients, and lists their slots as sorted *runs* of consecutive slots. A /64 without ranges leases *scattered*
+addresses, which look random but have consecutive slots.
 """
 
 from __future__ import annotations
@@ -13,7 +17,7 @@ from typing import Final
 
 from ...primitives.identifiers import Address
 from ..address_set import AddressSet, Span, merge_spans
-from ..ipv6.prefix import BITS, Range6
+from ..ipv6.prefix import BITS, Prefix, Range6
 from ..ipv6.slots import (
     MAX_PREFIXES,
     MAX_RANGE,
@@ -36,10 +40,10 @@ _RESERVED_IDS: Final = ((0, 0), (0x02005EFFFE000000, 0x02005EFFFEFFFFFF), (0xFDF
 
 @dataclass(slots=True, frozen=True)
 class Pool6:
-    """Addresses or prefixes that serve the same clients, and so form a scope.
+    """Addresses or prefixes that serve the same clients.
 
     ``subnet``: a position in ``Policy.subnets6``; ``NO_SUBNET`` for the reserved prefixes outside all pools.
-    ``length``: 128 for addresses. ``only``: the classes that it serves; empty for all.
+    ``length``: 128 for addresses. ``only``: the classes that the pool serves; empty for all.
     """
 
     subnet: int
@@ -93,14 +97,16 @@ class SlotPlan:
         self, subnets: tuple[Subnet6, ...], classes: Sequence[ClientClass], hosts: Sequence[Reservation]
     ) -> None:
         self.subnets = subnets
+        # For bisection: the subnets' positions in the order of their addresses, and those addresses.
         self._order = sorted(range(len(self.subnets)), key=lambda number: self.subnets[number].network.first)
         self._subnet_firsts = [self.subnets[number].network.first for number in self._order]
+        # The *relative* prefix pools, which move with the provider's prefix, each with its subnet.
         self._relative = [(pool.prefix, subnet) for subnet in subnets for pool in subnet.relative_pools]
         self.pools = [Pool6(NO_SUBNET, 0)]
         self.pools_of: list[list[int]] = [[] for _ in self.subnets]
         self.reserved: dict[Address, Reservation] = {}
         self._runs: list[Run] = []
-        self._firsts: list[int] = []
+        self._firsts: list[int] = []  # the first slot of each run, for bisection
         self.collisions: list[tuple[Run, Run]] = []
         self._place(self._dynamic_runs(classes, hosts))
         self._place(self._reserved_runs(hosts))
@@ -161,12 +167,13 @@ class SlotPlan:
         return len(self.pools) - 1
 
     def _dynamic_runs(self, classes: Sequence[ClientClass], hosts: Sequence[Reservation]) -> list[Run]:
+        """Add the pools, and return their runs. The ranges of classes come first, and so win over those of subnets."""
         runs: list[Run] = []
         for client_class in classes:
             by_subnet: dict[int, list[Range6]] = {}
             for addresses in client_class.ranges6:
-                if (found := self.subnet_at(addresses.first)) is not None:
-                    by_subnet.setdefault(found, []).append(addresses)
+                if (subnet_number := self.subnet_at(addresses.first)) is not None:
+                    by_subnet.setdefault(subnet_number, []).append(addresses)
             for number, ranges in by_subnet.items():
                 pool = self._add_pool(Pool6(number, BITS, (client_class.name,), is_class_range=True))
                 runs += [run for each in ranges for run in _address_runs(self.subnets[number], each, pool)]
@@ -182,24 +189,31 @@ class SlotPlan:
         fixed = [host.prefix6 for host in hosts if host.prefix6 is not None]
         holes: dict[int, AddressSet] = {}  # by length: what no delegated prefix may overlap
         for number, subnet in enumerate(self.subnets):
-            for each in sorted(subnet.prefix_pools, key=lambda x: not x.only):
-                if each.length not in holes:
-                    others = [*(x.network for x in self.subnets), *(x for x in fixed if x.length != each.length)]
-                    mask = (1 << (BITS - each.length)) - 1
-                    holes[each.length] = AddressSet([(x.first & ~mask, x.last | mask) for x in others])
-                pool = self._add_pool(Pool6(number, each.length, each.only))
-                last = min(each.prefix.last, each.prefix.first + (MAX_PREFIXES << (BITS - each.length)) - 1)
-                for low, high in holes[each.length].gaps(each.prefix.first, last):
-                    runs += _linear_runs(low, high, each.length, pool)
+            for prefix_pool in sorted(subnet.prefix_pools, key=lambda each: not each.only):  # those of classes first
+                length = prefix_pool.length
+                if length not in holes:
+                    holes[length] = self._holes(length, fixed)
+                pool = self._add_pool(Pool6(number, length, prefix_pool.only))
+                first = prefix_pool.prefix.first
+                last = min(prefix_pool.prefix.last, first + (MAX_PREFIXES << (BITS - length)) - 1)
+                for low, high in holes[length].gaps(first, last):
+                    runs += _linear_runs(low, high, length, pool)
         return runs
+
+    def _holes(self, length: int, reserved: list[Prefix]) -> AddressSet:
+        """Return the prefixes of ``length`` that overlap a subnet, or a reserved prefix of another length."""
+        taken = [subnet.network for subnet in self.subnets]
+        taken += [prefix for prefix in reserved if prefix.length != length]
+        mask = (1 << (BITS - length)) - 1
+        return AddressSet([(prefix.first & ~mask, prefix.last | mask) for prefix in taken])
 
     def _reserved_runs(self, hosts: Sequence[Reservation]) -> list[Run]:
         """Note all reservations, and return the runs of those outside the pools."""
         runs: list[Run] = []
         for host in hosts:
-            wanted: list[tuple[int, int, int]] = []
+            wanted: list[tuple[int, int, int]] = []  # address, length and pool
             if host.address6 is not None and (number := self.subnet_at(host.address6)) is not None:
-                pool = next(x for x in self.pools_of[number] if not self.pools[x].is_class_range)
+                pool = next(each for each in self.pools_of[number] if not self.pools[each].is_class_range)
                 wanted.append((host.address6, BITS, pool))
             if host.prefix6 is not None:
                 wanted.append((host.prefix6.first, host.prefix6.length, 0))
@@ -216,8 +230,9 @@ class SlotPlan:
         firsts = self._firsts
         for run in wanted:
             near = runs[max(0, bisect_right(firsts, run.first) - 1) : bisect_right(firsts, run.last)]
-            self.collisions += [(x, run) for x in near if x.last >= run.first and not x.agrees_with(run)]
-            for first, last in AddressSet([(x.first, x.last) for x in near]).gaps(run.first, run.last):
+            self.collisions += [(old, run) for old in near if old.last >= run.first and not old.agrees_with(run)]
+            taken = AddressSet([(old.first, old.last) for old in near])
+            for first, last in taken.gaps(run.first, run.last):
                 at = bisect_right(firsts, first)
                 firsts.insert(at, first)
                 runs.insert(at, run.part(first, last))
@@ -235,7 +250,11 @@ def _address_runs(subnet: Subnet6, addresses: Range6, pool: int) -> list[Run]:
     network = addresses.first >> 64 << 64
     if network + SCATTERED_FROM in addresses and network + 2 * SCATTERED_FROM - 1 in addresses:
         pages = [(page, scattered_page_slot(network >> 64, page)) for page in range(SCATTERED // PAGE_SIZE)]
-        return [Run(x, x + PAGE_SIZE - 1, pool, network + page * PAGE_SIZE, BITS, True) for page, x in pages]
+        return [
+            Run(slot, slot + PAGE_SIZE - 1, pool, network + page * PAGE_SIZE, BITS, is_scattered=True)
+            for page, slot in pages
+        ]
+    # The range may reach into the next /64, so the identifiers of RFC 5453 are left out of both.
     reserved = [(at + low, at + high) for at in (network, network + (1 << 64)) for low, high in _RESERVED_IDS]
     holes = AddressSet([*reserved, (subnet.network.first, subnet.network.first)])
     gaps = holes.gaps(addresses.first, min(addresses.last, addresses.first + MAX_RANGE - 1))

@@ -72,9 +72,13 @@ class Subnet6:
     The fields are those of :class:`Subnet`. ``is_dynamic`` and ``only`` concern addresses, not ``prefix_pools``.
     ``interface_ids``: the relay Interface-Ids that select the subnet; they take precedence over addresses.
 
-    ``is_followed``: the subnet was derived from a subnet ``::/64`` and a prefix of its interface. ``is_retired``: that
-    prefix is deprecated or gone, and clients are told so. ``relative_pools``: the relative pools, completed with that
-    prefix. They last as long as the prefix, and delegate only if they are also in ``prefix_pools``.
+    A subnet that is configured as ``::/64`` *follows* its interface, whose prefixes the provider may change. For each
+    of those prefixes, :meth:`with_prefix` derives a real subnet, which has three further fields:
+
+    ``is_followed``: the subnet was derived in this way.
+    ``is_retired``: its prefix is deprecated or gone, and clients are told so.
+    ``relative_pools``: the relative pools (see :class:`PrefixPool`), completed with its prefix. They last as long as
+    the prefix, and delegate only if they are also in ``prefix_pools``.
     """
 
     network: Prefix
@@ -99,7 +103,7 @@ class Subnet6:
     def with_prefix(self, network: Prefix, interface: str, *, has_pools: bool, is_retired: bool) -> Subnet6:
         """Derive the subnet for one of a link's prefixes from this ``::/64`` subnet.
 
-        ``has_pools``: it gets the prefix pools that are not relative. Only one of the derived subnets does.
+        ``has_pools``: the new subnet gets the prefix pools that are not relative. Only one of the derived subnets does.
         """
         relative = [] if is_unique_local(network.first) else [each for each in self.prefix_pools if each.within]
         return replace(

@@ -1,8 +1,9 @@
-"""A DHCPv6 binding, and its encoding in the store, in SYNC messages and in the file of registrations.
+"""A DHCPv6 binding, and its encoding in the store, in replicated records and in the file of registered addresses.
 
-These records have the fields of a DHCPv4 lease. The identity holds IA type, IAID and DUID, and ``chaddr`` holds a
-digest of the identity. The field for option 82 holds the rest as sub-options: the relay's port under the usual codes,
-and everything else under codes that no relay sends.
+DHCPv6 leases are kept in the same records as DHCPv4 leases, so that storage and replication treat both alike. The
+record's address is a *slot*, a number that stands for the IPv6 address or prefix (``slots.py``). Its identity holds IA
+type, IAID and DUID, and ``chaddr`` holds a digest of the identity. The field for option 82 holds the rest as
+sub-options: the relay's port under the usual codes, and everything else under codes that no relay sends.
 """
 
 from __future__ import annotations
@@ -16,7 +17,9 @@ from ...primitives.octets import OCTETS
 from ..pool import FIRST_SLOT
 from .prefix import BITS, lease_text
 
-MAX_PORT_ID: Final = 88  # bytes kept of Interface-Id and Remote-Id; a replicated record has 255 for all sub-options
+# The bytes that are kept of Interface-Id and of Remote-Id. A replicated record has 255 bytes for all sub-options.
+MAX_PORT_ID: Final = 88
+# The codes of the sub-options that no relay sends. _LEASED holds the address, followed by one byte for its length.
 _LEASED: Final = 250
 _MAC: Final = 251
 _NEXT_HOP: Final = 252
@@ -25,7 +28,8 @@ _NETWORK: Final = 254
 _ADDRESS_SIZE: Final = 16
 
 
-@dataclass(slots=True, init=False, eq=False)  # generated methods would not be compiled, and each message needs them
+# __init__ and __eq__ are written out: mypyc does not compile generated methods, and each message needs these two.
+@dataclass(slots=True, init=False, eq=False)
 class Binding6:
     """What a lease record says about a DHCPv6 binding. Unknown parts are empty or 0. Never changed.
 
@@ -85,7 +89,8 @@ class Binding6:
         )
 
     def __hash__(self) -> int:
-        return (self.address >> (BITS - self.length)) & 0x3FFFFFFF  # which fits the hash of a 32-bit host
+        # 30 bits fit the hash of a 32-bit host
+        return (self.address >> (BITS - self.length)) & 0x3FFFFFFF
 
     @property
     def is_prefix(self) -> bool:
@@ -122,7 +127,7 @@ def _suboption(code: int, value: bytes) -> bytes:
     return b"%b%b%b" % (OCTETS[code], OCTETS[len(value)], value) if value else b""
 
 
-NOWHERE: Final = Binding6()
+NOWHERE: Final = Binding6()  # a binding of which nothing is known
 
 
 def read_binding(identity: bytes, encoded: bytes) -> Binding6:
@@ -130,11 +135,17 @@ def read_binding(identity: bytes, encoded: bytes) -> Binding6:
     fields = suboptions(encoded)
     leased = int.from_bytes(fields.get(_LEASED, b"")[: _ADDRESS_SIZE + 1], "big")
     hop = fields.get(_RELAY) or fields.get(_NEXT_HOP, b"")
-    return Binding6(
-        0, BITS, b"", 0, fields.get(_MAC, b""), int.from_bytes(hop[:_ADDRESS_SIZE], "big"), _RELAY in fields,
-        fields.get(RELAY_CIRCUIT_ID, b""), fields.get(RELAY_REMOTE_ID, b""),
-        int.from_bytes(fields.get(_NETWORK, b"")[:_ADDRESS_SIZE].ljust(_ADDRESS_SIZE, b"\0"), "big"),
-    ).of(identity, leased >> 8, min(leased & 0xFF, BITS) or BITS)  # fmt: skip
+    next_hop = int.from_bytes(hop[:_ADDRESS_SIZE], "big")
+    is_relayed = _RELAY in fields
+    network = int.from_bytes(fields.get(_NETWORK, b"")[:_ADDRESS_SIZE].ljust(_ADDRESS_SIZE, b"\0"), "big")
+    # The first four fields (address, length, DUID and IAID) are filled in by of().
+    location = Binding6(
+        0, BITS, b"", 0, fields.get(_MAC, b""), next_hop, is_relayed, fields.get(RELAY_CIRCUIT_ID, b""),
+        fields.get(RELAY_REMOTE_ID, b""), network,
+    )  # fmt: skip
+    address = leased >> 8
+    length = min(leased & 0xFF, BITS) or BITS
+    return location.of(identity, address, length)
 
 
 def read_relay_field(address: int, identity: bytes, field: bytes) -> tuple[bytes, Binding6 | None]:
@@ -142,4 +153,6 @@ def read_relay_field(address: int, identity: bytes, field: bytes) -> tuple[bytes
 
     Returns (option 82, None) for an IPv4 ``address``, and (b"", binding) for a slot. An empty field gives (b"", None).
     """
-    return (b"", read_binding(identity, field)) if field and address >= FIRST_SLOT else (field, None)
+    if field and address >= FIRST_SLOT:
+        return b"", read_binding(identity, field)
+    return field, None

@@ -1,7 +1,8 @@
-"""Encode a DHCPv6 lease and its client as one key, for the lease history and for queries between nodes.
+"""Encode a DHCPv6 lease and its client (the *holder*) as one key, for the lease history and for queries between nodes.
 
-The key begins with the client's MAC address, or with zeros if that is unknown. It thus sorts beside the keys of the
-same client's IPv4 leases.
+The key consists of the MAC address (6 bytes), the leased address or prefix (16), its length (1) and the DUID. An
+unknown MAC address is all zeros. Since the MAC address comes first, the key sorts beside the keys of the same client's
+IPv4 leases.
 """
 
 from __future__ import annotations

@@ -18,6 +18,7 @@ def address_text(address: int) -> str:
     """Format an IPv6 address as RFC 5952 recommends."""
     data = address.to_bytes(_SIZE, "big")
     groups: list[str] = []
+    # The longest run of zero groups becomes "::". It has ``most_zeros`` groups, and ends before group ``zeros_end``.
     zeros = most_zeros = zeros_end = 0
     for at in range(0, _SIZE, 2):
         high = data[at]
@@ -72,13 +73,17 @@ class Prefix:
 
 
 ANY_LINK: Final = Prefix(0, 64)
-"""Stands for the prefixes that a client interface has. An address in it is a suffix for each of them."""
+"""The subnet ``::/64``, which *follows* its interface: it stands for whichever prefixes the interface has.
+
+An address in it, such as ``::5``, is a suffix that applies in each of those prefixes.
+"""
 
 
 def followed_prefix(address: int, length: int) -> Prefix | None:
-    """Return the /64 that an interface's address gives a subnet ``::/64``, if any.
+    """Return the /64 that a subnet ``::/64`` takes from an address of its interface, or None if the address is unfit.
 
-    OpenWrt gives the address the length of all that is assigned to the link, of which only this /64 is on the link.
+    The address may have a shorter prefix: OpenWrt gives it the length of the whole range that is assigned to the link,
+    such as /60. Only the /64 that contains the address is on the link.
     """
     is_routable = is_unique_local(address) or address >> 125 == 1  # or in 2000::/3
     return Prefix(address & ~ANY_LINK.last, ANY_LINK.length) if is_routable and length <= ANY_LINK.length else None

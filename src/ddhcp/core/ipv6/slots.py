@@ -4,9 +4,11 @@ Slots lie above all IPv4 host addresses, so claims, replication, roaming and the
 mapping depends only on the address and its length. Nodes thus agree on it whatever their configuration, and two clients
 cannot get one address under different slots.
 
-A *page* is 65,536 consecutive addresses or prefixes. A hash of the page gives its first slot; the slots of two pages
-overlap once in 2^41 pairs. A /64 without ranges leases *scattered* addresses: they look random, but have consecutive
-slots.
+A *page* is 65,536 consecutive addresses or prefixes. A hash of the page gives its first slot, and the others follow in
+order. The slots of two pages overlap once in 2^41 pairs.
+
+A /64 without ranges leases *scattered* addresses. These are the numbers 0, 1, 2 and so on, put through a reversible
+scrambling. The addresses look random, but have consecutive slots.
 """
 
 from __future__ import annotations
@@ -20,11 +22,13 @@ from ..pool import FIRST_SLOT
 from .prefix import BITS, Prefix
 
 PAGE_BITS: Final = 16
-PAGE_SIZE: Final = 1 << PAGE_BITS  # so many neighbouring addresses or prefixes have neighbouring slots
+PAGE_SIZE: Final = 1 << PAGE_BITS  # the addresses or prefixes of one page have consecutive slots
 SCATTERED: Final = 1 << 18  # addresses of a /64 that serve as its dynamic ones if it has no ranges
-MAX_RANGE: Final = SCATTERED  # of a larger range, the first so many addresses are used
+MAX_RANGE: Final = SCATTERED  # a larger range uses only this many addresses, from its start
 MAX_PREFIXES: Final = 1 << 20  # likewise for a prefix pool
-_PLACES: Final = (1 << 32) - FIRST_SLOT - PAGE_SIZE  # for the low half, which was the whole slot in version 0.4
+# A slot has a low half of 32 bits, which was the whole slot in version 0.4, and a high half. _PLACES is the number of
+# values that the low half of a page's first slot can have. The high half takes _HIGH_BITS of the page's hash.
+_PLACES: Final = (1 << 32) - FIRST_SLOT - PAGE_SIZE
 _HIGH_BITS: Final = 29
 
 # Scattered interface identifiers begin with the bits 01, unlike all reserved ones (RFC 5453) and hand-written ones.
@@ -32,8 +36,8 @@ SCATTERED_FROM: Final = 1 << 62
 _MASK: Final = SCATTERED_FROM - 1
 _FACTOR: Final = 0x1E3779B97F4A7C15  # odd, and so invertible
 _INVERSE: Final = pow(_FACTOR, -1, SCATTERED_FROM)
-_HALF: Final = 31
-# In place of a prefix length.
+_HALF: Final = 31  # half of the 62 scrambled bits; a shift and XOR by this much is its own inverse
+# The hash takes a prefix length as its "kind". These values are no length of a lease, and keep other uses apart.
 _SCATTERED_KIND: Final = 0
 _TAG_KIND: Final = 255
 
@@ -46,7 +50,9 @@ def _hash(kind: int, number: int) -> int:
 def page_slot(length: int, page: int) -> int:
     """Return the first slot of a page of the prefixes of one length."""
     value = _hash(length, page)
-    return ((value >> (64 - _HIGH_BITS)) + 1) << 32 | FIRST_SLOT + value % _PLACES
+    high_half = (value >> (64 - _HIGH_BITS)) + 1
+    low_half = FIRST_SLOT + value % _PLACES
+    return high_half << 32 | low_half
 
 
 def scattered_page_slot(network: int, page: int) -> int:
@@ -56,6 +62,7 @@ def scattered_page_slot(network: int, page: int) -> int:
 
 @lru_cache(maxsize=4096)
 def _key(network: int) -> int:
+    """Return the key with which the addresses of a /64 are scrambled, so that each /64 has different ones."""
     return _hash(BITS + 1, network) & _MASK
 
 
@@ -72,12 +79,13 @@ def scattered_address(network: int, number: int) -> int:
 def slot_of(address: int, length: int) -> Address:
     """Return the slot of an address (``length`` 128) or a prefix."""
     if length == BITS and (address >> 62) & 3 == 1:
+        # The address may be a scattered one. Undo the steps of scattered_address() to find its number.
         network = address >> 64
         value = address * _INVERSE & _MASK
         number = ((value ^ value >> _HALF) * _INVERSE & _MASK) ^ _key(network)
         if number < SCATTERED:
             return Address(scattered_page_slot(network, number >> PAGE_BITS) + number % PAGE_SIZE)
-    unit = address if length == BITS else address >> (BITS - length)
+    unit = address if length == BITS else address >> (BITS - length)  # its number among all prefixes of this length
     return Address(page_slot(length, unit >> PAGE_BITS) + (unit & (PAGE_SIZE - 1)))
 
 
@@ -89,13 +97,13 @@ def slot_spans(first: int, last: int, length: int) -> list[tuple[int, int, int]]
     shift = BITS - length
     low = first >> shift
     high = last >> shift
-    found = []
+    spans = []
     for page in range(low >> PAGE_BITS, (high >> PAGE_BITS) + 1):
         begin = max(low, page << PAGE_BITS)
         end = min(high, (page << PAGE_BITS) + PAGE_SIZE - 1)
         slot = page_slot(length, page) + begin % PAGE_SIZE
-        found.append((slot, slot + end - begin, begin << shift))
-    return found
+        spans.append((slot, slot + end - begin, begin << shift))
+    return spans
 
 
 def tag_of(network: Prefix) -> Address:
