@@ -1,6 +1,8 @@
-"""Borrow single addresses from peers when this node has none free and cannot claim a block (LOCATE).
+"""Borrow single addresses from peers when this node has none free and cannot claim another block of addresses.
 
-The lender holds the address as an offer, and grants it when the client's REQUEST is forwarded.
+The borrower sends a LOCATE message that asks for any free address of the client's *scope* (its subnet, or its class's
+ranges there). The lender sets an address aside as an offer, and names it in a FOUND message. The borrower offers the
+address to the client, and forwards the client's REQUEST to the lender, which grants the lease.
 """
 
 from __future__ import annotations
@@ -66,6 +68,8 @@ class AddressBorrowing(Component):
         if key in self.pending or self.pending.is_full or not self._context.has_carrier or not self._context.can_commit:
             return
         self._exhausted_until = {address: until for address, until in self._exhausted_until.items() if until > now}
+        # The candidates are the peers that own blocks, and the failover partners. Here, an ``address`` identifies a
+        # node.
         owners = [
             address for address in {**self._table.claims_of, **self._peers.partners} if self._may_lend(address, now)
         ]
@@ -107,6 +111,7 @@ class AddressBorrowing(Component):
             located = ClientLocated(loan.request, message.address, is_held=False)
             self._context.internal_events.append(located)
         else:
+            # The peer has no usable address, so try the next one.
             self._exhausted_until[peer.address] = now + EXHAUSTED_S
             loan.lenders.remove(peer.address)
             if loan.lenders:

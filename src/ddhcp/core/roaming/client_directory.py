@@ -1,8 +1,13 @@
 """Keep a distributed directory of client addresses, so that a roaming client is found without a multicast.
 
-A hash of a client's MAC selects two nodes as its *registrars*, which store its address. A lease is registered when it
-is granted, and when a registrar starts. On a lossy link it is registered again at its first renewal. A query about an
-unknown client implicitly registers the querying node as that client's server.
+When a client appears at another node of a mesh, that node must find the address that the client already has. A hash of
+the client's MAC selects two nodes as its *registrars*, which store the client's address in memory.
+
+A lease is registered when it is granted. On a lossy link it is registered again at its first renewal. A registrar that
+has just started knows nothing, so the other nodes *refill* it with their leases. A query about an unknown client
+implicitly registers the querying node as that client's server.
+
+Entries are kept by *scope*: a subnet, or a class's ranges in a subnet.
 """
 
 from __future__ import annotations
@@ -28,14 +33,17 @@ from ..state.peers import Peers
 REGISTRARS: Final = 2  # per client
 REGISTRATIONS: Final = 2  # how often a lease is registered with each, on a lossy link
 INFORMED_AFTER: Final = 0.6  # fraction of the lease time after which a new registrar knows all its clients
-LOSSY: Final = 20  # a link is lossy if it drops more than one refresh in this many
+LOSSY: Final = 20  # a link is lossy if it drops more than one of a peer's periodic announcements in this many
 REFILL_GAP_S: Final = 0.02  # between the batches of leases that are registered with peers that have started
 REFILL_BATCH: Final = 64
 MAX_REGISTERED: Final = 65536  # entries per table, about 10 MB; the oldest are evicted
 
 
 def _is_lossy(peer: Peer) -> bool:
-    """Return whether a peer's announcements are often lost. A change of their interval looks like one loss."""
+    """Return whether a peer's announcements are often lost.
+
+    One loss is not counted, because a change of the peer's interval looks like a loss.
+    """
     return (peer.refreshes_lost - 1) * LOSSY > peer.refreshes
 
 
@@ -48,10 +56,12 @@ class ClientDirectory(Component):
         # By scope and MAC: a client's address, and the first node that queried an unknown client.
         self._registry: OrderedDict[tuple[ScopeNumber, bytes], Address] = OrderedDict()
         self._first_requesters: OrderedDict[tuple[ScopeNumber, bytes], NodeIdentity] = OrderedDict()
-        # By leased address and a registrar's incarnation: the generation that was registered there, and how often.
+        # By leased address and the registrar's incarnation (which changes at a restart): the generation of the lease
+        # that was registered there, and how often it was sent.
         self._sent: OrderedDict[tuple[Address, bytes], tuple[int, int]] = OrderedDict()
-        self._started: set[NodeIdentity] = set()  # nodes with an empty directory, for the next pass over the own blocks
-        self._refilled: set[NodeIdentity] = set()  # those of the current pass
+        # A refill is one pass over this node's address blocks. Registrars that start during a pass wait for the next.
+        self._awaiting_refill: set[NodeIdentity] = set()
+        self._being_refilled: set[NodeIdentity] = set()
         self._blocks_left: list[BlockIndex] = []
         self._refill_at = math.inf
 
@@ -74,6 +84,8 @@ class ClientDirectory(Component):
         peers = [peer for address in registrars if (peer := self._peers.get(address)) is not None]
         if any(_is_lossy(peer) for peer in peers):
             return peers
+        # All registrars that joined before ``informed_at`` count as equal, and the first of them is chosen. If there is
+        # none, the oldest is. If that is this node, no peer is queried.
         joined_at = {peer.address: peer.joined_at for peer in peers} | {self._context.address: self._context.link_up_at}
         informed_at = now - INFORMED_AFTER * self._context.longest_lease_s
         best = min(registrars, key=lambda address: max(informed_at, joined_at[address]), default=b"")
@@ -94,8 +106,9 @@ class ClientDirectory(Component):
     def replan(self) -> None:
         """Re-index the client directory after the scopes have changed."""
         plan = self._leases.plan
-        registered = (((plan.scope_at(at) or HOME_SCOPE, chaddr), at) for (_, chaddr), at in self._registry.items())
-        self._registry = OrderedDict(registered)
+        self._registry = OrderedDict(
+            ((plan.scope_at(address) or HOME_SCOPE, chaddr), address) for (_, chaddr), address in self._registry.items()
+        )
 
     def register(self, chaddr: bytes, address: Address) -> None:
         """Store a client's address in the directory."""
@@ -116,7 +129,7 @@ class ClientDirectory(Component):
     def on_peer_started(self, peer: Peer, now: float) -> None:
         """Schedule the registration of running leases with a peer whose part of the client directory is empty."""
         if self._leases.leased_count and self.is_needed() and self._context.has(Safeguard.REGISTRARS):
-            self._started |= {peer.address, self._context.address}
+            self._awaiting_refill |= {peer.address, self._context.address}
             self._refill_at = min(self._refill_at, now + REFILL_GAP_S)
 
     def deadline(self) -> float:
@@ -128,27 +141,29 @@ class ClientDirectory(Component):
         if now < self._refill_at:
             return
         if not self._blocks_left:
-            self._refilled = self._started
-            self._started = set()
+            self._being_refilled = self._awaiting_refill
+            self._awaiting_refill = set()
             self._blocks_left = sorted(self._leases.own_indices)
         batch: list[Lease] = []
         while self._blocks_left and len(batch) < REFILL_BATCH:
             batch += (lease for lease in self._leases.in_block(self._blocks_left.pop()) if lease.state is LEASED)
         for lease in batch:
             for registrar in self.of(lease.chaddr, now):
-                if registrar in self._refilled:
+                if registrar in self._being_refilled:
                     self._send(lease, registrar)
-        self._refill_at = now + REFILL_GAP_S if self._blocks_left or self._started else math.inf
+        self._refill_at = now + REFILL_GAP_S if self._blocks_left or self._awaiting_refill else math.inf
 
     def _register_lease(self, lease: Lease, now: float) -> None:
+        """Send a lease to each of its client's registrars that has not been sent it often enough."""
         generation = self._leases.generation(lease.address)
         for registrar in self.of(lease.chaddr, now):
             peer = self._peers.get(registrar)
             key = (lease.address, b"" if peer is None else peer.incarnation)
             sent_generation, count = self._sent.get(key, (generation, 0))
             if sent_generation != generation or lease.since == now:
-                count = 0
-            if count < (REGISTRATIONS if peer is not None and _is_lossy(peer) else 1):
+                count = 0  # this is a new binding of the address
+            wanted = REGISTRATIONS if peer is not None and _is_lossy(peer) else 1
+            if count < wanted:
                 remember(self._sent, key, (generation, count + 1), REGISTRARS * MAX_REGISTERED)
                 self._send(lease, registrar)
 

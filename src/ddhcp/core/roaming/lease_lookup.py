@@ -1,7 +1,17 @@
-"""Find the existing lease of a roaming client that sends a DISCOVER.
+"""Find the existing lease of a roaming client that sends a DISCOVER, and answer the same question for peers.
 
-Candidates come from option 50, the local replicas and the client directory, and the owner confirms them. Classic owners
-are not asked, because they acknowledge any client.
+A client that moves to another node should keep its address. Candidates for that address come from option 50 and from
+the leases stored here. Without a candidate, this node asks the client's *registrars*, the nodes that store its entry in
+the distributed client directory. The *owner*, the node that decides about an address, confirms the candidate. If the
+owner is silent, the *replicas* that also store its leases are asked. An owner that runs the C daemon is not asked,
+because it acknowledges any client.
+
+* LOOKUP asks whether a client may have one particular address.
+* LOCATE asks which address a client has.
+* FOUND answers either, with yes or no.
+* REDIRECT names another node to ask.
+
+A *partner* is a peer that serves the same clients, for failover. A *scope* is a subnet, or a class's ranges in it.
 """
 
 from __future__ import annotations
@@ -47,7 +57,8 @@ class _Query:
     ``address``: the candidate that the first of them is to confirm; None while the directory is queried.
     ``was_redirected``: a registrar has named the node that probably serves the client.
     ``was_multicast``: any peer may report the lease, and the others stay silent.
-    ``retried_until``: until when a partner may be probing the candidate. ``sent_at``: of the last attempt.
+    ``retried_until``: the query is repeated until then, because a partner may be probing the candidate for conflicts.
+    ``sent_at``: the time of the last attempt.
     """
 
     request: ClientRequest
@@ -98,8 +109,8 @@ class Lookup(Component):
         """Return a client's previous and requested addresses in its scope."""
         lease = self._leases.in_scope(scope, request.key, request.chaddr)
         wanted = request.requested
-        found = [lease.address] if lease is not None and lease.state is not DECLINED else []
-        return [*found, wanted] if wanted is not None and self._leases.plan.scope_at(wanted) == scope else found
+        previous = [lease.address] if lease is not None and lease.state is not DECLINED else []
+        return [*previous, wanted] if wanted is not None and self._leases.plan.scope_at(wanted) == scope else previous
 
     def find_lease(self, request: ClientRequest, scope: ScopeNumber, now: float) -> bool:
         """Start a lookup of a client's lease at other nodes. Returns False if there is no peer to query."""
@@ -117,18 +128,17 @@ class Lookup(Component):
         return (request.xid, request.chaddr) in self.pending or self._query_owner(query, address, now)
 
     def _query_owner(self, query: _Query, address: Address, now: float) -> bool:
+        """Send a LOOKUP for ``address`` to its owner. Returns False if the owner cannot be asked."""
         owner = self._authority.node_for(address, now)
         peer = self._peers.get(owner) if owner is not None else None
-        if (
-            peer is None
-            or not answers_lookups(peer)
-            or (peer.is_unreachable and peer.partner_address)
-            or self.pending.is_full
-        ):
+        if peer is None or not answers_lookups(peer) or self.pending.is_full:
+            return False
+        is_partner = bool(peer.partner_address)
+        if is_partner and peer.is_unreachable:
             return False
         query.address = address
         query.queried = (peer.address,)
-        if peer.partner_address and self._leases.binding(address) is None:
+        if is_partner and self._leases.binding(address) is None:
             query.retried_until = now + self._context.config.policy.conflicts.probe_timeout_s + sum(DELAYS_S)
         self.pending.put((query.request.xid, query.request.chaddr), query, now)
         return True
@@ -142,20 +152,20 @@ class Lookup(Component):
             return False
         chaddr = query.request.chaddr
         own_address = self._context.address
-        directory = self._directory.of(chaddr, now)
-        server = None
-        if own_address in directory:
+        registrars = self._directory.of(chaddr, now)
+        server = None  # the peer that has asked about this client before, and so probably serves it
+        if own_address in registrars:
             address = self._directory.address_of(query.scope, chaddr)
             if address is not None and self._query_owner(query, address, now):
                 return True
             server = self._peers.get(self._directory.served_by(query.scope, chaddr, own_address))
         query.was_redirected = server is not None
-        peers = [server] if server is not None else self._directory.to_query(directory, now)
-        older = self._peers.older
+        peers = [server] if server is not None else self._directory.to_query(registrars, now)
+        older_peers = self._peers.older
         is_starting = now < self._context.link_up_at + MAX_SPREAD_S  # the registrars may not be identified yet
-        if (is_starting or older.need_multicast_lookups(now)) and self._multicast_rate.allows(b"", now):
+        if (is_starting or older_peers.need_multicast_lookups(now)) and self._multicast_rate.allows(b"", now):
             query.was_multicast = True
-            self._context.multicast_extension(self._locate(query), for_ddhcp=not older.need_classic_group(now))
+            self._context.multicast_extension(self._locate(query), for_ddhcp=not older_peers.need_classic_group(now))
         query.queried = tuple(peer.address for peer in peers)
         is_sent = bool(query.queried) or query.was_multicast
         if is_sent:
@@ -166,6 +176,10 @@ class Lookup(Component):
         return self._borrowing.locate(query.request, query.scope)
 
     def _send(self, query: _Query, attempt: int, now: float) -> None:
+        """Send one attempt of a query: a LOOKUP if there is a candidate address, else a LOCATE.
+
+        Retries ask more peers.
+        """
         request = query.request
         address = query.address
         is_first = attempt == 1
@@ -177,7 +191,7 @@ class Lookup(Component):
         else:
             if not is_first:  # the first registrar may have failed
                 known = (*query.queried, self._context.address)
-                query.queried += tuple(x for x in self._directory.of(request.chaddr, now) if x not in known)
+                query.queried += tuple(node for node in self._directory.of(request.chaddr, now) if node not in known)
             message = self._locate(query)
         for queried in query.queried:
             self._context.send_extension(queried, message)
@@ -196,19 +210,22 @@ class Lookup(Component):
     # --- replies ----------------------------------------------------------------------------------
 
     def _resolve(self, query: _Query, address: Address | None, *, is_held: bool = True) -> None:
+        """End a query, and resume the client's request with the confirmed ``address``, or with None."""
         self.pending.take((query.request.xid, query.request.chaddr))
         self._context.internal_events.append(ClientLocated(query.request, address, is_held))
 
     def _on_timeout(self, query: _Query, now: float) -> None:
+        """After the last attempt has timed out, try again, wait for a slow reply, or give up."""
         owner = self._peers.get(query.queried[0]) if query.address is not None else None
         if owner is not None and may_be_upgrading(owner, now) and query.request.is_discover:
-            return  # the client retransmits, and so keeps its address
+            return  # the owner will be back soon; without an offer, the client retransmits and keeps its address
         key = (query.request.xid, query.request.chaddr)
         answered_by = query.sent_at + SLOW_ROUND_TRIP_S
         if now < query.retried_until:
             self.pending.put(key, query, now, len(DELAYS_S))
         elif now < answered_by and any(node not in self._peers.partners for node in query.queried):
-            self.pending.wait_until(key, query, answered_by)  # a partner would have replicated the lease
+            # A distant peer may be slow. A partner is not worth waiting for: it would have replicated the lease here.
+            self.pending.wait_until(key, query, answered_by)
         else:
             self._resolve(query, None)
 
@@ -222,12 +239,12 @@ class Lookup(Component):
             self._borrowing.on_found(message, peer, now)
         elif not (peer.address in query.queried or query.was_multicast) or query.address not in (None, message.address):
             self._context.count("swarm.drop.unasked-answer")
-        elif message.holds_it:
+        elif message.holds_it:  # a positive reply
             if self._leases.plan.scope_at(message.address) == query.scope:
                 self._resolve(query, message.address, is_held=message.remaining_s > 0)
             # An address in another subnet does not rule out one in this subnet.
-        elif query.address is None:
-            query.queried = tuple(address for address in query.queried if address != peer.address)
+        elif query.address is None:  # a negative reply to a LOCATE
+            query.queried = tuple(node for node in query.queried if node != peer.address)
             if query.queried or query.was_multicast:
                 return  # wait for the other peers
             self._resolve(query, None)
@@ -243,14 +260,15 @@ class Lookup(Component):
         if not message.address and query.was_redirected and message.owner in query.queried:
             return True  # the reply to a retransmission
         if not message.address and not query.was_redirected and self._peers.get(message.owner) is not None:
+            # The registrar knows no address, but names the node that probably serves the client.
             query.was_redirected = True
             query.queried = (message.owner,)
             self.pending.put(key, query, now)
-        elif query.address is None:
+        elif query.address is None:  # the registrar names an address, which its owner must confirm
             self.pending.take(key)
             if not self._query_owner(query, message.address, now):
                 self._resolve(query, None)
-        elif peer.address == query.queried[0]:  # no time is left for another round trip
+        elif peer.address == query.queried[0]:  # not the owner after all, and no time is left to ask another
             self._resolve(query, None)
         return True
 
@@ -263,7 +281,7 @@ class Lookup(Component):
         chaddr = message.chaddr
         if address not in self._context.pool:
             self._context.count("swarm.drop.outside-pool")
-        elif message.is_note:
+        elif message.is_note:  # a registration, which gets no reply
             self._directory.register(chaddr, address)
         elif self._is_serving(address, now):
             self._confirm(message, peer, now)
@@ -289,13 +307,14 @@ class Lookup(Component):
 
     def on_locate(self, message: Locate, peer: Peer, now: float, *, is_multicast: bool) -> None:
         """Handle a peer's query (LOCATE): report each client's lease, lend it an address, or redirect the sender."""
-        scope = self._leases.plan.scope_at(message.near) or HOME_SCOPE if message.near else HOME_SCOPE
+        # ``near`` is an address that names the client's scope.
+        scope = (self._leases.plan.scope_at(message.near) or HOME_SCOPE) if message.near else HOME_SCOPE
         for client in message.clients:
             held = [lease for lease in self._leases.all_of(client.identity, client.chaddr) if lease.state in HELD]
-            here = [lease for lease in held if self._may_keep(client, lease.address, message, peer, now)]
-            for lease in here:
+            confirmed = [lease for lease in held if self._may_keep(client, lease.address, message, peer, now)]
+            for lease in confirmed:
                 self._send_found(peer, client, lease.address, lease.expires_at - now)
-            if here or is_multicast:
+            if confirmed or is_multicast:  # a multicast query gets only positive replies
                 continue
             if message.wants_any:
                 applicant = Applicant(client.identity, client.chaddr, scope, None, SHORTEST_GRANT_S, peer)

@@ -21,7 +21,7 @@ class RenewalAnswered:
 class ClientLocated:
     """The result of a lookup of a client's address at peers.
 
-    ``address``: the confirmed address, or None. ``is_held``: it is currently leased to the client's host.
+    ``address``: the confirmed address, or None. ``is_held``: the address is already leased to the client's host.
     """
 
     request: ClientRequest

@@ -7,8 +7,8 @@ from typing import Generic, TypeVar
 
 from ..state.timers import Timed, Timers
 
-K = TypeVar("K", bound=Hashable)
-Q = TypeVar("Q")
+K = TypeVar("K", bound=Hashable)  # the key by which a reply finds its request
+Q = TypeVar("Q")  # what the caller remembers about a request
 
 SLOW_ROUND_TRIP_S = 0.6  # several radio hops under load
 

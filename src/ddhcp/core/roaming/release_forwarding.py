@@ -1,4 +1,9 @@
-"""Forward a roaming client's RELEASE or DECLINE to the owner of its address (SURRENDER)."""
+"""Forward a roaming client's RELEASE or DECLINE to the owner of its address.
+
+A client that has moved to another node sends these messages to a node that does not decide about its address. That node
+passes them on in a SURRENDER message. The client never repeats them, so the node retransmits the SURRENDER until the
+owner acknowledges it. A node that does not store the address can answer with a REDIRECT to the owner.
+"""
 
 from __future__ import annotations
 
@@ -17,12 +22,14 @@ from ..state.relation import may_end
 from .pending_requests import PendingRequests
 from .request_forwarding import Forwarding
 
-DELAYS_S = (0.25, 0.5, 1.0, 2.0, 4.0)
+DELAYS_S = (0.25, 0.5, 1.0, 2.0, 4.0)  # timeout of each attempt
 MAX_SURRENDERS = 1024  # pending messages; beyond this, leases are left to expire
 
 
 @dataclass(slots=True)
 class _Query:
+    """A SURRENDER that ``owner`` has not acknowledged yet. Only one REDIRECT is followed."""
+
     message: Surrender
     owner: NodeIdentity
     was_redirected: bool = False
@@ -41,7 +48,7 @@ class ReleaseForwarding(Component):
         )
 
     def release(self, request: ClientRequest, owner: NodeIdentity, now: float) -> None:
-        """Forward a client's RELEASE to the owner of its address, by the classic (ddhcpd) protocol if necessary."""
+        """Forward a client's RELEASE to the owner of its address, in the C daemon's older message if necessary."""
         if not self.forward(Surrender(request.in_use, request.xid, request.chaddr, request.key), owner, now):
             self._forwarding.forward_release(request, request.in_use, owner)
 
@@ -106,4 +113,4 @@ class ReleaseForwarding(Component):
         elif lease is not None and lease.state is LEASED and may_end(lease, message.identity, message.chaddr):
             self._termination.release(message.address, now, is_delayed=True)
         answer = SurrenderAck(message.address, message.xid, message.chaddr)
-        self._context.send_extension(peer.address, answer, durable=True)
+        self._context.send_extension(peer.address, answer, durable=True)  # sent once the change is stored

@@ -1,4 +1,9 @@
-"""Answer the renewals and releases that peers forward for roaming clients (RENEWLEASE, RELEASE)."""
+"""Answer the renewals and releases that peers forward for roaming clients (RENEWLEASE, RELEASE).
+
+A client that has moved to another node still has an address of this node. The other node forwards the client's REQUEST
+as a RENEWLEASE, and gets a LEASEACK or LEASENAK. ``request_forwarding.py`` is the sending side. These messages stem
+from the C daemon ddhcpd, whose nodes are called *classic*. They name the client by its hardware address alone.
+"""
 
 from __future__ import annotations
 
@@ -74,8 +79,15 @@ class RemoteRenewals(Component):
         """Answer a forwarded renewal, or redirect its sender to the node that decides about the address."""
         key = keys.for_chaddr(message.chaddr)
         lease = self._leases.at(address)
-        if lease is not None and has_hardware(lease, message.chaddr) and not is_used_by(lease, message.chaddr):
-            key = lease.identity if any(message.chaddr) or lease.state in ASSIGNED else key
+        # The message has no client identifier, so it is taken from a lease with the same hardware address. That does
+        # not apply to the record of a conflict, nor to an ended lease of a client without a hardware address.
+        if (
+            lease is not None
+            and has_hardware(lease, message.chaddr)
+            and not is_used_by(lease, message.chaddr)
+            and (any(message.chaddr) or lease.state in ASSIGNED)
+        ):
+            key = lease.identity
         client = self._eligibility.at_peer(peer, key, message.chaddr, address)
         refusal = self._eligibility.refusal(client, address, FORWARDED, now)
         if refusal is None:
@@ -83,7 +95,7 @@ class RemoteRenewals(Component):
         elif refusal is Refusal.UNPROBED:
             retry = partial(self._on_renew, message, address, peer)
             self._probes.probe(address, client.scope, now, retry, peer.address + message.chaddr)
-        elif self._authority.node_for(address, now) != SELF:  # this node's configuration does not count either
+        elif self._authority.node_for(address, now) != SELF:  # whatever the refusal, another node decides
             self._pass_on(message, address, peer, now)
         elif refusal is Refusal.PROBING or refusal is Refusal.UNKNOWN_CLIENT:
             self._decisions.note(message.chaddr, now, "RENEWLEASE", "ignored", refusal.value, address)
@@ -91,6 +103,7 @@ class RemoteRenewals(Component):
             self._refuse(message, address, refusal.value, peer, now)
 
     def _pass_on(self, message: LeaseMessage, address: Address, peer: Peer, now: float) -> None:
+        """Handle a renewal about which this node does not decide: redirect the peer, or refuse if no node does."""
         index = self._context.pool.index_of(address)
         node = self._authority.node_for(address, now)
         if (
@@ -112,6 +125,7 @@ class RemoteRenewals(Component):
         self._relayed.answer_for(address, message.xid, message.chaddr, peer, now)
 
     def _renew(self, message: LeaseMessage, address: Address, client: Applicant, peer: Peer, now: float) -> None:
+        """Grant a forwarded renewal, and acknowledge it at once or after a replica has stored it."""
         client.lease_s = message.lease_time_s
         length = self._granting.bind(client, address, now)
         if not length.seconds:
@@ -123,6 +137,7 @@ class RemoteRenewals(Component):
 
     def _acknowledge(self, message: LeaseMessage, address: Address, peer: Peer, length: Length, now: float) -> None:
         self._decisions.note(message.chaddr, now, "RENEWLEASE", "granted", "", address, length.seconds, length.reason)
+        # A request that names no lease time is answered without one.
         self._answer(LEASEACK, message, length.seconds if message.lease_time_s else 0, peer, binding=address)
 
     def _on_release(self, message: LeaseMessage, address: Address, now: float) -> None:
@@ -141,6 +156,7 @@ class RemoteRenewals(Component):
         self, command: int, message: LeaseMessage, lease_s: int, peer: Peer, binding: Address | None = None
     ) -> None:
         """Accept or refuse a peer's forwarded renewal; if ``binding`` is given, only after that lease is persisted."""
+        # Version 0.4 expects an address field of 4 bytes, also for IPv6.
         field = message.address_field[:4] if has_narrow_slots(peer) else message.address_field
         data = self._context.codec.lease_message(command, field, message.xid, lease_s, message.chaddr)
         self._context.unicast(data, peer.address, NAMES[command], binding is not None, binding)

@@ -1,4 +1,10 @@
-"""Forward a roaming client's REQUEST to the owner of its address (RENEWLEASE)."""
+"""Forward a roaming client's REQUEST to the owner of its address (RENEWLEASE).
+
+A client that has moved to this node keeps an address about which another node, the *owner*, decides. The owner answers
+with LEASEACK or LEASENAK (``remote_renewals.py``). If the owner is silent or unknown, the *replicas* that also store
+its leases are asked. This node does not know them for certain, but computes the likely ones from a hash ring. A
+*classic* node runs the C daemon ddhcpd.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +34,7 @@ from .pending_requests import PendingRequests
 
 # Timeout of each attempt. After the last, the client's own retransmission starts over.
 RETRY_DELAYS_S = (0.25, 0.25, 0.5, 1.0, 2.0)
-UNKNOWN_OWNER_ATTEMPTS = 2  # attempts when the owner is unknown; usually there is none
+UNKNOWN_OWNER_ATTEMPTS = 2  # if the owner is unknown, replicas are asked only this often; usually no owner exists
 REPLICAS_FROM_ATTEMPT = 3  # from this attempt on, after half a second, replicas are asked too
 MAX_FORWARDS = 1024  # pending requests; further clients have to retransmit
 MAX_REDIRECTS = 2  # per request, to break redirect loops
@@ -114,9 +120,10 @@ class Forwarding(Component):
         self._context.unicast(data, to, NAMES[command])
 
     def _send(self, forward: Forward, attempt: int, now: float) -> None:
+        """Send one attempt to the owner and, if the owner is silent or unknown, to its likely replicas."""
         request = forward.request
         address = forward.address
-        is_silent = attempt >= REPLICAS_FROM_ATTEMPT
+        is_owner_silent = attempt >= REPLICAS_FROM_ATTEMPT
         index = self._context.pool.index_of(address)
         if not forward.redirects:  # the owner may have changed since the last attempt
             forward.owner = self._authority.node_for(address, now) or forward.owner
@@ -124,7 +131,7 @@ class Forwarding(Component):
             self._send_lease_message(RENEWLEASE, forward.owner, request, address, forward.lease_s, attempt)
         owner = self._peers.get(forward.owner)
         is_replicated = not forward.owner or (owner is not None and may_have_replicas(owner))
-        tries_replicas = is_silent if forward.owner else attempt <= UNKNOWN_OWNER_ATTEMPTS
+        tries_replicas = is_owner_silent if forward.owner else attempt <= UNKNOWN_OWNER_ATTEMPTS
         if tries_replicas and is_replicated and self._context.is_replicated:
             # The actual replicas may lie further along the ring, so each attempt asks more nodes.
             count = len(forward.likely_replicas) + REPLICAS_QUERIED
@@ -165,7 +172,9 @@ class Forwarding(Component):
         forward = self.pending.get(key)
         if forward is None or forward.address != message.address:
             return False
-        if forward.owner != peer.address and (forward.owner or peer.address not in forward.likely_replicas):
+        # A replica's REDIRECT counts only while the owner is unknown.
+        is_trusted = forward.owner == peer.address or (not forward.owner and peer.address in forward.likely_replicas)
+        if not is_trusted:
             return False
         is_new = message.owner not in (forward.owner, self._context.address)
         if is_new and forward.redirects < MAX_REDIRECTS and self._peers.get(message.owner) is not None:
