@@ -1,7 +1,15 @@
 """Run each IA of a DHCPv6 message through the pipeline, and translate the outcome (RFC 8415 18.3).
 
-An IA asks for an offer, or selects, renews or rebinds a slot, just as a DHCPv4 client does an address. Where
-DHCPv4 sends a NAK and the client starts over, the old address gets a lifetime of 0 and a new one comes with it.
+The *pipeline* is the code that allocates DHCPv4 addresses. It treats each IA as a client of its own, and each IPv6
+address or prefix as a number, its *slot*. An IA asks for an offer, or selects, renews or rebinds a slot, just as a
+DHCPv4 client does an address. One DHCPv6 message can take several steps: where DHCPv4 sends a NAK and the client starts
+over, the old address is *withdrawn* with a lifetime of 0, and a new one comes in the same Reply.
+
+* A ``Transaction`` is one client message, and an ``Association`` is one of its IAs with the outcome so far.
+* An IA *names* the addresses or prefixes that the client has put into it.
+* A *pool* is a set of addresses or prefixes that serve the same clients.
+* A subnet ``::/64`` *follows* the prefixes of its interface. Such a prefix is *retired* once it is deprecated or gone.
+* A *partner* is a node that serves the same clients, for failover.
 """
 
 from __future__ import annotations
@@ -45,10 +53,12 @@ from .transaction import Association, Transaction
 from .transactions import Transactions, unavailable
 
 MAX_ATTEMPTS: Final = 2  # allocations for one IA of a message
-MAX_REFUSING: Final = 16384  # IAs that have yet to confirm a refusal; the oldest one's leases are left to expire
-MAX_REFUSED: Final = 4  # slots of each
+# A withdrawn slot is released only when the client shows that it has dropped the slot. This many IAs are tracked for
+# that; beyond it, the oldest IA's leases are left to expire.
+MAX_REFUSING: Final = 16384
+MAX_REFUSED: Final = 4  # withdrawn slots that are tracked for each of those IAs
 _XID_BITS: Final = 24
-_COPIES: Final = 2  # of one transmission, as through two relay agents
+_COPIES: Final = 2  # one transmission may arrive this many times, as through two relay agents
 
 
 class IaExchange(Exchange):
@@ -62,7 +72,8 @@ class IaExchange(Exchange):
     def __init__(
         self, owner: Associations, transaction: Transaction, association: Association, policy: ClientPolicy, step: str
     ) -> None:
-        # Requests to peers are matched by xid and chaddr, and the parts of an IA have the same chaddr.
+        # Requests to peers are matched by xid and chaddr. An IA that gets several leases is split into parts with the
+        # same chaddr, so the number of the part is put above the 24 bits of the xid.
         xid = transaction.request.xid | association.part << _XID_BITS
         super().__init__(association.identity, association.chaddr, xid, policy)
         self.is_discover = step == "DISCOVER"
@@ -159,21 +170,23 @@ class Associations(Component):
 
     def note(self, transaction: Transaction, now: float) -> None:
         """Remember whose IAs these are, since the decision log knows only their digests."""
-        for each in transaction.associations:
-            before = self.recent.get(each.chaddr)
+        for association in transaction.associations:
+            before = self.recent.get(association.chaddr)
+            # ``before`` is the IA's identity and its previous location.
             if before is not None and before[1] != transaction.location:
-                self._clones.on_moved(transaction, each, before[1].mac, now)
-            remember(self.recent, each.chaddr, (each.identity, transaction.location), MAX_CLIENTS)
+                self._clones.on_moved(transaction, association, before[1].mac, now)
+            remember(self.recent, association.chaddr, (association.identity, transaction.location), MAX_CLIENTS)
 
     def text_of(self, association: Association, slot: Address) -> str:
         """Return the address or prefix that a slot stands for in an IA."""
-        named = [each for each in _named(association.ia) if slot_of(each.address, each.length) == slot]
+        named = [lease for lease in _named(association.ia) if slot_of(lease.address, lease.length) == slot]
         return lease_text(named[0].address, named[0].length) if named else lease_text(*self._slots.leased_at(slot))
 
     def prefix_lifetime_s(self, slot: Address, now: float) -> float:
         """Return how long the link's prefix of a slot stays valid; infinity unless the subnet follows a prefix."""
         run = self._slots.run_at(slot) if self._context.config.policy.followed6 else None
         lifetimes_s = self._prefixes.lifetimes_s(run.address_at(slot), now) if run is not None else None
+        # (preferred, valid)
         return math.inf if lifetimes_s is None else max(1, lifetimes_s[1])
 
     # --- steps ------------------------------------------------------------------------------------
@@ -189,14 +202,14 @@ class Associations(Component):
         if kind == c.REQUEST and association.ia.kind == c.OPT_IA_NA and not self.are_on_link(transaction, named, now):
             self._refuse(transaction, association, c.STATUS_NOT_ON_LINK, now)
             return
-        chosen = self._choose(association, named)
+        chosen = self._choose_named(association, named)
         if kind in (c.SOLICIT, c.REQUEST):
             slot = self._slots.slot_of(chosen.address, chosen.length) if chosen is not None else None
             if kind == c.SOLICIT or slot is None:
                 self._allocate(transaction, association, slot or NO_ADDRESS, now)
             else:
                 self._request(transaction, association, slot, now, is_selecting=True)
-        elif chosen is None:
+        elif chosen is None:  # a Renew or Rebind that names nothing: extend the IA's lease if it has one
             lease = self._pools.binding(transaction, association)
             if lease is not None and lease.state in HELD:
                 self._request(transaction, association, lease.address, now, is_selecting=False)
@@ -236,12 +249,12 @@ class Associations(Component):
         address in a subnet that is not retired.
         """
         retired = 0
-        for each in leases:
-            number = self._slots.subnet_at(each.address)
+        for lease in leases:
+            number = self._slots.subnet_at(lease.address)
             if number is None or number not in transaction.client.subnets:
                 return False
             if self._slots.subnets[number].is_retired:
-                lifetimes_s = self._prefixes.lifetimes_s(each.address, now)
+                lifetimes_s = self._prefixes.lifetimes_s(lease.address, now)
                 if lifetimes_s is None or lifetimes_s[1] <= 0:
                     return False
                 retired += 1
@@ -253,16 +266,19 @@ class Associations(Component):
         That happens when a renumbering has reached the partner first.
         """
         slot = slot_of(named.address, named.length)
-        running = [x for x in self._peers.partners.values() if not x.is_unreachable and not x.has_left]
+        running = [node for node in self._peers.partners.values() if not node.is_unreachable and not node.has_left]
         is_unknown = self._slots.run_at(slot) is None and slot not in self._context.served_addresses
         return is_unknown and any(peer.serves(slot) for peer in running)
 
-    def _choose(self, association: Association, named: list[IaLease]) -> IaLease | None:
-        """An IA keeps only one address or prefix. If it names several, choose a valid one, preferably one it holds."""
+    def _choose_named(self, association: Association, named: list[IaLease]) -> IaLease | None:
+        """Choose which of its named addresses or prefixes an IA keeps: a valid one, preferably one that it holds."""
         if len(named) < 2:
             return named[0] if named else None
-        valid = [each for each in named if self._slots.slot_of(each.address, each.length) is not None]
-        return next((x for x in valid if self._holds(association, slot_of(x.address, x.length))), (valid or named)[0])
+        valid = [lease for lease in named if self._slots.slot_of(lease.address, lease.length) is not None]
+        for lease in valid:
+            if self._holds(association, slot_of(lease.address, lease.length)):
+                return lease
+        return (valid or named)[0]
 
     def _holds(self, association: Association, slot: Address) -> bool:
         lease = self._leases.at(slot)
@@ -275,9 +291,11 @@ class Associations(Component):
         return IaExchange(self, transaction, association, policy, step)
 
     def _allocate(self, transaction: Transaction, association: Association, hint: Address, now: float) -> None:
+        """Ask the pipeline for an offer, as a DISCOVER does. ``hint``: the slot that the client would like, or 0."""
         reserved = self._pools.reserved(transaction, association)
         pool = self._pools.for_new(transaction, association, hint, reserved)
-        if pool is None and transaction.client.pools[association.group]:  # left to a partner with other lengths
+        # The client has pools, but they are left to a partner that delegates prefixes of other lengths.
+        if pool is None and transaction.client.pools[association.group]:
             self._decisions.note(association.chaddr, now, "DISCOVER", "asking", "other-node")
         elif pool is None:
             self._note_exclusion(transaction, association, now)
@@ -295,13 +313,16 @@ class Associations(Component):
         """Record why no pool serves an IA."""
         slots = self._slots
         is_address = association.ia.kind == c.OPT_IA_NA
-        pools = [x for subnet in transaction.client.subnets for x in slots.pools_of[subnet] if slots.dynamic[x]]
+        pools = [
+            pool for subnet in transaction.client.subnets for pool in slots.pools_of[subnet] if slots.dynamic[pool]
+        ]
         has_ranges = any((slots.pools[pool].length == BITS) == is_address for pool in pools)
         reason = exclusion(has_ranges=has_ranges) if has_ranges or is_address else "no-prefix-pool"
         self._decisions.note(association.chaddr, now, "DISCOVER", "ignored", reason)
         self._decisions.note_name(association.chaddr, transaction.name)
 
     def _is_over_limit(self, transaction: Transaction, association: Association, now: float) -> bool:
+        """Return whether the client may not have another address or prefix. If so, count and log that."""
         is_over = self.holders.has_too_many(transaction, association)
         if is_over:
             self._context.count("dhcp6.too_many_ias")
@@ -313,6 +334,7 @@ class Associations(Component):
     def _request(
         self, transaction: Transaction, association: Association, slot: Address, now: float, *, is_selecting: bool
     ) -> None:
+        """Ask the pipeline to grant a slot, as a REQUEST does. ``is_selecting``: the IA is not using the slot yet."""
         if not self.transactions.is_current(transaction):
             return
         lease = self._leases.at(slot)
@@ -326,7 +348,8 @@ class Associations(Component):
         if (run := self._slots.run_at(slot)) is not None:
             exchange.ipv6 = transaction.location.of(association.identity, run.address_at(slot), run.length)
         if self._leases.has_block(self._context.pool.index_of(slot)):
-            # Not at the Reply: a partner may answer the same Solicit meanwhile, and each would end the other's lease.
+            # Note the IA's other lease, which the Reply will end. It is looked up now and not at the Reply: a partner
+            # may answer the same Solicit meanwhile, and each node would then end the lease that the other has granted.
             other = self._leases.other_binding(slot, association.identity)
             association.former = other.address if other is not None and other.state is LEASED else NO_ADDRESS
         if is_selecting:
@@ -346,7 +369,9 @@ class Associations(Component):
         elif transaction.request.kind == c.REBIND and (
             not transaction.is_preferred or self._peers.has_differing_partner
         ):
-            # All servers receive a Rebind, and each would bind an address. The client takes the first Reply.
+            # All servers receive a Rebind, and each would bind an address. So only the client's preferred server
+            # allocates, and only while the partners' configurations agree. Any other server replies late, since the
+            # client takes the first Reply.
             association.status = None if association.withdrawn else c.STATUS_NO_BINDING
             self.transactions.defer(transaction, association, now)
         else:
@@ -366,12 +391,13 @@ class Associations(Component):
         lifetimes_s = self._prefixes.lifetimes_s(named.address, now)
         lease = self._leases.at(slot_of(named.address, named.length))
         is_held = lease is not None and lease.state is LEASED and has_hardware(lease, association.chaddr)
-        if lease is None or not is_held or lifetimes_s is None or lifetimes_s[0]:
+        if lease is None or not is_held or lifetimes_s is None or lifetimes_s[0]:  # the prefix's (preferred, valid)
             association.loses_lease |= lease is not None and self._holds(association, lease.address)
             return IaLease(named.address, named.length)
         return IaLease(named.address, named.length, 0, max(0, int(min(lifetimes_s[1], lease.expires_at - now))))
 
     def _on_reply(self, transaction: Transaction, now: float) -> None:
+        """After a message has been answered, end the leases or withdraw the offers that the answer has made useless."""
         if transaction.commits:
             self._end_replaced(transaction, now)
         elif any(each.status is not None for each in transaction.associations) and self._is_retransmitted(transaction):
@@ -379,8 +405,8 @@ class Associations(Component):
 
     def _is_retransmitted(self, transaction: Transaction) -> bool:
         """Return whether a Solicit has been answered before. Some clients leave the elapsed time at 0."""
-        latest = (self._decisions.latest(each.chaddr) for each in transaction.associations)
-        is_repeated = any(each is not None and each.times > _COPIES for each in latest)
+        latest = (self._decisions.latest(association.chaddr) for association in transaction.associations)
+        is_repeated = any(entry is not None and entry.times > _COPIES for entry in latest)
         return is_repeated or any(transaction.request.options.get(c.OPT_ELAPSED_TIME, b""))
 
     def _withdraw_partial_offers(self, transaction: Transaction) -> None:
@@ -388,18 +414,22 @@ class Associations(Component):
 
         Many routers behave like that, and would tie up the offered addresses.
         """
-        for each in transaction.associations:
-            offer = self._leases.at(each.slot) if each.slot else None
-            if offer is not None and offer.state is OFFERED and has_hardware(offer, each.chaddr):
+        for association in transaction.associations:
+            offer = self._leases.at(association.slot) if association.slot else None
+            if offer is not None and offer.state is OFFERED and has_hardware(offer, association.chaddr):
                 self._granting.withdraw_offer(offer)
 
     def _end_replaced(self, transaction: Transaction, now: float) -> None:
+        """End the leases that a Reply has replaced or withdrawn.
+
+        A withdrawn lease is not released yet, since the Reply may be lost; see :meth:`_release_dropped`.
+        """
         for association in transaction.associations:
             if not association.withdrawn and not association.former:
                 continue
             if transaction.request.kind == c.REBIND and association.is_disputed:
                 continue  # a partner may have extended the lease, and the client may act on its Reply
-            refused = {slot_of(x.address, x.length): x.valid_s for x in association.withdrawn}
+            refused = {slot_of(entry.address, entry.length): entry.valid_s for entry in association.withdrawn}
             has_former = association.is_granted and association.former not in (NO_ADDRESS, association.slot)
             if has_former and association.former not in refused:
                 self._granting.leave_former(association.former, association.slot, association.identity, now)
@@ -410,12 +440,12 @@ class Associations(Component):
                     earlier = self._refused.get(association.identity, ())
                     remember(self._refused, association.identity, (slot, *earlier[: MAX_REFUSED - 1]), MAX_REFUSING)
 
-    # --- the pipeline's answers; further steps wait until it has returned ----------------------------
+    # --- the pipeline's answers; a further step is queued, to run after the pipeline has returned ----
 
     def on_offer(
         self, transaction: Transaction, association: Association, slot: Address, lease_s: int, now: float
     ) -> None:
-        """Advertise what was offered to an IA, or request it if the message commits."""
+        """Advertise what was offered to an IA. If the message binds addresses, go on to request the slot instead."""
         was_waiting = association.is_waiting
         association.is_waiting = False
         if transaction.commits:
@@ -439,7 +469,7 @@ class Associations(Component):
         association.is_granted = True
         if transaction.request.kind in (c.RENEW, c.REBIND):
             address, length = self._slots.leased_at(slot)
-            others = [x for x in _named(association.ia) if x.address != address or x.length != length]
+            others = [named for named in _named(association.ia) if named.address != address or named.length != length]
             association.withdrawn = [self._withdrawn(association, each, now) for each in others]
         self.holders.count(transaction, association, slot)
         self.transactions.finish(transaction, association, now)
@@ -469,16 +499,17 @@ class Associations(Component):
 
         What the client requests there counts towards its limits here.
         """
-        for each in transaction.associations:
-            lease = self._pools.binding(transaction, each)
-            for named in _named(each.ia)[:1] if lease is None or lease.state not in HELD else ():
-                self.holders.count(transaction, each, slot_of(named.address, named.length))
+        for association in transaction.associations:
+            lease = self._pools.binding(transaction, association)
+            named = _named(association.ia)
+            requested = slot_of(named[0].address, named[0].length) if named else None
+            if requested is not None and (lease is None or lease.state not in HELD):
+                self.holders.count(transaction, association, requested)
             if lease is not None:
-                exchange = self._exchange(transaction, each, "REQUEST", self._slots.pool_at(lease.address), None)
-                for named in _named(each.ia)[:1]:
-                    exchange.requested = slot_of(named.address, named.length)
+                exchange = self._exchange(transaction, association, "REQUEST", self._slots.pool_at(lease.address), None)
+                exchange.requested = requested
                 self._requests.on_other_server_chosen(exchange)
-            self._decisions.note(each.chaddr, now, "REQUEST", "ignored", "other-server-chosen")
+            self._decisions.note(association.chaddr, now, "REQUEST", "ignored", "other-server-chosen")
 
     def give_back(self, transaction: Transaction, association: Association, lease: IaLease, now: float) -> bool:
         """Release or decline an address or prefix. Returns False if it is known not to be bound to the IA."""
@@ -487,6 +518,7 @@ class Associations(Component):
         if slot not in pool:
             return False
         index = pool.index_of(slot)
+        # If only another node stores the slot's lease, that node must check whose lease it is.
         is_elsewhere = not self._leases.has_block(index) and self._authority.owner_address(index) is not None
         if not is_elsewhere and not (self._holds(association, slot) and self._leases.binding(slot) is not None):
             return False

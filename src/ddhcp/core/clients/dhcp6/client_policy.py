@@ -1,4 +1,15 @@
-"""Resolve a DHCPv6 client's reservation and classes into its options and lifetimes, and cache the result."""
+"""Resolve a DHCPv6 client's reservation and classes into its pools, options and lifetimes, and cache the result.
+
+Classes and reservations are defined once for both IP versions, in the terms of DHCPv4. So a DHCPv6 message is first
+described as a DHCPv4 message, and then matched by the same code.
+
+* A *subnet* is named by its position in ``Policy.subnets6``.
+* A *slot* is the number under which the lease table keeps an IPv6 address or prefix.
+* A *pool* is a set of addresses or prefixes that serve the same clients. Pools are numbered too.
+* A *group* is a set of pools that are alternatives. An IA gets one lease from each group on its link.
+* A subnet ``::/64`` *follows* the prefixes of its interface. Such a prefix is *retired* once it is deprecated or gone.
+* A *relative* prefix pool moves with the provider's prefix, which contains a followed prefix.
+"""
 
 from __future__ import annotations
 
@@ -22,19 +33,22 @@ from ..classification.client_classes import Classifier
 from ..classification.reservations import ELSEWHERE, ReservationIndex
 from ..subnets.client_policy import MAX_CACHED, ClientPolicy, denial, most_specific
 
-# An IA gets one lease of each group of pools: global addresses, unique local ones, and those of each followed prefix.
-# The group of all delegated prefixes is the option code of IA_PD. The relative pools of each followed prefix also form
-# a group, whose number is the negative of that prefix's.
+# The groups have these numbers:
+#   GLOBAL                        global addresses
+#   _LOCAL                        unique local addresses
+#   _FIRST_FOLLOWED + subnet      the addresses of one followed prefix
+#   c.OPT_IA_PD                   all delegated prefixes
+#   -(_FIRST_FOLLOWED + subnet)   the relative pools of one followed prefix
 GLOBAL: Final = c.OPT_IA_NA
 _LOCAL: Final = 0
-_FIRST_FOLLOWED: Final = 100  # plus the subnet's position
+_FIRST_FOLLOWED: Final = 100
 _ADDRESS_SIZE: Final = 16
 _ARCHITECTURE_4: Final = 93
 _ARCHITECTURE_6: Final = 61  # RFC 5970 3.3, with the values of DHCPv4
-_RFC_4361_PREFIX: Final = b"\xff\0\0\0\0"
+_RFC_4361_PREFIX: Final = b"\xff\0\0\0\0"  # type 255 and IAID 0, which turn a DUID into a client identifier
 _NO_OPTIONS: Final = OptionSet({})
-_ANY_SUBNET: Final = Subnet6(Prefix(0, 0))  # stands in on a link without one, whose clients get options alone
-_NOWHERE: Final = -2  # the position of that subnet, for finding reservations
+_ANY_SUBNET: Final = Subnet6(Prefix(0, 0))  # for a link without a subnet, whose clients get only options
+_NOWHERE: Final = -2  # the position of _ANY_SUBNET, for finding reservations
 
 
 @dataclass(slots=True)
@@ -45,7 +59,7 @@ class Terms:
     """
 
     options: dict[int, bytes]
-    suppressed: frozenset[int]  # by an empty value, also if the server would derive one
+    suppressed: frozenset[int]  # options that are configured as empty, so that the server derives no value either
     forced: frozenset[int]
     valid_s: int
     preferred_s: int
@@ -78,6 +92,7 @@ class Client:
 
 
 def _group_of(slots: SlotPlan, subnet: int) -> int:
+    """Return the group of a subnet's address pools."""
     if slots.subnets[subnet].is_followed:
         return _FIRST_FOLLOWED + subnet
     return _LOCAL if is_unique_local(slots.subnets[subnet].network.first) else GLOBAL
@@ -89,6 +104,7 @@ def group_of_pool(slots: SlotPlan, pool: int) -> int:
 
 
 def _group_relative_pools(client: Client, slots: SlotPlan) -> None:
+    """Also put each of a client's relative prefix pools into the group of its followed prefix."""
     for pool in client.pools[c.OPT_IA_PD]:
         subnet = slots.pools[pool].subnet
         prefixes = [each.prefix for each in slots.subnets[subnet].prefix_pools if each.within]
@@ -105,14 +121,14 @@ class Policies6(Component):
     def __init__(self, state: State) -> None:
         super().__init__(state)
         self.version = 0
-        self._known: dict[tuple[str, tuple[int, ...], tuple[Reservation, ...], int], Client] = {}
+        self._cache: dict[tuple[str, tuple[int, ...], tuple[Reservation, ...], int], Client] = {}
         self._policy = self._context.config.policy
         self._index()
 
     def refresh(self) -> None:
         """Apply a changed configuration, link or lease time."""
         self.version += 1
-        self._known.clear()
+        self._cache.clear()
         if self._policy is not self._context.config.policy:
             self._policy = self._context.config.policy
             self._index()
@@ -144,34 +160,37 @@ class Policies6(Component):
         self, link: ClientLink6, subnets: tuple[int, ...], hosts: tuple[Reservation, ...], memberships: int
     ) -> Client:
         key = (link.name, subnets, hosts, memberships)
-        client = self._known.get(key)
+        client = self._cache.get(key)
         if client is None:
-            if len(self._known) >= MAX_CACHED + 2 * len(self._policy.subnets6):
-                self._known.clear()
-            client = self._known[key] = self._make(link, subnets, hosts, memberships)
+            if len(self._cache) >= MAX_CACHED + 2 * len(self._policy.subnets6):
+                self._cache.clear()
+            client = self._cache[key] = self._make(link, subnets, hosts, memberships)
         return client
 
     def _hosts_of(self, sent: Message4, subnets: tuple[int, ...], port: dict[int, bytes]) -> tuple[Reservation, ...]:
         """Return a client's reservations in the subnets of its link, first those with an address there."""
-        at_home: list[Reservation] = []
+        with_address_here: list[Reservation] = []
         others: list[Reservation] = []
         for subnet in subnets or (_NOWHERE,):
             host = self._hosts.of(sent, ScopeNumber(subnet), port) if self._hosts is not None else None
-            if host is not None and subnets and host.address6 is not None:
-                (at_home if host.address6 in self._policy.subnets6[subnet].network else others).append(host)
-            elif host is not None:
+            if host is None:
+                continue
+            if subnets and host.address6 is not None and host.address6 in self._policy.subnets6[subnet].network:
+                with_address_here.append(host)
+            else:
                 others.append(host)
-        return (*at_home, *reversed(others))
+        return (*with_address_here, *reversed(others))
 
     def _make(
         self, link: ClientLink6, subnets: tuple[int, ...], hosts: tuple[Reservation, ...], memberships: int
     ) -> Client:
-        here = [self._policy.subnets6[x] for x in subnets]
+        """Work out the terms, pools and reserved slots of the clients with these reservations and classes."""
+        link_subnets = [self._policy.subnets6[number] for number in subnets]
         host = hosts[0] if hosts else None
         classes = tuple(
             each
             for each in self._classes.named(memberships)
-            if not (each.subnets or each.subnets6) or any(_is_among(subnet, each.subnets6) for subnet in here)
+            if not (each.subnets or each.subnets6) or any(_is_among(subnet, each.subnets6) for subnet in link_subnets)
         )
         client = Client(link, subnets, host, denial(host, classes))
         slots = self._policy.slots
@@ -186,10 +205,12 @@ class Policies6(Component):
                 if slots.dynamic[pool] and (not only or only & memberships):
                     client.pools[group_of_pool(slots, pool)].append(pool)
         _group_relative_pools(client, slots)
-        for each in reversed(hosts):
+        for each in reversed(hosts):  # the first reservation is applied last, and so wins
             client.reserved.update(_reserved_slots(each, subnets, slots))
+        # The groups of global addresses come before those of unique local ones.
         for subnet in sorted(subnets, key=lambda each: is_unique_local(self._policy.subnets6[each].network.first)):
-            if client.pools[group := _group_of(slots, subnet)] or group in client.reserved:
+            group = _group_of(slots, subnet)
+            if client.pools[group] or group in client.reserved:
                 client.groups.setdefault(group, []).append(slots.subnets[subnet].network)
         return client
 
@@ -201,39 +222,47 @@ class Policies6(Component):
         layers += [host.profile] if host is not None else []
         options = {code: value for layer in layers for code, value in layer.options6.items()}
         if c.OPT_DNS_SERVERS in options:
-            own = _nearest(self._lasting([address for address, _ in link.addresses]), subnet)
+            own = _nearest(self._not_retired([address for address, _ in link.addresses]), subnet)
             options[c.OPT_DNS_SERVERS] = _with_own_address(options[c.OPT_DNS_SERVERS], own, subnet)
-        else:
-            options[c.OPT_DNS_SERVERS] = _nearest(self._lasting(list(link.answers_at)), subnet)
+        else:  # by default, this machine's own name server, if it runs one
+            options[c.OPT_DNS_SERVERS] = _nearest(self._not_retired(list(link.answers_at)), subnet)
         domain = self._context.config.options.get(c4.OPT_DOMAIN_NAME, b"")
         for layer in layers:
             domain = layer.options.get(c4.OPT_DOMAIN_NAME, domain)
         return Terms(
-            {code: value for code, value in options.items() if value},
-            frozenset([code for code, value in options.items() if not value]),
-            frozenset(code for layer in layers for code in layer.forced6),
-            most_specific(layers, "lease_time_s", None) or self._context.lease_time_s,
-            most_specific(layers, "preferred_lifetime_s", None) or 0,
-            most_specific(layers, "renewal_time_s", None) or 0,
-            most_specific(layers, "rebinding_time_s", None) or 0,
-            domain.decode("ascii", "replace"),
+            options={code: value for code, value in options.items() if value},
+            suppressed=frozenset([code for code, value in options.items() if not value]),
+            forced=frozenset(code for layer in layers for code in layer.forced6),
+            valid_s=most_specific(layers, "lease_time_s", None) or self._context.lease_time_s,
+            preferred_s=most_specific(layers, "preferred_lifetime_s", None) or 0,
+            t1_s=most_specific(layers, "renewal_time_s", None) or 0,
+            t2_s=most_specific(layers, "rebinding_time_s", None) or 0,
+            domain=domain.decode("ascii", "replace"),
         )
 
-    def _lasting(self, addresses: list[int]) -> list[int]:
+    def _not_retired(self, addresses: list[int]) -> list[int]:
         """Return the addresses that are in no retired prefix."""
         slots = self._policy.slots
         if slots is None or not self._policy.followed6:
             return addresses
-        return [x for x in addresses if (at := slots.subnet_at(x)) is None or not slots.subnets[at].is_retired]
+        lasting = []
+        for address in addresses:
+            number = slots.subnet_at(address)
+            if number is None or not slots.subnets[number].is_retired:
+                lasting.append(address)
+        return lasting
 
     def terms_of(self, client: Client, pool: int) -> Terms:
-        """Return a client's terms in the subnet of a pool."""
+        """Return a client's terms in the subnet of a pool, or else in the first subnet of its link."""
         slots = self._policy.slots
         found = client.terms.get(slots.pools[pool].subnet) if slots is not None else None
         return found or next(iter(client.terms.values()))
 
     def for_pipeline(self, client: Client, pool: int, reserved: Address | None) -> ClientPolicy:
-        """Return the policy of one of a client's IAs. ``reserved``: the slot that is reserved for this IA."""
+        """Return the policy under which the DHCPv4 allocation code handles an IA. The IPv4 fields are placeholders.
+
+        ``reserved``: the slot that is reserved for this IA.
+        """
         policy = client.policies.get((pool, reserved))
         if policy is None:
             terms = self.terms_of(client, pool)
@@ -263,15 +292,18 @@ def _located(host: Reservation, slots: SlotPlan) -> Reservation:
     """
     subnet = slots.subnet_at(host.address6) if host.address6 is not None else None
     if subnet is None and host.prefix6 is None and host.address is not None and not host.has_suffix:
-        subnet = ELSEWHERE
+        subnet = ELSEWHERE  # only an IPv4 address of this host is usable
     only = [at for at, each in enumerate(slots.subnets) if _is_among(each, host.subnets6)] if host.subnets6 else []
-    is_nowhere = bool(host.subnets6 or (host.subnets and host.address6 is None and host.prefix6 is None)) and not only
-    networks = tuple(Network(Address(at)) for at in ([len(slots.subnets)] if is_nowhere else only))
+    is_limited = bool(host.subnets6 or (host.subnets and host.address6 is None and host.prefix6 is None))
+    if is_limited and not only:
+        only = [len(slots.subnets)]  # no subnet has this position, so the reservation applies nowhere
+    networks = tuple(Network(Address(at)) for at in only)
     address = None if subnet is None else Address(subnet)
     return replace(host, address=address, subnets=networks, address6=None, prefix6=None, subnets6=())
 
 
 def _is_among(subnet: Subnet6, networks: tuple[Prefix, ...]) -> bool:
+    """Return whether a list of networks names a subnet. ``::/64`` in the list names every followed subnet."""
     return any(subnet.network.first in each for each in networks) or (subnet.is_followed and ANY_LINK in networks)
 
 
@@ -281,21 +313,22 @@ def _reserved_slots(host: Reservation, subnets: tuple[int, ...], slots: SlotPlan
     If a reserved prefix is outside all pools, it applies on the link of the host's address, or without one on every
     link.
     """
-    found: dict[int, Address] = {}
-    is_at_home = host.address6 is None
+    by_group: dict[int, Address] = {}
+    is_on_hosts_link = host.address6 is None
     for number in subnets if host.address6 is not None else ():
         subnet = slots.subnets[number]
-        here = host.in_prefix(subnet.network) if host.has_suffix and subnet.is_followed else host
-        if here.address6 is not None and here.address6 in subnet.network:
-            is_at_home = True
-            slot = slots.slot_of(here.address6, BITS)
-            if slot is not None and slots.reserved.get(slot) == here:
-                found[_group_of(slots, number)] = slot
+        completed = host.in_prefix(subnet.network) if host.has_suffix and subnet.is_followed else host
+        if completed.address6 is not None and completed.address6 in subnet.network:
+            is_on_hosts_link = True
+            slot = slots.slot_of(completed.address6, BITS)
+            if slot is not None and slots.reserved.get(slot) == completed:
+                by_group[_group_of(slots, number)] = slot
     if host.prefix6 is not None and (slot := slots.slot_of(host.prefix6.first, host.prefix6.length)) is not None:
         pool = slots.pool_at(slot)
-        if (slots.pools[pool].subnet in subnets if pool else is_at_home) and slots.reserved.get(slot) is host:
-            found[c.OPT_IA_PD] = slot
-    return found
+        applies_here = slots.pools[pool].subnet in subnets if pool else is_on_hosts_link
+        if applies_here and slots.reserved.get(slot) is host:
+            by_group[c.OPT_IA_PD] = slot
+    return by_group
 
 
 def _nearest(addresses: list[int], subnet: Subnet6) -> bytes:
@@ -305,7 +338,7 @@ def _nearest(addresses: list[int], subnet: Subnet6) -> bytes:
 
 
 def _with_own_address(servers: bytes, own: bytes, subnet: Subnet6) -> bytes:
-    """Complete a list of servers: the unspecified address is this node's, and a suffix is in the followed prefix."""
+    """Complete a configured list of servers: ``::`` becomes ``own``, and a suffix such as ``::53`` gets the prefix."""
     found: list[bytes] = []
     for at in range(0, len(servers), _ADDRESS_SIZE):
         entry = servers[at : at + _ADDRESS_SIZE]

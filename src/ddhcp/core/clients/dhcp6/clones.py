@@ -16,15 +16,19 @@ REPORT_EVERY_S: Final = 3600.0  # for one DUID
 
 
 class Clones(Component):
-    """Detects an IA whose MAC address alternates. After an interface is replaced, the old MAC never comes back."""
+    """Warns when an IA's MAC address alternates between two values.
+
+    A single change is no sign of a clone: after an interface is replaced, the old MAC address never comes back.
+    """
 
     def __init__(self, state: State) -> None:
         super().__init__(state)
-        self._macs: OrderedDict[bytes, tuple[bytes, bytes]] = OrderedDict()  # by chaddr: the latest, and the one before
+        # By the digest that names an IA (its ``chaddr``): its latest MAC address, and the one before.
+        self._macs: OrderedDict[bytes, tuple[bytes, bytes]] = OrderedDict()
         self._reports = RateLimiter(1 / REPORT_EVERY_S, 1)
 
     def on_moved(self, transaction: Transaction, association: Association, earlier_mac: bytes, now: float) -> None:
-        """Note that an IA's message comes from elsewhere than its previous one."""
+        """Note that an IA's message comes from another MAC address, relay or port than its previous message."""
         mac = transaction.sender.seen_mac
         latest, before = self._macs.get(association.chaddr) or (earlier_mac, b"")
         if not mac or not latest or mac == latest:

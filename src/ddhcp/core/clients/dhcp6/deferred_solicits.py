@@ -1,4 +1,8 @@
-"""While this node suspects a partner that it does not know, answer Solicits late, so the partner can answer first."""
+"""While this node suspects a partner that it does not know, answer Solicits late, so the partner can answer first.
+
+A node that has lost its store may have a failover partner whose leases it has forgotten too. If clients then choose
+that partner's Advertise, the partner is revealed. A ``Transaction`` is one client message.
+"""
 
 from __future__ import annotations
 

@@ -1,6 +1,9 @@
 """When a peer grants a lease to this node's client, add the client's location to the lease record.
 
 Routes to delegated prefixes need the location (next hop and relay port), and a forwarded request does not carry it.
+
+The peer's record of the lease reaches this node by replication, perhaps only after the grant. So the location is added
+twice: at once, and again a moment later. A *slot* is the number under which the lease table keeps an address or prefix.
 """
 
 from __future__ import annotations
@@ -16,7 +19,9 @@ from ...state.lease import LEASED
 from ...state.relation import relation
 from ...state.timers import Timers
 
-REPLICATED_AFTER_S: Final = 1.0  # allows for retransmissions of the record; failing that, the next renewal records it
+# The peer's record has arrived by then, even if it had to be retransmitted. Otherwise the next renewal adds the
+# location.
+REPLICATED_AFTER_S: Final = 1.0
 MAX_PENDING: Final = 4096
 
 

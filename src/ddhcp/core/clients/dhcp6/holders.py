@@ -1,4 +1,8 @@
-"""Limit how many addresses and prefixes a *holder* can have. Both a DUID and a machine count as holders."""
+"""Limit how many addresses and prefixes one client can have, so that no host can exhaust a pool.
+
+A host can send any number of IAs, and can invent DUIDs. So there are two limits, each on one kind of *holder*: a DUID,
+and a machine. An IA is named by its ``identity``, and an address or prefix by its *slot* in the lease table.
+"""
 
 from __future__ import annotations
 
@@ -12,12 +16,13 @@ from ...state.component import Component, State
 from ...state.lease import ASSIGNED, HELD
 from .transaction import Association, Transaction
 
-MAX_IAS_PER_CLIENT: Final = 16  # with an address, and as many with a prefix, for one DUID
-MAX_COUNTED: Final = 32768  # IAs, by DUID and again by machine; those of the least recently seen holder are forgotten
+MAX_IAS_PER_CLIENT: Final = 16  # one DUID may have this many addresses, and as many prefixes
+# The IAs that are tracked by DUID, and again by machine. Beyond that, the least recently seen holder is forgotten.
+MAX_COUNTED: Final = 32768
 
 
 class _Tally:
-    """The slots of each holder, by identity. Some may have ended since."""
+    """For each holder, the slot of each of its IAs. A lease that has ended stays listed until the limit is checked."""
 
     def __init__(self) -> None:
         self.by_holder: OrderedDict[bytes, dict[bytes, Address]] = OrderedDict()
@@ -29,7 +34,8 @@ class _Tally:
             slots = self.by_holder[holder] = {}
         else:
             self.by_holder.move_to_end(holder)
-        self._count += identity not in slots
+        if identity not in slots:
+            self._count += 1
         slots[identity] = slot
         while self._count > MAX_COUNTED:
             self._count -= len(self.by_holder.popitem(False)[1])
@@ -74,6 +80,10 @@ class Holders(Component):
         return per_mac > 0 and self._is_full(self._of_devices, transaction.sender.device, identity, per_mac)
 
     def _is_full(self, tally: _Tally, holder: bytes, wanted: bytes, limit: int) -> bool:
+        """Return whether a holder has ``limit`` other IAs of the same type as the IA ``wanted``.
+
+        Forgets ended leases.
+        """
         slots = tally.by_holder.get(holder)
         if slots is None or len(slots) < limit:
             return False
@@ -83,9 +93,9 @@ class Holders(Component):
             if lease is None or lease.identity != identity or lease.state not in ASSIGNED:
                 tally.remove(holder, identity)
             elif identity == wanted:
-                return False
-            else:
-                others += keys.ia_kind(identity) == keys.ia_kind(wanted)
+                return False  # this IA has a slot already, and takes no further one
+            elif keys.ia_kind(identity) == keys.ia_kind(wanted):
+                others += 1
         return others >= limit
 
     def has_lease(self, device: bytes) -> bool:

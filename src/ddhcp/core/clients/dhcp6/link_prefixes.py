@@ -1,4 +1,10 @@
-"""Track the prefixes of the client links. If a link has a subnet ``::/64``, derive a real subnet from each prefix."""
+"""Track the prefixes of the client links. If a link has a subnet ``::/64``, derive a real subnet from each prefix.
+
+A provider may change a site's prefix at any time. A subnet that is configured as ``::/64`` therefore *follows* its
+interface. A prefix is *in use* while it is preferred, and *retired* once it is deprecated or gone. A retired prefix
+keeps its subnet, so that clients can be told to stop using their addresses. A *relative* prefix pool moves along with
+the provider's prefix.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +19,7 @@ from ...ipv6.prefix import Prefix, followed_prefix, is_unique_local
 from ...policy import Policy, Subnet6
 from ...state.component import Component, State
 
-MAX_IN_USE: Final = 4  # prefixes of one link; any host can advertise more
+MAX_IN_USE: Final = 4  # prefixes of one link; the limit is needed because any host can advertise prefixes
 MAX_RETIRED: Final = 4  # likewise; the oldest is forgotten, and its addresses then get a lifetime of 0
 
 
@@ -27,7 +33,8 @@ class _OfLink:
         self.in_use: list[Prefix] = []
         self.retired: list[Prefix] = []
         self.newest_first: list[Prefix] = []  # ``in_use`` by arrival, which later advertisements do not reorder
-        self.ends: dict[Prefix, tuple[float, float]] = {}  # of those that it has: until when preferred, and valid
+        # For each prefix that the link has now: until when it is preferred, and until when it is valid.
+        self.ends: dict[Prefix, tuple[float, float]] = {}
 
 
 class LinkPrefixes(Component):
@@ -39,42 +46,62 @@ class LinkPrefixes(Component):
 
     def update(self, link: ClientLink6, now: float) -> bool:
         """Note the addresses of a link. Returns whether a prefix has come into use or gone out of it."""
-        known = self._links.setdefault(link.name, _OfLink())
-        known.ends = _ends_of(link)
-        before = known.in_use
-        preferred = [prefix for prefix, ends in known.ends.items() if ends[0] > now]
-        chosen = sorted(preferred, key=lambda each: each not in before)[:MAX_IN_USE]
-        known.in_use = sorted(chosen, key=lambda each: (not is_unique_local(each.first), each.first))
-        # After a start all are new. Then the one that is still advertised is preferred for longest.
-        arrived = sorted([each for each in chosen if each not in before], key=lambda each: -known.ends[each][0])
-        known.newest_first = arrived + [each for each in known.newest_first if each in chosen]
-        former = dict.fromkeys([*known.retired, *before, *(each for each in known.ends if each not in preferred)])
-        retired = [each for each in former if each not in known.in_use][-MAX_RETIRED:]
-        has_changed = known.in_use != before or retired != known.retired
-        known.retired = retired
-        if known.in_use != before and self._context.config.policy.follower(link.name) is not None:
-            texts = [",".join(map(str, each)) or "none" for each in (known.in_use, before)]
-            self._context.log(logging.INFO, "dhcp6-prefixes-changed", link=link.name, now=texts[0], before=texts[1])
+        prefixes = self._links.setdefault(link.name, _OfLink())
+        prefixes.ends = _ends_of(link)
+        before = prefixes.in_use
+        preferred = [candidate for candidate, ends in prefixes.ends.items() if ends[0] > now]
+        chosen = sorted(preferred, key=lambda prefix: prefix not in before)[:MAX_IN_USE]  # those in use stay in use
+        prefixes.in_use = sorted(chosen, key=lambda prefix: (not is_unique_local(prefix.first), prefix.first))
+        # After a start, all prefixes are new. The one that is still advertised stays preferred for longest, so it
+        # counts as the newest.
+        arrived = sorted(
+            [prefix for prefix in chosen if prefix not in before], key=lambda prefix: -prefixes.ends[prefix][0]
+        )
+        prefixes.newest_first = arrived + [prefix for prefix in prefixes.newest_first if prefix in chosen]
+        deprecated = [prefix for prefix in prefixes.ends if prefix not in preferred]
+        former = dict.fromkeys([*prefixes.retired, *before, *deprecated])  # in order, without duplicates
+        retired = [prefix for prefix in former if prefix not in prefixes.in_use][-MAX_RETIRED:]
+        has_changed = prefixes.in_use != before or retired != prefixes.retired
+        prefixes.retired = retired
+        if prefixes.in_use != before and self._context.config.policy.follower(link.name) is not None:
+            self._context.log(
+                logging.INFO, "dhcp6-prefixes-changed", link=link.name, now=_text(prefixes.in_use), before=_text(before)
+            )
         return has_changed
 
     def applied_to(self, policy: Policy) -> Policy:
         """Return a policy with the subnets that follow from the present prefixes, in place of any earlier ones."""
         written = [each for each in policy.subnets6 if not each.is_followed]
         derived: dict[Prefix, Subnet6] = {}
-        for is_retired in (False, True) if policy.followed6 else ():
-            for name in sorted(self._links):
-                follower = policy.follower(name)
-                known = self._links[name]
-                prefixes = [x for x in (known.retired if is_retired else known.in_use) if x not in derived]
-                free = [x for x in prefixes if not any(x.overlaps(each.network) for each in written)]
-                for prefix in free if follower is not None else ():
-                    assert follower is not None
-                    has_pools = prefix == (free[-1] if is_retired else free[0]) and not (is_retired and known.in_use)
-                    derived[prefix] = follower.with_prefix(prefix, name, has_pools=has_pools, is_retired=is_retired)
+        if policy.followed6:
+            for is_retired in (False, True):  # a prefix that is in use on one link wins over a retired one on another
+                for name in sorted(self._links):
+                    self._derive(derived, policy, name, written, is_retired=is_retired)
         subnets = _with_relative_pools([*written, *derived.values()])
         return policy if subnets == policy.subnets6 else replace(policy, subnets6=subnets)
 
-    def age_rank(self, address: int) -> int:
+    def _derive(
+        self, derived: dict[Prefix, Subnet6], policy: Policy, name: str, written: list[Subnet6], *, is_retired: bool
+    ) -> None:
+        """Add to ``derived`` a subnet for each prefix of link ``name`` that is in use or, if ``is_retired``, retired.
+
+        A prefix is skipped if it has a subnet already, or overlaps a subnet that is ``written`` in the configuration.
+        """
+        follower = policy.follower(name)  # the link's subnet ::/64
+        if follower is None:
+            return
+        link = self._links[name]
+        free = [
+            prefix
+            for prefix in (link.retired if is_retired else link.in_use)
+            if prefix not in derived and not any(prefix.overlaps(subnet.network) for subnet in written)
+        ]
+        for prefix in free:
+            # The fixed prefix pools go to the first prefix in use or, if none is in use, to the latest retired one.
+            has_pools = (prefix == free[-1] and not link.in_use) if is_retired else prefix == free[0]
+            derived[prefix] = follower.with_prefix(prefix, name, has_pools=has_pools, is_retired=is_retired)
+
+    def age_order(self, address: int) -> int:
         """Return 0 for an address or delegation of its link's newest prefix, and more for each older prefix."""
         slots = self._leases.plan.slots
         subnet = slots.source_of(address) if slots is not None else None
@@ -101,11 +128,17 @@ def _with_relative_pools(subnets: list[Subnet6]) -> tuple[Subnet6, ...]:
     """
     taken = [pool.prefix for subnet in subnets for pool in subnet.prefix_pools]
     for number in sorted(range(len(subnets)), key=lambda each: subnets[each].network.first):
-        for pool in () if subnets[number].is_retired else subnets[number].relative_pools:
+        if subnets[number].is_retired:
+            continue
+        for pool in subnets[number].relative_pools:
             if not any(pool.prefix.overlaps(each) for each in taken):
                 taken.append(pool.prefix)
                 subnets[number] = replace(subnets[number], prefix_pools=(*subnets[number].prefix_pools, pool))
     return tuple(subnets)
+
+
+def _text(prefixes: list[Prefix]) -> str:
+    return ",".join(map(str, prefixes)) or "none"
 
 
 def _seconds(left_s: float) -> int:
@@ -115,10 +148,10 @@ def _seconds(left_s: float) -> int:
 def _ends_of(link: ClientLink6) -> dict[Prefix, tuple[float, float]]:
     """Return until when each /64 of a link is preferred and valid: as long as any of this node's addresses in it."""
     limits = {address: (preferred_until, valid_until) for address, preferred_until, valid_until in link.lifetimes}
-    found: dict[Prefix, tuple[float, float]] = {}
+    ends: dict[Prefix, tuple[float, float]] = {}
     for address, length in link.addresses:
         if (prefix := followed_prefix(address, length)) is not None:
-            own = limits.get(address, (math.inf, math.inf))
-            others = found.get(prefix, own)
-            found[prefix] = max(own[0], others[0]), max(own[1], others[1])
-    return found
+            of_address = limits.get(address, (math.inf, math.inf))
+            so_far = ends.get(prefix, of_address)
+            ends[prefix] = max(of_address[0], so_far[0]), max(of_address[1], so_far[1])
+    return ends

@@ -1,4 +1,12 @@
-"""Track the IPv6 side of the client links, and select the subnets of a client's link (RFC 8415 13.1)."""
+"""Track the IPv6 side of the client links, and select the subnets of a client's link (RFC 8415 13.1).
+
+The link of a direct client is the interface on which its message arrives. The link of a relayed client is named by the
+relay's link-address or Interface-Id. A relay is *listed* if a ``relays`` setting contains it.
+
+A *slot* is the number under which the lease table keeps an IPv6 address or prefix. A *pool* is a set of addresses or
+prefixes that serve the same clients. The rest of the node knows a pool as a *scope*, whose number is the pool's number
+plus the number of IPv4 scopes.
+"""
 
 from __future__ import annotations
 
@@ -18,10 +26,11 @@ from ...policy import Policy
 from ...state.component import Component, State
 from .client_policy import group_of_pool
 
-_STAND_IN_BITS: Final = 16
+_STAND_IN_BITS: Final = 16  # the prefix length of the made-up IPv4 links; see stand_ins()
 _HOST_MASK: Final = 0xFFFF
 _LINK_BITS: Final = 64
-_SERVER_LISTS: Final = (OPT_DNS_SERVERS, 31)  # and SNTP, which gets the addresses of the NTP servers
+# 31 is SNTP, which gets the addresses of the NTP servers
+_SERVER_LISTS: Final = (OPT_DNS_SERVERS, 31)
 
 
 class Links6(Component):
@@ -45,11 +54,12 @@ class Links6(Component):
     def refresh(self) -> None:
         """Apply changed links or subnets."""
         self._on_links: dict[str, tuple[int, ...]] = {}
-        self._by_relay: dict[int, dict[int, list[int]]] = {}  # all listed ones: by host bits, then by prefix
+        # The subnets of each listed relay network, by the number of that network's host bits and then by its prefix.
+        self._by_relay: dict[int, dict[int, list[int]]] = {}
         self._by_interface_id: dict[bytes, list[int]] = {}
-        self._beside: dict[int, tuple[int, ...]] = {}  # by subnet on a client link: all subnets of that link
+        self._link_subnets: dict[int, tuple[int, ...]] = {}  # by subnet on a client link: all subnets of that link
         for relay in self._context.config.policy.relays6:
-            self._subnets_of(relay)
+            self._list_relay(relay)
         self.attached: list[ScopeNumber] = []
         self.own_slots: list[Address] = []
         slots = self.slots
@@ -57,7 +67,7 @@ class Links6(Component):
             return
         self._index_subnets(slots)
         self._exclude_servers(slots)
-        scopes = self._scopes(slots, {number for found in self._on_links.values() for number in found})
+        scopes = self._scopes(slots, {number for on_link in self._on_links.values() for number in on_link})
         self.attached = [scope for scope in scopes if self._leases.plan.size_of(scope)]
 
     def _index_subnets(self, slots: SlotPlan) -> None:
@@ -66,13 +76,16 @@ class Links6(Component):
         for number, subnet in enumerate(slots.subnets):
             by_interface.setdefault(subnet.interface, []).append(number)
             for relay in subnet.relays:
-                self._subnets_of(relay).extend(() if subnet.interface_ids else (number,))
+                relay_subnets = self._list_relay(relay)
+                if not subnet.interface_ids:  # otherwise only an Interface-Id selects the subnet
+                    relay_subnets.append(number)
             for interface_id in subnet.interface_ids:
                 self._by_interface_id.setdefault(interface_id, []).append(number)
         for link in self.links.values():
-            found = {at for address, _ in link.addresses if (at := slots.subnet_at(address)) is not None}
-            self._on_links[link.name] = tuple(sorted({*found, *by_interface.get(link.name, ())}))
-        self._beside = {number: each for each in reversed(self._on_links.values()) for number in each}
+            by_address = {at for address, _ in link.addresses if (at := slots.subnet_at(address)) is not None}
+            self._on_links[link.name] = tuple(sorted({*by_address, *by_interface.get(link.name, ())}))
+        # If a subnet is on several links, the first link counts.
+        self._link_subnets = {number: subnets for subnets in reversed(self._on_links.values()) for number in subnets}
 
     def _exclude_servers(self, slots: SlotPlan) -> None:
         """Keep the addresses of this node, and of the configured relays and servers, from being leased."""
@@ -83,7 +96,8 @@ class Links6(Component):
             if slot is not None and slot not in slots.reserved:
                 self._address_space.exclude(slot)
 
-    def _subnets_of(self, relay: Prefix) -> list[int]:
+    def _list_relay(self, relay: Prefix) -> list[int]:
+        """Enter a relay network as listed, and return its list of subnets, for the caller to extend."""
         return self._by_relay.setdefault(BITS - relay.length, {}).setdefault(relay.first, [])
 
     def _scopes(self, slots: SlotPlan, subnets: Iterable[int]) -> list[ScopeNumber]:
@@ -99,7 +113,7 @@ class Links6(Component):
         slots = self.slots
         if slots is None or not self.links:
             return frozenset()
-        subnets = {number for found in self._on_links.values() for number in found}
+        subnets = {number for on_link in self._on_links.values() for number in on_link}
         for number, subnet in enumerate(slots.subnets):
             is_listed = subnet.relays or subnet.interface_ids or self._context.config.policy.relays6
             if is_listed or subnet.network in self._relayed:
@@ -107,23 +121,27 @@ class Links6(Component):
         return frozenset([ScopeNumber(self._leases.plan.ipv4_scopes), *self._scopes(slots, subnets)])
 
     def alternatives(self) -> list[list[ScopeNumber]]:
-        """Return the lists of scopes that are alternatives for one lease: a list for each link and group of pools."""
+        """Return the lists of scopes that are alternatives for one lease.
+
+        There is a list for each link, direct or relayed, and each kind of lease on it: global addresses, unique local
+        addresses, delegated prefixes, and so on (see ``group_of_pool``).
+        """
         slots = self.slots
         first = self._leases.plan.ipv4_scopes
         if slots is None:
             return []
-        links = [set(each) for each in self._on_links.values()]
-        links += [set(each) for each in self._by_interface_id.values()]
+        links = [set(subnets) for subnets in self._on_links.values()]
+        links += [set(subnets) for subnets in self._by_interface_id.values()]
         for relay in [prefix for prefixes in self._by_relay.values() for prefix in prefixes]:
             containing = slots.subnet_at(relay)
-            links.append(self._behind(relay) | (set() if containing is None else {containing}))
+            links.append(self._subnets_behind(relay) | (set() if containing is None else {containing}))
         linked = {number for link in links for number in link}
         links += [{number} for number in range(len(slots.subnets)) if number not in linked]
-        found: dict[tuple[int, int], list[ScopeNumber]] = {}
-        for at, link in enumerate(links):
+        by_link_and_group: dict[tuple[int, int], list[ScopeNumber]] = {}
+        for link_number, link in enumerate(links):
             for scope in self._scopes(slots, link):
-                found.setdefault((at, group_of_pool(slots, scope - first)), []).append(scope)
-        return list(found.values())
+                by_link_and_group.setdefault((link_number, group_of_pool(slots, scope - first)), []).append(scope)
+        return list(by_link_and_group.values())
 
     def note_relayed(self, subnet: int) -> bool:
         """Count a subnet as served, because a relay has sent its clients here. Returns whether that is new."""
@@ -147,23 +165,24 @@ class Links6(Component):
         The network number is derived from the /64, so servers in one /64 get the same network. The host part is derived
         from the IPv6 address, so servers that share an address, as in a mesh, share the made-up address too.
         """
-        found: dict[str, ClientLink] = {}
+        made_up: dict[str, ClientLink] = {}
         slots = self.slots
+        if slots is None:
+            return made_up
         retired = {each.network for each in self._context.config.policy.subnets6 if each.is_retired}
-        for link in self.links.values() if slots is not None else ():
-            assert slots is not None
+        for link in self.links.values():
             networks = [slots.subnets[number].network for number in self._on_links[link.name]]
-            networks.sort(key=lambda each: each in retired)
+            networks.sort(key=lambda each: each in retired)  # deprecated prefixes last
             own = sorted(address for address, _ in link.addresses)
             if not networks and not own:
                 continue
             network = networks[0] if networks else Prefix(own[0] >> _LINK_BITS << _LINK_BITS, _LINK_BITS)
             host = next((address for address in own if address in network), link.link_local)
             folded = (host ^ host >> 16 ^ host >> 32 ^ host >> 48) & _HOST_MASK
-            found[link.name] = ClientLink(
+            made_up[link.name] = ClientLink(
                 link.name, Address(tag_of(network) & ~_HOST_MASK | folded), _STAND_IN_BITS, link.mac
             )
-        return found
+        return made_up
 
     def select(self, request: Message, link: str, source: int) -> tuple[int, ...]:
         """Return the subnets of a client's link; none if they are not served, or not for this relay."""
@@ -173,31 +192,38 @@ class Links6(Component):
             return self.subnets_on(link)
         if slots is None:
             return ()
-        for relay in reversed(request.relays) if self._by_interface_id else ():
-            named = self._by_interface_id.get(relay.options.get(OPT_INTERFACE_ID, b""), ())
-            if named:
-                return tuple([number for number in named if self._admits(number, address, source)])
+        if self._by_interface_id:  # an Interface-Id takes precedence over addresses
+            for relay in reversed(request.relays):
+                named = self._by_interface_id.get(relay.options.get(OPT_INTERFACE_ID, b""), ())
+                if named:
+                    return tuple([number for number in named if self._admits(number, address, source)])
+        # ``address`` passes over link-local addresses. Such an address still counts if a subnet lists it.
         innermost = next(each.link_address for each in reversed(request.relays) if each.link_address)
-        if innermost != address and (listed := self._behind(innermost)):
+        if innermost != address and (listed := self._subnets_behind(innermost)):
             return tuple(sorted(listed))
-        found = self._behind(address)
+        subnets = self._subnets_behind(address)
         containing = slots.subnet_at(address)
         if containing is None:
-            return tuple(sorted(found or self._behind(source)))
+            return tuple(sorted(subnets or self._subnets_behind(source)))
         if self._admits(containing, address, source):
-            found.update(self._beside.get(containing, (containing,)))
-        return tuple(sorted(found))
+            subnets.update(self._link_subnets.get(containing, (containing,)))
+        return tuple(sorted(subnets))
 
     def _admits(self, subnet: int, address: int, source: int) -> bool:
+        """Return whether a subnet accepts a relay by its link-address or source address.
+
+        Without a list, it accepts any.
+        """
         policy = self._context.config.policy
         relays = (*policy.subnets6[subnet].relays, *policy.relays6)
         return not relays or any(address in each or source in each for each in relays)
 
-    def _behind(self, relay: int) -> set[int]:
-        return {x for bits, subnets in self._by_relay.items() for x in subnets.get(relay >> bits << bits, ())}
+    def _subnets_behind(self, relay: int) -> set[int]:
+        """Return the subnets that list a relay's address."""
+        return {number for bits, subnets in self._by_relay.items() for number in subnets.get(relay >> bits << bits, ())}
 
     def is_listed(self, relay: int) -> bool:
-        """Return whether any ``relays`` contains an address."""
+        """Return whether any ``relays`` setting contains an address."""
         return any(relay >> bits << bits in prefixes for bits, prefixes in self._by_relay.items())
 
     def is_elsewhere(self, request: Message, event: Dhcp6Received) -> bool:
@@ -210,10 +236,10 @@ class Links6(Component):
         slots = self.slots
         if not address or event.link in self._context.config.policy.relay_interfaces:
             return False
-        if event.source in event.astray:
+        if event.source in event.astray:  # ``astray``: the addresses that fail the reverse path check
             return True
         subnet = slots.subnet_at(address) if slots is not None else None
-        is_other_link = subnet in self._beside and subnet not in self.subnets_on(event.link)
+        is_other_link = subnet in self._link_subnets and subnet not in self.subnets_on(event.link)
         is_vouched_for = not is_link_local(event.source) and self.is_listed(event.source)
         return (is_other_link or address in event.astray) and not is_vouched_for
 
@@ -227,7 +253,7 @@ class Links6(Component):
         if not request.relays:
             return {}
         if not self._context.config.policy.trusts_option_82:
-            is_neighbour = bool(self._by_relay) and any(subnet in self._beside for subnet in subnets)
+            is_neighbour = bool(self._by_relay) and any(subnet in self._link_subnets for subnet in subnets)
             if not address or (is_neighbour and not (self.is_listed(address) or self.is_listed(source))):
                 return {}
         return {RELAY_CIRCUIT_ID: request.interface_id, RELAY_REMOTE_ID: request.remote_id}

@@ -1,4 +1,8 @@
-"""Report DHCPv6 servers that are not part of the swarm. Clients name them in the Requests that all servers hear."""
+"""Report DHCPv6 servers that are not ddhcp nodes of this swarm.
+
+A client's Request is multicast, so all servers hear which server it has chosen, and which addresses that server has
+advertised. If no node of the swarm can have advertised them, the server is foreign, and a warning is logged.
+"""
 
 from __future__ import annotations
 
@@ -32,7 +36,7 @@ class OtherServers(Component):
     def on_chosen(self, transaction: Transaction, now: float) -> None:
         """Look at a Request that names another server."""
         request = transaction.request
-        named = [each for ia in request.ias for each in ia.leases if each.address and each.length]
+        named = [lease for ia in request.ias for lease in ia.leases if lease.address and lease.length]
         if named:
             self._load_balancer.note_served_elsewhere(slot_of(named[0].address, named[0].length), now)
         is_partner = any(duid_of(partner) == request.server_id for partner in self._peers.partners)
@@ -40,7 +44,7 @@ class OtherServers(Component):
             return
         if transaction.associations:
             self._report_unknown(transaction, now)
-        is_foreign = bool(named) and not any(self._may_be_from_peer(each, now) for each in named)
+        is_foreign = bool(named) and not any(self._may_be_from_peer(lease, now) for lease in named)
         if is_foreign and self._reports.allows(request.server_id, now):
             self._context.log(
                 logging.WARNING, "dhcp6-foreign-server", server=request.server_id.hex(":"),
@@ -49,6 +53,7 @@ class OtherServers(Component):
             )  # fmt: skip
 
     def _report_unknown(self, transaction: Transaction, now: float) -> None:
+        """Tell the component that tracks foreign servers that a client has chosen a server which is no partner."""
         chaddr = transaction.associations[0].chaddr
         chosen = OtherServerChosen(
             server=transaction.request.server_id,
@@ -63,11 +68,12 @@ class OtherServers(Component):
         self._context.internal_events.append(chosen)
 
     def _may_be_from_peer(self, lease: IaLease, now: float) -> bool:
-        slot = slot_of(lease.address, lease.length)
+        """Return whether another node of the swarm may have advertised an address or prefix."""
+        slot = slot_of(lease.address, lease.length)  # the number under which the lease table keeps it
         pool = self._context.pool
-        if self._leases.plan.scope_at(slot) is None:
+        if self._leases.plan.scope_at(slot) is None:  # in none of this node's pools
             return any(peer.serves(slot) for peer in self._peers.partners.values())
-        if self._narrow.is_left_to_them(pool.index_of(slot), now):
+        if self._narrow.is_left_to_them(pool.index_of(slot), now):  # left to peers of version 0.4
             return True
         is_claimed = self._table.get(pool.index_of(slot)) is not None or self._leases.has_block(pool.index_of(slot))
         return bool(self._peers) and (is_claimed or self._leases.plan.reservation(slot) is not None)

@@ -1,4 +1,10 @@
-"""Choose the pool that serves an IA, and whether the client's reservation applies to it."""
+"""Choose the pool that serves an IA, and whether the client's reservation applies to it.
+
+A *pool* is a numbered set of addresses or prefixes that serve the same clients. A link can have several pools that are
+alternatives, such as a class's range and the subnet's range, or prefix pools of different lengths. They form the IA's
+``group``. A *slot* is the number under which the lease table keeps an address or prefix, and a ``hint`` is the slot
+that the client asks for, or 0. An ``Association`` is one IA of a client's message, the ``Transaction``.
+"""
 
 from __future__ import annotations
 
@@ -29,6 +35,7 @@ class PoolChoice(Component):
         return self._leases.plan.slots
 
     def _scope(self, pool: int) -> ScopeNumber:
+        """Return the number under which the lease table and the block claims know a pool."""
         return ScopeNumber(self._leases.plan.ipv4_scopes + pool)
 
     def reserved(self, transaction: Transaction, association: Association) -> Address | None:
@@ -44,7 +51,9 @@ class PoolChoice(Component):
             if holder.binding6.duid == transaction.duid:
                 return slot if holder.identity == association.identity else None
             is_in_use = not self._leases.is_reservation_holder(holder, association.identity, association.chaddr)
-        else:  # it overlaps a former delegation, unless that is the one which this Reply withdraws
+        else:
+            # The slot is withheld while it overlaps a delegation from a former pool. That does not count if this Reply
+            # withdraws the client's former delegation.
             is_in_use = self._leases.is_reserved(slot) and not association.withdrawn
         if is_in_use and self._needs_other_pool(transaction, association, slot):
             return None
@@ -68,16 +77,16 @@ class PoolChoice(Component):
     def binding(self, transaction: Transaction, association: Association) -> Lease | None:
         """Return what an IA is offered or holds in the pools of the client's link; of several, the latest grant."""
         reserved = transaction.client.reserved.get(association.group)
-        found = self._leases.at(reserved) if reserved is not None else None
-        if found is not None and found.state in ASSIGNED and found.identity == association.identity:
-            return found
-        found = None
+        holder = self._leases.at(reserved) if reserved is not None else None
+        if holder is not None and holder.state in ASSIGNED and holder.identity == association.identity:
+            return holder
+        latest: Lease | None = None
         for pool in transaction.client.pools[association.group]:
             lease = self._leases.in_scope(self._scope(pool), association.identity, association.chaddr)
             is_bound = lease is not None and lease.state in ASSIGNED and self._leases.plan.is_dynamic(lease.address)
-            if lease is not None and is_bound and (found is None or lease.renewed_at > found.renewed_at):
-                found = lease
-        return found
+            if lease is not None and is_bound and (latest is None or lease.renewed_at > latest.renewed_at):
+                latest = lease
+        return latest
 
     def for_slot(
         self, transaction: Transaction, association: Association, slot: Address, reserved: Address | None
@@ -105,44 +114,50 @@ class PoolChoice(Component):
         if len(pools) < 2:
             return pools[0] if pools else None
         ready = [pool for pool in pools if self._has_room(pool)]
-        if of_class := [pool for pool in ready if slots.pools[pool].is_class_range]:
-            return of_class[0]
+        if class_ranges := [pool for pool in ready if slots.pools[pool].is_class_range]:
+            return class_ranges[0]
         lease = self.binding(transaction, association)
-        known = slots.pool_at(lease.address if lease is not None else hint)
-        is_known = known in pools and (lease is not None or known in ready)
+        current = slots.pool_at(lease.address if lease is not None else hint)  # the pool of the IA's lease or hint
+        can_stay = current in pools and (lease is not None or current in ready)
         if association.ia.kind != c.OPT_IA_PD:
-            return known if is_known else (ready or pools)[0]
-        return self._for_prefix(association, hint, known if is_known else None, pools, ready)
+            return current if can_stay else (ready or pools)[0]
+        return self._for_prefix(association, hint, current if can_stay else None, pools, ready)
 
     def _for_prefix(
-        self, association: Association, hint: Address, known: int | None, pools: list[int], ready: list[int]
+        self, association: Association, hint: Address, current: int | None, pools: list[int], ready: list[int]
     ) -> int:
         """Choose a prefix pool by the prefix that a router names, or else by its length hint (RFC 8168 3.2).
 
-        The hint overrides the length of the router's earlier prefix. ``known``: the pool of its binding or hint, if
-        that pool can serve it. ``ready``: the ``pools`` that have room.
+        The hint overrides the length of the router's earlier prefix. ``current``: the pool of the router's binding or
+        hint, if that pool can serve it. ``ready``: the ``pools`` that have room.
         """
         slots = self._slots
         hinted = slots.pool_at(hint)
         named = self._leases.at(hint) if hint else None
         if hinted in ready and (named is None or named.state not in TAKEN):
-            return known if known is not None and slots.pools[known].length == slots.leased_at(hint)[1] else hinted
+            # The named prefix is free. The router still stays in its current pool if that has the same length.
+            has_same_length = current is not None and slots.pools[current].length == slots.leased_at(hint)[1]
+            return current if current is not None and has_same_length else hinted
         if named is not None and named.identity == association.identity and hinted in pools:
             return hinted
-        candidates = [known, *ready] if known is not None else ready or pools
+        candidates = [current, *ready] if current is not None else ready or pools
         wanted = _wanted_length(association.ia)
         if not wanted:
             return candidates[0]
         # That length, else the closest shorter one, else the closest longer one.
-        return min(candidates, key=lambda x: (slots.pools[x].length > wanted, abs(slots.pools[x].length - wanted)))
+        return min(
+            candidates, key=lambda pool: (slots.pools[pool].length > wanted, abs(slots.pools[pool].length - wanted))
+        )
 
     def _has_room(self, pool: int) -> bool:
+        """Return whether a pool has a free address at this node, or another block of it may still be claimed."""
         return self._leases.free_in_scope(self._scope(pool)) > 0 or self._scope(pool) not in self._demand.full
 
     def _is_left_to_partner(self, pool: int) -> bool:
-        """Return whether a partner that outranks this node delegates prefixes of other lengths in the pool's subnet.
+        """Return whether a partner with precedence delegates prefixes of other lengths in the pool's subnet.
 
-        Prefixes of different lengths have different slots, so two nodes could delegate overlapping ones.
+        Prefixes of different lengths have different slots, so two failover partners could delegate overlapping ones.
+        While their configurations differ, only the node with the higher address delegates.
         """
         network = self._slots.subnets[self._slots.pools[pool].subnet].network
         return any(

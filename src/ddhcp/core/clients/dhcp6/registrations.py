@@ -1,6 +1,8 @@
 """Keep the addresses that hosts have made themselves and registered (RFC 9686).
 
-A registration grants nothing, so it needs neither a block nor a replica: every server of the link hears it.
+A host that configures its own address, as with SLAAC, can report it to the server. The server then lists the address
+like a lease, and does not lease it to another client. A registration grants nothing, so it is not replicated: every
+server of the link hears the message. An address is kept under its *slot*, its number in the lease table.
 """
 
 from __future__ import annotations
@@ -26,7 +28,8 @@ from ...state.lease import HELD
 from ...state.timers import Timers
 from .transaction import Transaction
 
-MAX_REGISTERED: Final = 16384  # beyond that, and beyond the limit of one machine, the least recently refreshed ends
+# Beyond this total, or beyond the limit for one machine, the least recently refreshed registration ends.
+MAX_REGISTERED: Final = 16384
 LONGEST_S: Final = 30 * 86400  # the default valid lifetime of a prefix (RFC 4861 6.2.1)
 STATIC_S: Final = 86400  # in place of an infinite lifetime; hosts refresh such an address every four hours
 
@@ -38,14 +41,14 @@ class Registrations(Component):
         super().__init__(state)
         self._address_space = address_space
         self.by_slot: OrderedDict[Address, StoredLease] = OrderedDict()  # the least recently refreshed first
-        self._of_device: dict[bytes, dict[Address, None]] = {}  # likewise
-        self._devices: dict[Address, bytes] = {}
+        self._of_device: dict[bytes, dict[Address, None]] = {}  # each machine's slots, in the same order
+        self._devices: dict[Address, bytes] = {}  # the machine of each slot
         self._ends: Timers[Address] = Timers()
-        self._in_order: list[Address] | None = None
+        self._in_order: list[Address] | None = None  # a cache of the sorted slots
         self._changes: list[StoredLease] = []
 
     def refresh(self) -> None:
-        """Keep the registered addresses out of changed ranges."""
+        """After the ranges have changed, exclude the registered addresses from them again."""
         for slot in self.by_slot:
             self._address_space.set_registered(slot, True)
 
@@ -65,18 +68,19 @@ class Registrations(Component):
         subnets = self._context.config.policy.subnets6
         if transaction.event.is_advertised or any(address in subnets[number].network for number in client.subnets):
             return True
-        own = [around(each, ANY_LINK.length) for each, _ in client.link.addresses]
+        server_prefixes = [around(each, ANY_LINK.length) for each, _ in client.link.addresses]
         relay = transaction.request.link_address
-        if relay and not any(relay in prefix for prefix in own):
+        if relay and not any(relay in prefix for prefix in server_prefixes):  # the client is on another link
             return not is_link_local(address) and address in around(relay, ANY_LINK.length)
-        return any(address in prefix for prefix in own)
+        return any(address in prefix for prefix in server_prefixes)
 
     def _is_delegated(self, transaction: Transaction, address: int) -> bool:
+        """Return whether an address is in a prefix that is delegated to the client itself."""
         client = transaction.client
         slots = self._leases.plan.slots
         lengths = {slots.pools[pool].length for pool in client.pools[c.OPT_IA_PD]} if slots is not None else set()
-        held = [slot_of(around(address, length).first, length) for length in lengths]
-        for slot in (*held, *client.reserved.values()):
+        candidates = [slot_of(around(address, length).first, length) for length in lengths]
+        for slot in (*candidates, *client.reserved.values()):
             lease = self._leases.at(slot)
             if lease is not None and lease.state in HELD:
                 binding = lease.binding6
@@ -92,7 +96,7 @@ class Registrations(Component):
         identity = ia_identity(c.OPT_IA_ADDRESS, 0, transaction.duid)
         before = self.by_slot.get(slot)
         is_its_own = before is not None and before.identity == identity
-        if not wanted.valid_s:
+        if not wanted.valid_s:  # a lifetime of 0 ends the registration
             if is_its_own:
                 self.end(slot, now)
             return
@@ -117,6 +121,7 @@ class Registrations(Component):
             self._add(row, row.binding6.mac or row.identity, now)
 
     def _add(self, row: StoredLease, device: bytes, now: float) -> None:
+        """Store a registration of the machine ``device``, and end the oldest registration if a limit is exceeded."""
         self._remove(row.address)
         slots = self._of_device.setdefault(device, {})
         self.by_slot[row.address] = row

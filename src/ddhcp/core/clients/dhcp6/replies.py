@@ -1,4 +1,9 @@
-"""Build and send the Advertise and Reply messages (RFC 8415 18.3)."""
+"""Build and send the Advertise and Reply messages (RFC 8415 18.3).
+
+A ``Transaction`` is the client's message. Each of its ``associations`` is one IA, or one part of an IA that gets
+several leases, with the outcome: a *slot* (the lease table's number for an address or prefix), addresses to withdraw,
+or a status. ``Terms`` are the client's configured options and lifetimes.
+"""
 
 from __future__ import annotations
 
@@ -34,7 +39,7 @@ class Replies6(Component):
         self._policies = policies
         self._prefixes = prefixes
         self._duid = b""
-        self._duid_of = NO_PEER
+        self._duid_of = NO_PEER  # the node identity from which ``_duid`` was derived
         self._retries = Retries()
 
     @property
@@ -68,29 +73,33 @@ class Replies6(Component):
 
     def _precedence(self, lease: IaLease) -> tuple[bool, int]:
         """Return a sort key that puts the newest usable prefix first, since some routers take only the first."""
-        return not lease.preferred_s, self._prefixes.age_rank(lease.address)
+        return not lease.preferred_s, self._prefixes.age_order(lease.address)
 
     def _ias(
         self, transaction: Transaction, has_binding: bool, now: float
     ) -> tuple[list[Ia], list[tuple[Association, IaLease]]]:
-        """Return the IAs of an answer, which share the shortest timers, and the lease of each bound association."""
+        """Return the IAs of an answer, and the lease of each association that has one.
+
+        All IAs get the same T1 and T2, the shortest of any lease, so that the client renews them together.
+        """
         ias: list[Ia] = []
         given: list[tuple[Association, IaLease]] = []
-        t1_s = t2_s = INFINITE_LEASE_S if has_binding else UNSERVED_RETRY_S  # if all addresses are deprecated
-        for each in transaction.associations:
+        t1_s = t2_s = INFINITE_LEASE_S if has_binding else UNSERVED_RETRY_S  # the latter for deprecated addresses
+        for association in transaction.associations:
             leases: list[IaLease] = []
-            if each.slot:
-                terms = self._policies.terms_of(transaction.client, each.pool)
-                leases.append(self._lease(each, terms, now))
-                given.append((each, leases[0]))
+            if association.slot:
+                terms = self._policies.terms_of(transaction.client, association.pool)
+                leases.append(self._lease(association, terms, now))
+                given.append((association, leases[0]))
                 timers = _timers_s(terms, leases[0])
                 t1_s = min(t1_s, timers[0])
                 t2_s = min(t2_s, timers[1])
-            if each.withdrawn:
-                leases += each.withdrawn
-            if leases or each.status is not None:
+            if association.withdrawn:
+                leases += association.withdrawn
+            if leases or association.status is not None:
                 # dhclient discards an IA with a status, and would go on using what that IA withdraws.
-                _add(ias, Ia(each.ia.kind, each.ia.iaid, 0, 0, leases, None if leases else each.status))
+                status = None if leases else association.status
+                _add(ias, Ia(association.ia.kind, association.ia.iaid, 0, 0, leases, status))
         if has_binding and transaction.commits:
             t1_s = self._retries.t1_s(transaction, t1_s, now)
         for ia in ias:
@@ -105,14 +114,16 @@ class Replies6(Component):
         self, options: dict[int, bytes], transaction: Transaction, terms: Terms, bound: list[Association]
     ) -> None:
         """Give an Advertise the configured preference. Without one, give it 255 if no other server would offer more."""
-        is_whole = len(bound) == sum(bool(x.slot or x.attempts) for x in transaction.associations)
-        is_best = bound and is_whole and transaction.is_preferred and self._context.config.policy.authoritative
+        # Each IA for which an address or prefix was sought has got one.
+        is_complete = len(bound) == sum(bool(each.slot or each.attempts) for each in transaction.associations)
+        is_best = bound and is_complete and transaction.is_preferred and self._context.config.policy.authoritative
         if c.OPT_PREFERENCE in terms.options:  # clients do not ask for it
             options[c.OPT_PREFERENCE] = terms.options[c.OPT_PREFERENCE]
         elif is_best and c.OPT_PREFERENCE not in terms.suppressed:
             options[c.OPT_PREFERENCE] = _HIGHEST_PREFERENCE
 
     def _lease(self, association: Association, terms: Terms, now: float) -> IaLease:
+        """Return the address or prefix of an association, with its lifetimes."""
         assert self._leases.plan.slots is not None
         run = self._leases.plan.slots.run_at(association.slot)
         assert run is not None
@@ -121,9 +132,9 @@ class Replies6(Component):
             valid_s = max(1, valid_s - int(now - association.decided_at))
         address = run.address_at(association.slot)
         preferred_s = terms.preferred_s or valid_s
-        limits_s = self._prefixes.lifetimes_s(address, now) if self._context.config.policy.followed6 else None
-        if limits_s is not None:
-            preferred_s = min(preferred_s, limits_s[0])
+        prefix_lifetimes_s = self._prefixes.lifetimes_s(address, now) if self._context.config.policy.followed6 else None
+        if prefix_lifetimes_s is not None:  # the subnet follows a prefix of its link: (preferred, valid)
+            preferred_s = min(preferred_s, prefix_lifetimes_s[0])
         return IaLease(address, run.length, min(valid_s, preferred_s), valid_s)
 
     def _report(self, transaction: Transaction, association: Association, lease: IaLease) -> None:
@@ -147,14 +158,15 @@ class Replies6(Component):
         self._send(transaction, c.REPLY, ias, {}, status)
 
     def _options(self, transaction: Transaction, terms: Terms) -> dict[int, bytes]:
+        """Return the options that a client has requested, and those that it gets without asking."""
         requested = transaction.request.requested_options
-        options = {x: terms.options[x] for x in requested if x in terms.options}
+        options = {code: terms.options[code] for code in requested if code in terms.options}
         if terms.forced:
-            options.update({x: terms.options[x] for x in terms.forced if x in terms.options})
+            options.update({code: terms.options[code] for code in terms.forced if code in terms.options})
             if transaction.request.kind != c.INFORMATION_REQUEST and c.OPT_INFORMATION_REFRESH_TIME not in requested:
                 options.pop(c.OPT_INFORMATION_REFRESH_TIME, None)  # RFC 8415 21.23
-        is_wanted = c.OPT_ADDR_REG_ENABLE in requested or c.OPT_ADDR_REG_ENABLE in terms.forced
-        if is_wanted and c.OPT_ADDR_REG_ENABLE not in terms.suppressed:
+        wants_registration = c.OPT_ADDR_REG_ENABLE in requested or c.OPT_ADDR_REG_ENABLE in terms.forced
+        if wants_registration and c.OPT_ADDR_REG_ENABLE not in terms.suppressed:
             options[c.OPT_ADDR_REG_ENABLE] = b""
         is_http_boot = c.OPT_BOOT_URL in options and transaction.request.vendor_class.startswith(_HTTP_CLIENT)
         if is_http_boot and c.OPT_VENDOR_CLASS not in terms.suppressed:  # or UEFI firmware ignores the URL
@@ -167,10 +179,14 @@ class Replies6(Component):
     ) -> None:  # fmt: skip
         request = transaction.request
         event = transaction.event
+        # ``server-duid`` takes over the DUID of a previous server. Failover partners cannot use it here, since their
+        # Advertise messages must differ.
         inherited = b"" if self._peers.partners else self._context.config.server_duid  # Advertises must differ
         payload = build_reply(request, kind, request.server_id or inherited or self.server_id, ias, options, status)
         self._context.count("dhcp6.send_pkg")
         self._context.count("dhcp6.send_advertise" if kind == c.ADVERTISE else "dhcp6.send_reply")
+        # A reply that grants leases leaves only after they are stored. A single lease is named, so that only it is
+        # awaited.
         binding = granted[0].slot if granted is not None and len(granted) == 1 else None
         self._context.effects.append(
             SendDhcp6(event.link, payload, event.source, reply_port(request, event.port), bool(granted), binding)
@@ -198,7 +214,9 @@ def _timers_s(terms: Terms, lease: IaLease) -> tuple[int, int]:
     preferred_s = lease.preferred_s
     t1_s = max(1, preferred_s // 2)
     t2_s = max(1, preferred_s * 4 // 5)
-    is_cut = preferred_s < min(lease.valid_s, terms.preferred_s or lease.valid_s)  # to the lifetime of its prefix
+    # If the link's prefix is about to be deprecated, the preferred lifetime is cut short. Configured timers that would
+    # fire only after its end are then ignored.
+    is_cut = preferred_s < min(lease.valid_s, terms.preferred_s or lease.valid_s)
     if (terms.t1_s or terms.t2_s) and not (is_cut and max(terms.t1_s, terms.t2_s) >= preferred_s):
         is_shortened = lease.valid_s < terms.valid_s
         return configured_timers(terms.t1_s, terms.t2_s, lease.valid_s, t1_s, t2_s, is_shortened=is_shortened)

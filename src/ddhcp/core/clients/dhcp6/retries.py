@@ -1,7 +1,7 @@
 """Decide when a DHCPv6 client that got only some of its IAs tries again.
 
 The client asks for the missing IAs only when it renews, so the Reply gets a shorter T1. T1 is very short at first,
-since a claim or a loan takes only seconds, and grows while the pool stays full.
+since this node can claim or borrow more addresses within seconds. T1 grows while the pool stays full.
 """
 
 from __future__ import annotations
@@ -13,9 +13,9 @@ from ....dhcp6 import constants as c
 from ...state.limits import remember
 from .transaction import Transaction
 
-WITHDRAWN_RETRY_S: Final = 15
-UNSERVED_RETRY_S: Final = 60
-RETRIES_PER_T1: Final = 8  # once the back-off has reached its limit
+WITHDRAWN_RETRY_S: Final = 15  # the first T1 if the Reply takes an address or prefix away
+UNSERVED_RETRY_S: Final = 60  # the first T1 if an IA merely gets nothing
+RETRIES_PER_T1: Final = 8  # the back-off ends at the usual T1 divided by this
 MAX_UNSERVED: Final = 16384  # IAs; the one that asked least recently is forgotten, and its back-off begins again
 
 
@@ -32,17 +32,18 @@ class Retries:
         """
         t1_s = usual_s
         longest_s = max(UNSERVED_RETRY_S, usual_s // RETRIES_PER_T1)
-        for each in transaction.associations:
-            key = each.identity, each.group
-            if each.loses_lease:  # the next Renew confirms the refusal, which frees that address for other clients
+        for association in transaction.associations:
+            key = association.identity, association.group
+            # The client's next Renew shows that it has dropped the address, which frees the address for other clients.
+            if association.loses_lease:
                 t1_s = min(t1_s, WITHDRAWN_RETRY_S)
-            if each.slot:
+            if association.slot:  # the IA is served
                 if self._since:
                     self._since.pop(key, None)
-            elif each.pool:
+            elif association.pool:  # a pool serves the IA, but has nothing free
                 is_renewal = transaction.request.kind in (c.RENEW, c.REBIND)
                 since = self._since.get(key, now) if is_renewal else now
                 remember(self._since, key, since, MAX_UNSERVED)
-                shortest_s = WITHDRAWN_RETRY_S if each.withdrawn else UNSERVED_RETRY_S
+                shortest_s = WITHDRAWN_RETRY_S if association.withdrawn else UNSERVED_RETRY_S
                 t1_s = min(t1_s, longest_s, max(shortest_s, int(now - since)))
         return t1_s

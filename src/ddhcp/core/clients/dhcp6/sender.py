@@ -24,6 +24,9 @@ class Sender:
         self.device = self.seen_mac or self._place(request, event.link)
 
     def _place(self, request: Message, link: str) -> bytes:
-        """Name the client by its address, which is unique only on its link and port."""
+        """Return a key for a client whose MAC address is unknown.
+
+        The client's link-local address is unique only on its link and port, so the key includes those.
+        """
         addresses = (request.link_address << 128 | self.address).to_bytes(32, "big")
         return addresses + link.encode() + request.interface_id[:MAX_PORT_ID]

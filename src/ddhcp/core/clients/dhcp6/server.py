@@ -1,4 +1,12 @@
-"""Parse and admit DHCPv6 messages, and dispatch them by type (RFC 8415 16, 18.3)."""
+"""Parse and admit DHCPv6 messages, and dispatch them by type (RFC 8415 16, 18.3).
+
+This is the entry point for every DHCPv6 datagram. An admitted message becomes a ``Transaction``, which knows the
+client's link, classes and reservation. If the message asks for leases, ``Associations`` decides each IA with the
+allocation code of DHCPv4. The other message types are answered here.
+
+*Partners* are nodes that serve the same clients, for failover. All of them hear a client's multicast messages. Where
+several answers would bind several addresses, only the client's *preferred* partner binds one.
+"""
 
 from __future__ import annotations
 
@@ -41,7 +49,7 @@ from .sender import Sender
 from .transaction import Transaction
 
 _COUNTERS: Final = {kind: f"dhcp6.recv_{name.lower().replace('-', '_')}" for kind, name in c.MESSAGE_TYPE_NAMES.items()}
-_BINDING: Final = (c.SOLICIT, c.REQUEST, c.RENEW, c.REBIND)
+_LEASE_REQUESTS: Final = (c.SOLICIT, c.REQUEST, c.RENEW, c.REBIND)
 
 
 class Server6(Component):
@@ -90,7 +98,8 @@ class Server6(Component):
         self.policies.refresh()
         self.registrations.refresh()
         limits = self._context.config.policy.limits
-        self._solicit_rate = RateLimiter(limits.discover_per_s, limits.discover_burst)  # the pipeline has the total
+        # Only a limit per machine. The limit for all clients together is applied to each IA later.
+        self._solicit_rate = RateLimiter(limits.discover_per_s, limits.discover_burst)
         self._query_rate = RateLimiter(limits.discover_per_s, limits.discover_burst, INFORMS_PER_S, INFORM_BURST)
 
     def on_link_up(self, link: ClientLink6, now: float) -> bool:
@@ -103,7 +112,10 @@ class Server6(Component):
         return self.prefixes.update(link, now) or before is None or replace(before, lifetimes=link.lifetimes) != link
 
     def restore(self, rows: list[StoredLease], now: float) -> None:
-        """Learn from the stored leases what this node served, and to whom."""
+        """Learn from the stored leases what this node served, and to whom.
+
+        A row without an ``allocator`` is this node's own. Addresses from ``FIRST_SLOT`` on stand for IPv6 leases.
+        """
         self.links.note_allocated([row.address for row in rows if not row.allocator])
         self.associations.holders.restore([row for row in rows if row.address >= FIRST_SLOT])
         self.former_prefixes.review(now)
@@ -146,7 +158,7 @@ class Server6(Component):
             self._admit(self._transaction(request, event, link, now), now)
 
     def _transaction(self, request: Message, event: Dhcp6Received, link: ClientLink6, now: float) -> Transaction:
-        """Place and classify the client of a message."""
+        """Find the subnets, classes and reservation of a message's client, and where that client is."""
         sender = Sender(request, event)
         subnets = self.links.select(request, event.link, event.source)
         port = self.links.trusted_port(request, subnets, event.source)
@@ -157,7 +169,7 @@ class Server6(Component):
         else:
             client = Client(link, (), None, "no-subnet")
         transaction = Transaction(request, event, client, sender, self.policies.version, now)
-        is_routed = request.link_address != 0
+        is_routed = request.link_address != 0  # a relay without a link-address is a bridge on the client's link
         transaction.location = Binding6(
             mac=sender.mac, next_hop=event.source if is_routed else sender.address,
             is_relayed=is_routed and event.source != 0, interface_id=port.get(c4.RELAY_CIRCUIT_ID, b"")[:MAX_PORT_ID],
@@ -183,8 +195,8 @@ class Server6(Component):
         except DecodeError:
             return False
         for ia in request.ias:
-            for each in ia.leases[:2]:
-                lease = self._leases.at(slot_of(each.address, each.length))
+            for named in ia.leases[:2]:
+                lease = self._leases.at(slot_of(named.address, named.length))
                 if lease is not None and lease.identity == ia_identity(ia.kind, ia.iaid, request.client_id):
                     return True
         return False
@@ -215,22 +227,31 @@ class Server6(Component):
         if reason:
             self._ignore(transaction, reason, now)
             return
-        # The first relayed message from a subnet makes this node one of that subnet's servers.
+        # The first relayed message from a subnet makes this node one of that subnet's servers. (A list and not any(),
+        # so that every subnet is noted.)
         if request.link_address and [subnet for subnet in client.subnets if self.links.note_relayed(subnet)]:
             self._context.internal_events.append(LinksChanged())
             # The partners learn of the subnet from the same message, so each would take itself for its only server.
             transaction.is_preferred = not self._peers.partners
-        if request.kind in _BINDING and request.ias:
+        if request.kind in _LEASE_REQUESTS and request.ias:
             if request.kind == c.SOLICIT and not self._solicit_rate.allows(transaction.sender.device, now):
                 self._ignore(transaction, "discover-rate", now)
             elif request.kind == c.SOLICIT and self._load_balancer.may_have_unknown_partner(now):
                 transaction.is_preferred = False
                 self._deferred.add(transaction, now)
             else:
-                self._on_binding(self._transactions.joined(transaction), now)
+                self._on_lease_request(self._transactions.joined(transaction), now)
         elif request.kind in (c.RELEASE, c.DECLINE):
             self._on_give_back(transaction, now)
-        elif not self._admits_query(transaction, now):
+        else:
+            self._on_query(transaction, now)
+
+    def _on_query(self, transaction: Transaction, now: float) -> None:
+        """Answer a message that neither binds nor ends a lease, within the rate limit of DHCPINFORM."""
+        request = transaction.request
+        device = transaction.sender.device
+        is_known = self.associations.holders.has_lease(device) or self.is_known(transaction.event)
+        if not self._query_rate.allows(device, now, is_priority=is_known):
             self._ignore(transaction, "inform-rate", now)
         elif request.kind == c.CONFIRM:
             self._on_confirm(transaction, now)
@@ -252,18 +273,13 @@ class Server6(Component):
         """
         return bool(self._peers.partners) and request.server_id != self._replies.server_id
 
-    def _admits_query(self, transaction: Transaction, now: float) -> bool:
-        """Apply the rate limit of DHCPINFORM to a message that binds nothing."""
-        device = transaction.sender.device
-        is_known = self.associations.holders.has_lease(device) or self.is_known(transaction.event)
-        return self._query_rate.allows(device, now, is_priority=is_known)
-
     def _note_arrival(self, transaction: Transaction, now: float) -> None:
+        """Record that a multicast or relayed message has arrived, which shows that clients can reach this node."""
         request = transaction.request
         arrivals = self._decisions.arrivals6
         if not request.link_address:
             arrivals.on_link(transaction.event.link).note(now)
-        elif not request.server_id:  # a relay may send the others to their server alone
+        elif not request.server_id:  # a relay may send a message that names a server to that server alone
             subnets = self._context.config.policy.subnets6
             for number in transaction.client.subnets:
                 arrivals.note_relayed(subnets[number].network.first, request.link_address, now)
@@ -271,11 +287,11 @@ class Server6(Component):
     def _ignore(self, transaction: Transaction, reason: str, now: float) -> None:
         request = transaction.request
         self._context.count(f"dhcp6.drop.{reason}")
-        for each in transaction.associations:
+        for association in transaction.associations:
             self._decisions.note(
-                each.chaddr, now, "DISCOVER" if request.kind == c.SOLICIT else "REQUEST", "ignored", reason
+                association.chaddr, now, "DISCOVER" if request.kind == c.SOLICIT else "REQUEST", "ignored", reason
             )
-            self._decisions.note_name(each.chaddr, transaction.name)
+            self._decisions.note_name(association.chaddr, transaction.name)
         fields = client_fields6("-", transaction.duid, request.ias[0].iaid if request.ias else 0, transaction.mac)
         if request.link_address:
             fields["relay"] = address_text(request.link_address)
@@ -286,29 +302,32 @@ class Server6(Component):
 
     def _on_deferred(self, transaction: Transaction, now: float) -> None:
         if self._transactions.is_current(transaction):
-            self._on_binding(self._transactions.joined(transaction), now)
+            self._on_lease_request(self._transactions.joined(transaction), now)
 
-    def _on_binding(self, transaction: Transaction, now: float) -> None:
+    def _on_lease_request(self, transaction: Transaction, now: float) -> None:
+        """Decide whether this node may bind addresses for a Solicit, Request, Renew or Rebind, and start on its IAs."""
         request = transaction.request
         plan = self._leases.plan
+        # A retransmission has joined an earlier transaction, which keeps its preference.
         if self._is_for_all_partners(request) and transaction.is_preferred and transaction.began_at == now:
             client = transaction.client
             pools = [pool for pools in client.pools.values() for pool in pools]
+            # The partners that compete for the client are those that serve its first pool, or else its reservation.
             slots = [
-                *(plan.address_in(ScopeNumber(plan.ipv4_scopes + x)) for x in pools[:1]),
+                *(plan.address_in(ScopeNumber(plan.ipv4_scopes + pool)) for pool in pools[:1]),
                 *client.reserved.values(),
             ]
             transaction.is_preferred = not slots or self._load_balancer.is_preferred(transaction.duid, slots[0], now)
         if request.kind == c.REQUEST and self._is_for_all_partners(request) and not transaction.is_preferred:
-            return  # each partner would bind an address
+            return  # the Request names the DUID that all partners share, and only the preferred partner answers
         if request.kind == c.SOLICIT:  # if every server committed, each would bind an address
             is_rapid = self._context.config.policy.rapid_commit and request.rapid_commit
             # Partners whose ranges differ may disagree about who is preferred.
             is_agreed = not self._peers.has_differing_partner
             transaction.commits = is_rapid and transaction.is_preferred and is_agreed
-        for each in list(transaction.associations):
-            if transaction.associations and not each.is_done:
-                self.associations.begin(transaction, each, now)
+        for association in list(transaction.associations):
+            if transaction.associations and not association.is_done:  # the list is emptied once the reply is sent
+                self.associations.begin(transaction, association, now)
         self._transactions.watch(transaction, now)
 
     def _on_confirm(self, transaction: Transaction, now: float) -> None:
@@ -324,19 +343,25 @@ class Server6(Component):
 
     def _on_registration(self, transaction: Transaction, now: float) -> None:
         is_off = c.OPT_ADDR_REG_ENABLE in self.policies.terms_of(transaction.client, 0).suppressed
-        if reason := "registration-off" if is_off else self.registrations.refusal(transaction):
+        reason = "registration-off" if is_off else self.registrations.refusal(transaction)
+        if reason:
             self._ignore(transaction, reason, now)
         else:
             self.registrations.register(transaction, now)
             self._replies.registration(transaction)
 
     def _on_give_back(self, transaction: Transaction, now: float) -> None:
-        statuses: dict[tuple[int, int], int] = {}  # by IA, which may be in two groups
-        for each in transaction.associations:
-            if transaction.request.kind == c.DECLINE and each.ia.kind != c.OPT_IA_NA:
+        """Answer a Release or Decline, with a status for each IA."""
+        statuses: dict[tuple[int, int], int] = {}  # by IA type and IAID; an IA may be split into several associations
+        for association in transaction.associations:
+            if transaction.request.kind == c.DECLINE and association.ia.kind != c.OPT_IA_NA:
                 continue  # only addresses are declined (RFC 8415 18.2.8)
-            ended = [x for x in each.ia.leases if self.associations.give_back(transaction, each, x, now)]
-            key = each.ia.kind, each.ia.iaid
+            ended = [
+                lease
+                for lease in association.ia.leases
+                if self.associations.give_back(transaction, association, lease, now)
+            ]
+            key = association.ia.kind, association.ia.iaid
             statuses[key] = c.STATUS_SUCCESS if ended else statuses.get(key, c.STATUS_NO_BINDING)
-        ias = [Ia(key[0], key[1], status=status) for key, status in statuses.items()]
+        ias = [Ia(kind, iaid, status=status) for (kind, iaid), status in statuses.items()]
         self._replies.status(transaction, c.STATUS_SUCCESS, ias)

@@ -1,4 +1,12 @@
-"""A client's DHCPv6 message while its IAs are being decided."""
+"""A client's DHCPv6 message while its IAs are being decided.
+
+One reply answers all IAs of a message, but each IA is decided by itself, and may have to wait for a peer or a free
+address. A ``Transaction`` holds the message meanwhile, and an ``Association`` holds the outcome for one IA.
+
+A *pool* is a set of addresses or prefixes that serve the same clients. Pools that are alternatives form a *group*, and
+an IA gets one lease from each group: for example, one global and one unique local address. A *slot* is the number under
+which the lease table keeps an address or prefix. A *relative* prefix pool moves with the provider's prefix.
+"""
 
 from __future__ import annotations
 
@@ -38,7 +46,7 @@ class Association:
         self.ia = ia
         self.group = group
         self.identity = ia_identity(ia.kind, ia.iaid, duid)
-        self.chaddr = ia_chaddr(self.identity)
+        self.chaddr = ia_chaddr(self.identity)  # a digest, which stands in for a hardware address
         self.slot = self.former = NO_ADDRESS
         self.loses_lease = False  # the reply withdraws a running lease
         self.pool = self.lease_s = self.attempts = 0
@@ -52,9 +60,10 @@ class Transaction:
     """An admitted message with the datagram that brought it. One reply answers all its ``associations``.
 
     ``sender``: the client's machine. ``location``: where the client is, as a binding without IA and address.
-    ``version``: the value of ``Policies6.version`` at admission. ``is_preferred``: no partner outranks this node for
-    the client. ``commits``: the addresses are bound, not only offered. ``size``: the message's bytes, while it counts
-    towards the memory limit of open transactions.
+    ``version``: the value of ``Policies6.version`` at admission; the transaction is void once that value changes.
+    ``is_preferred``: no failover partner takes precedence over this node for the client.
+    ``commits``: the addresses are bound, not only offered.
+    ``size``: the message's bytes, while the message counts towards the memory limit of open transactions.
     """
 
     __slots__ = (
@@ -115,7 +124,10 @@ def _associations(ia: Ia, duid: bytes, client: Client) -> list[Association]:
 
 
 def _follows_provider(ia: Ia, client: Client) -> bool:
-    """Return whether an IA_PD depends on relative pools, and not on a reservation or a written-out pool."""
+    """Return whether an IA_PD is served from relative pools, and not from a reservation or a fixed pool.
+
+    That is so if all of the client's prefix pools are relative, or if the IA names a prefix from a relative pool.
+    """
     if c.OPT_IA_PD in client.reserved:
         return False
     if sum(len(client.pools[group]) for group in client.relative) == len(client.pools[c.OPT_IA_PD]):
@@ -125,22 +137,23 @@ def _follows_provider(ia: Ia, client: Client) -> bool:
 
 
 def _delegations(ia: Ia, duid: bytes, client: Client) -> list[Association]:
-    """Split an IA_PD so that the router gets a delegation from each prefix that the link follows.
+    """Split an IA_PD so that the router gets a delegation from the relative pools of each of the link's prefixes.
 
     One delegation is not enough, since a prefix that is still preferred may be dead (RFC 8978). Each part gets the IA's
     length hint, or else the length that the router has.
     """
-    found = _divided(ia, duid, client.relative)
+    parts = _divided(ia, duid, client.relative)
     lengths = [each.length for each in ia.leases if not each.address] or [each.length for each in ia.leases]
-    for part in found:
+    for part in parts:
         if lengths and not part.ia.leases:
             part.ia.leases.append(IaLease(0, lengths[0]))
-    return found
+    return parts
 
 
 def _divided(ia: Ia, duid: bytes, groups: dict[int, list[Prefix]]) -> list[Association]:
-    found = [Association(Ia(ia.kind, ia.iaid), duid, group, part) for part, group in enumerate(groups)]
+    """Make one association for each group, and give each address of the IA to the group that contains it."""
+    parts = [Association(Ia(ia.kind, ia.iaid), duid, group, part) for part, group in enumerate(groups)]
     for lease in ia.leases:
-        homes = [x for x in found if any(lease.address in network for network in groups[x.group])]
-        (homes or found)[0].ia.leases.append(lease)
-    return found
+        containing = [each for each in parts if any(lease.address in network for network in groups[each.group])]
+        (containing or parts)[0].ia.leases.append(lease)
+    return parts

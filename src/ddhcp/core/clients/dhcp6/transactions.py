@@ -1,4 +1,9 @@
-"""Collect the outcomes of a message's IAs, and decide when to reply."""
+"""Collect the outcomes of a message's IAs, and decide when to reply.
+
+A ``Transaction`` is one client message, and an ``Association`` is one of its IAs. Usually all IAs are decided at once,
+and the reply follows. Otherwise the message stays *open*, and is *reviewed* from time to time: the reply is sent when
+the remaining IAs have no prospect of an address, or when the decided IAs have waited long enough.
+"""
 
 from __future__ import annotations
 
@@ -17,10 +22,12 @@ from .client_policy import Policies6
 from .replies import Replies6
 from .transaction import Association, Transaction
 
-REVIEW_S: Final = 0.4  # outlasts a loan from a peer, and ends before a client chooses among the Advertise messages
-PATIENCE_S: Final = 2.5  # how long a decided IA waits for the others; outlasts the claim of a block
-# Of all open messages together; beyond that the oldest is dropped, and its client retransmits. Decoded, a message takes
-# up to 30 times its size.
+# The time until the first review. It suffices to borrow an address from a peer, and ends before a client chooses among
+# the Advertise messages.
+REVIEW_S: Final = 0.4
+PATIENCE_S: Final = 2.5  # how long a decided IA waits for the others; enough to claim a block of addresses
+# The limit for all open messages together. Beyond it the oldest is dropped, and its client retransmits. Once decoded, a
+# message takes up to 30 times its size.
 MAX_OPEN_BYTES = 1 << 20
 
 
@@ -100,6 +107,7 @@ class Transactions(Component):
         self._close(transaction)
 
     def _close(self, transaction: Transaction) -> None:
+        """Forget a message. The empty list of associations marks the transaction as over."""
         transaction.associations = []
         if transaction.size:
             del self._open[transaction.key]
@@ -121,22 +129,26 @@ class Transactions(Component):
                 self._close(transaction)
 
     def _review(self, transaction: Transaction, now: float) -> None:
+        """Give up on the IAs that have waited in vain, and then reply or schedule the next review."""
         age_s = now - transaction.began_at
         is_renewal = transaction.request.kind in (c.RENEW, c.REBIND)
         if not is_renewal and any(each.is_waiting for each in transaction.associations) and self._waits.is_brief(now):
-            # A client that is told of a lack of addresses may not ask again for an hour (RFC 8415 7.6).
+            # Free addresses are withheld for a moment only, so stay silent. A client that is told of a lack of
+            # addresses may not ask again for an hour (RFC 8415 7.6).
             self._reviews.set(transaction.key, now + PATIENCE_S)
             return
         reply_at = min([each.decided_at for each in transaction.associations], default=math.inf) + PATIENCE_S
-        for each in transaction.associations:
-            is_full = ScopeNumber(self._leases.plan.ipv4_scopes + each.pool) in self._demand.full
-            is_exhausted = each.is_waiting and is_full and (not self._table.claiming or age_s >= PATIENCE_S)
-            # A lease that is left out of the Reply goes on, and the client asks again (RFC 8415 18.2.10.1).
-            is_given_up = now >= reply_at and (each.is_waiting or not is_renewal)
-            if not each.is_done and (is_exhausted or is_given_up):
-                each.status = unavailable(each)
-                each.is_done = True
-        if now >= reply_at or all(each.is_done for each in transaction.associations):
+        for association in transaction.associations:
+            # No block of the pool is left to claim, and no claim that is still running is worth waiting for.
+            is_full = ScopeNumber(self._leases.plan.ipv4_scopes + association.pool) in self._demand.full
+            is_exhausted = association.is_waiting and is_full and (not self._table.claiming or age_s >= PATIENCE_S)
+            # A renewal that is still undecided gets no status, and is left out of the Reply. Its lease then goes on,
+            # and the client asks again (RFC 8415 18.2.10.1).
+            is_given_up = now >= reply_at and (association.is_waiting or not is_renewal)
+            if not association.is_done and (is_exhausted or is_given_up):
+                association.status = unavailable(association)
+                association.is_done = True
+        if now >= reply_at or all(association.is_done for association in transaction.associations):
             self._reply(transaction, now)
         else:
             self._reviews.set(transaction.key, min(reply_at, now + max(REVIEW_S, age_s / 2)))

@@ -1,4 +1,4 @@
-"""Assemble the DHCPv6 server on top of the pipeline."""
+"""Create the components of the DHCPv6 server, and connect them to the allocation code that DHCPv4 also uses."""
 
 from __future__ import annotations
 
