@@ -1,4 +1,10 @@
-"""Represent a client's request in the pipeline, and suspend and resume its processing."""
+"""Represent a client's request in the pipeline, and suspend and resume its processing.
+
+An *exchange* is one request, DHCPv4 or DHCPv6, on its way from admission to the reply. Often the request cannot be
+answered at once: an address must be probed, a peer must be asked, or the block (the run of addresses that one node
+owns) has no owner yet. The configuration may change meanwhile, so a suspended exchange is *refreshed* before it
+continues: its subnet, options and reservation are resolved again.
+"""
 
 from __future__ import annotations
 
@@ -18,11 +24,14 @@ MAX_AWAITING = 1024  # exchanges that wait for a block to get an owner
 
 
 class Exchange(ClientRequest):
-    """An admitted request with its resolved policy. Its family's subclass turns the pipeline's answers into replies.
+    """An admitted request with the settings that apply to its client (``policy``).
 
-    ``link``: the name of the receiving interface. ``relay``: the DHCPv4 relay agent, or 0.
-    ``is_unicast``: it is addressed to this server alone.
-    ``live_leases_seen``: how many leases were probed for reclaiming and found in use.
+    The pipeline reports its result through the ``on_`` methods. The DHCPv4 and DHCPv6 subclasses turn them into
+    replies.
+
+    ``link``: the name of the receiving interface. ``relay``: the address of the DHCPv4 relay agent, or 0.
+    ``is_unicast``: the request is addressed to this server alone.
+    ``live_leases_seen``: how many leases were probed in search of an address for this client, and found in use.
     """
 
     __slots__ = ("is_unicast", "link", "live_leases_seen", "policy", "relay")
@@ -51,7 +60,7 @@ class Exchange(ClientRequest):
     def reserved_address(self) -> Address | None:
         return self.policy.reserved
 
-    # --- what only some requests say ----------------------------------------------------------------
+    # --- defaults, which a subclass may override ----------------------------------------------------
 
     def allows_rapid_commit(self) -> bool:
         """Return whether the client takes an acknowledgement in place of an offer."""
@@ -70,13 +79,13 @@ class Exchange(ClientRequest):
         return address in self.policy.network
 
     def relay_fields(self) -> dict[str, object]:
-        """Return the log fields for the request's relay agent, if they are not among the client's."""
+        """Return the log fields for the request's relay agent, unless :meth:`log_fields` includes them."""
         return {}
 
-    # --- by family ----------------------------------------------------------------------------------
+    # --- implemented by the DHCPv4 and DHCPv6 subclasses --------------------------------------------
 
     def refreshed(self) -> Exchange | None:
-        """Return the request under the policy that applies after a wait, or None if it is outdated."""
+        """Return the request with its policy resolved again, or None if the request must no longer be answered."""
         raise NotImplementedError
 
     def log_fields(self, address: Address) -> dict[str, object]:
@@ -96,7 +105,10 @@ class Exchange(ClientRequest):
         raise NotImplementedError
 
     def on_nak(self, reason: str, text: bytes, now: float) -> None:
-        """Tell the client that it cannot have the address. ``text``: a message in place of that for ``reason``."""
+        """Tell the client that it cannot have the address.
+
+        ``text``, if given, replaces the usual text for ``reason``.
+        """
         raise NotImplementedError
 
     def on_ignored(self, reason: str, address: Address, now: float) -> None:
@@ -123,7 +135,10 @@ class Exchanges(Component):
         waiting[exchange.key] = exchange
 
     def await_adoption(self, index: BlockIndex, exchange: Exchange, now: float) -> bool:
-        """Suspend a client request if block ``index`` is about to be adopted. Returns whether it was suspended."""
+        """Suspend a client request if block ``index`` has lost its owner, and a node is about to take the block over.
+
+        Returns whether the request was suspended.
+        """
         is_orphan = self._orphans.await_owner(index, now)
         if is_orphan:
             self.await_owner(index, exchange)

@@ -1,4 +1,8 @@
-"""Cache parsed renewals and their ACKs, since a client's renewals differ only in xid and secs."""
+"""Cache parsed renewals and their ACKs, since a client's renewals differ only in xid and secs.
+
+The DHCPv4 server looks up each datagram here before parsing it. A hit saves parsing the request and encoding the reply.
+Whether the client may keep its address is still decided anew each time.
+"""
 
 from __future__ import annotations
 
@@ -14,8 +18,10 @@ from .subnets.client_policy import ClientPolicy
 
 MAX_RENEWALS: Final = 4096  # entries, evicted oldest first; about 9 MB
 MAX_SIZE: Final = 576  # bytes; longer messages are not cached
+# Offsets in a DHCP message (RFC 2131 2).
 _XID_AT: Final = 4
-_FLAGS_AT: Final = 10  # behind xid (4 bytes) and secs (2)
+_SECS_AT: Final = 8
+_FLAGS_AT: Final = 10
 _CIADDR_AT: Final = 12
 
 
@@ -60,7 +66,7 @@ class CachedRenewal:
 
     def parse(self, data: bytes) -> Message:
         """Return the cached message with the xid and secs of the datagram ``data``."""
-        return self.request.repeated(read_u32(data, _XID_AT), data[8] << 8 | data[9])
+        return self.request.repeated(read_u32(data, _XID_AT), data[_SECS_AT] << 8 | data[_SECS_AT + 1])
 
 
 class RenewalCache:
@@ -77,7 +83,7 @@ class RenewalCache:
     def find(self, data: bytes) -> CachedRenewal | None:
         """Return the renewal cache entry that matches a datagram, if any."""
         if len(data) < _CIADDR_AT + 4 or not read_u32(data, _CIADDR_AT):
-            return None  # no renewal, and not worth hashing
+            return None  # without ciaddr, the message is no renewal, and not worth hashing
         return self._known.get(data[:_XID_AT] + data[_FLAGS_AT:])
 
     def remember(self, data: bytes, renewal: CachedRenewal) -> None:

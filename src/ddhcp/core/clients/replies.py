@@ -1,4 +1,8 @@
-"""Record the answer to a client's request, and pass it to the DHCPv4 or DHCPv6 code that sends it."""
+"""Record the answer to a client's request, and pass it to the DHCPv4 or DHCPv6 code that sends it.
+
+The answer is recorded in the decision log, from which ``ddhcpctl explain`` tells what happened to a client. An
+``Exchange`` is the request in progress, and a ``Length`` is a lease time together with the reason for it.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,9 @@
-"""A DHCPv4 message as a request to the pipeline, and the replies to it."""
+"""Connect DHCPv4 messages to the pipeline that DHCPv4 and DHCPv6 share.
+
+``Exchange4`` presents a parsed message to the pipeline, and receives the pipeline's answer: offer, acknowledge, refuse
+or ignore. ``Replies4`` encodes that answer, and emits the effects that send it. A request's ``policy`` holds the
+options and lease times that apply to its client.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +28,9 @@ from .subnets.client_policy import ClientPolicy, PolicyResolver
 
 # T1 and T2 are spread by up to this share of the lease, so that clients do not renew in step.
 TIMER_JITTER: Final = 0.05
-MAX_REMEMBERED: Final = 65536  # timers kept for lease queries, about 13 MB; those of other leases are derived
+# Lease queries report the T1 and T2 that a client was sent. They are remembered for this many leases, in about 13 MB,
+# and estimated for the others.
+MAX_REMEMBERED: Final = 65536
 # Enum attribute access is slow in Python 3.11.
 _ALWAYS: Final = Broadcast.ALWAYS
 _NEVER: Final = Broadcast.NEVER
@@ -50,7 +57,8 @@ def server_id(request: Message, policy: ClientPolicy) -> int:
 class Exchange4(Exchange):
     """An admitted DHCPv4 message, ``request``.
 
-    ``source``: the datagram's source address. ``renewal``: its entry in the renewal cache, if it is a renewal.
+    ``source``: the datagram's source address. ``renewal``: the message's entry in the renewal cache, if it has one.
+    The methods are described in the base classes.
     """
 
     __slots__ = ("_replies", "renewal", "request", "source")
@@ -87,6 +95,7 @@ class Exchange4(Exchange):
 
     def repeats(self, lease: Lease) -> bool:
         cached = self.renewal
+        # A cached renewal that has been acknowledged before brings no new host name or FQDN flags.
         return cached is not None and cached.answer is not None and lease.hostname == cached.hostname
 
     def finds_reservation(self) -> bool:
@@ -94,7 +103,7 @@ class Exchange4(Exchange):
         return host is not None and self.mac in host.hardware_addresses
 
     def relay_fields(self) -> dict[str, object]:
-        return _relayed(self.request)
+        return _relay_log_fields(self.request)
 
     def refreshed(self) -> Exchange | None:
         policies = self._replies.policies
@@ -147,12 +156,12 @@ class Replies4(Component):
     def offer(self, exchange: Exchange4, address: Address, lease_s: int, now: float) -> None:
         """Send a DHCPOFFER."""
         self._context.tally.offers += 1
-        self._lease(exchange, c.OFFER, address, lease_s, now)
+        self._send_offer_or_ack(exchange, c.OFFER, address, lease_s, now)
 
     def ack(self, exchange: Exchange4, address: Address, lease_s: int, is_rapid: bool, now: float) -> None:
         """Send a DHCPACK once the lease is persisted, then run the hook and log the grant."""
         self._context.tally.acks += 1
-        self._lease(exchange, c.ACK, address, lease_s, now, is_rapid=is_rapid)
+        self._send_offer_or_ack(exchange, c.ACK, address, lease_s, now, is_rapid=is_rapid)
         renewal = exchange.renewal
         if renewal is None or renewal.find_answer(exchange.policy, address, lease_s) is None:
             self._context.effects.extend(_grant_notices(exchange, address, lease_s))
@@ -198,23 +207,24 @@ class Replies4(Component):
         self._decisions.note_name(request.chaddr, request.name)
         context.log(
             logging.INFO, "client-ignored", mac=mac_text(request.chaddr), message=message, reason=reason, link=link,
-            address=dotted_or_none(address), **_relayed(request),
+            address=dotted_or_none(address), **_relay_log_fields(request),
         )  # fmt: skip
 
     def note_scope(self, chaddr: bytes, scope: ScopeNumber) -> None:
-        """Add a client's scope to the refusal that was just recorded."""
+        """Add the client's subnet to the entry that was just made in the decision log."""
         self._decisions.note_scope(chaddr, self._leases.plan.address_in(scope))
 
     def log_waiting(self, exchange: Exchange4) -> None:
         """Log that a client waits for a free address."""
         self._context.log(
             logging.INFO, "client-waiting", mac=mac_text(exchange.chaddr), network=str(exchange.policy.network),
-            link=exchange.link, **_relayed(exchange.request),
+            link=exchange.link, **_relay_log_fields(exchange.request),
         )  # fmt: skip
 
-    def _lease(
+    def _send_offer_or_ack(
         self, exchange: Exchange4, kind: int, address: Address, lease_s: int, now: float, *, is_rapid: bool = False
     ) -> None:
+        """Send an OFFER or ACK. For a repeated renewal, the cached ACK is reused with a new xid, T1 and T2."""
         t1_s, t2_s = timers_s(exchange.policy, lease_s, self._random() * TIMER_JITTER * lease_s)
         if self._context.config.policy.leasequery_sources and kind == c.ACK:
             remember(self.timers, address, (now, t1_s, t2_s), MAX_REMEMBERED)
@@ -237,23 +247,27 @@ class Replies4(Component):
         *,
         is_rapid: bool,
     ) -> bytes:
+        """Encode an OFFER or ACK. The ACK for a renewal is also kept as the template for the client's next renewal."""
         request = exchange.request
         policy = exchange.policy
-        sent = request.options
+        client_options = request.options
         # Clients that NUL-terminate their strings expect the same from the server.
-        options = policy.options_with_nul if sent.get(c.OPT_HOSTNAME, b"").endswith(b"\0") else policy.options
-        given: Mapping[int, bytes] = options
+        wants_nul = client_options.get(c.OPT_HOSTNAME, b"").endswith(b"\0")
+        options = policy.options_with_nul if wants_nul else policy.options
+        reply_options: Mapping[int, bytes] = options
         forced: tuple[int, ...] = ()
-        has_selected = c.OPT_SUBNET_SELECTION in sent and self._context.config.policy.subnet_selection
+        selects_subnet = c.OPT_SUBNET_SELECTION in client_options and self._context.config.policy.subnet_selection
         fqdn_policy = self._context.config.fqdn_policy
-        if c.OPT_FQDN in sent or has_selected or is_rapid or _asks_for_name(request, fqdn_policy):
-            answers = _answers(request, policy, fqdn_policy, is_rapid=is_rapid, has_selected=has_selected)
-            given = {**options, **answers}
-            forced = options.forced
-        omitted: list[int] = []
+        if c.OPT_FQDN in client_options or selects_subnet or is_rapid or _asks_for_name(request, fqdn_policy):
+            answers = _options_in_response(
+                request, policy, fqdn_policy, is_rapid=is_rapid, selects_subnet=selects_subnet
+            )
+            reply_options = {**options, **answers}
+            forced = options.forced  # the options that are sent unrequested; a plain dict does not carry them
+        omitted: list[int] = []  # receives the options that do not fit into the reply
         payload = build_reply(
             request, kind, server_identifier=server_id(request, policy), your_address=address, lease_time_s=lease_s,
-            t1_s=t1_s, t2_s=t2_s, options=given, forced=forced, next_server=policy.next_server,
+            t1_s=t1_s, t2_s=t2_s, options=reply_options, forced=forced, next_server=policy.next_server,
             boot_file=policy.boot_file, server_name=policy.server_name,
             echo_client_id=self._context.config.policy.echo_client_id, mtu=policy.link.mtu, omitted=omitted,
         )  # fmt: skip
@@ -264,6 +278,7 @@ class Replies4(Component):
         return payload
 
     def _send(self, exchange: Exchange4, kind: int, payload: bytes, address: Address, *, durable: bool = False) -> None:
+        """Emit a reply. A ``durable`` reply leaves only after the lease of ``address`` has been stored."""
         broadcast = exchange.policy.broadcast
         to = delivery(
             exchange.request, kind, address, exchange.source,
@@ -297,14 +312,21 @@ def configured_timers(
 ) -> tuple[int, int]:
     """Replace the default T1 and T2 with the configured ones, keeping T1 < T2 < lease time (RFC 2131 4.4.5).
 
-    ``set_t1_s`` and ``set_t2_s`` are the configured values, or 0. If the lease ``is_shortened``, a configured value
-    applies only if it is below the default, since a later time would leave too little room for renewing.
+    ``set_t1_s`` and ``set_t2_s`` are the configured values, or 0; ``t1_s`` and ``t2_s`` are the defaults.
+    ``is_shortened``: the lease is shorter than the configured lease time. A configured value then applies only if it is
+    below the default, since a later time would leave too little room for renewing.
     """
     has_t2 = 0 < set_t2_s < (t2_s if is_shortened else lease_s)
     if has_t2:
         t2_s = set_t2_s
         t1_s = t1_s if t1_s < t2_s else t2_s // 2
-    if 0 < set_t1_s < (t1_s if is_shortened else t2_s if has_t2 else lease_s):
+    if is_shortened:
+        t1_limit_s = t1_s
+    elif has_t2:
+        t1_limit_s = t2_s
+    else:
+        t1_limit_s = lease_s
+    if 0 < set_t1_s < t1_limit_s:
         t1_s = set_t1_s
         t2_s = t2_s if t1_s < t2_s else (t1_s + lease_s) // 2
     return t1_s, t2_s
@@ -316,11 +338,11 @@ def _grant_notices(exchange: Exchange4, address: Address, lease_s: int) -> tuple
     text = dotted(address)
     fields: dict[str, object] = {"address": text, "mac": mac, "seconds": lease_s, "link": exchange.link}
     if exchange.request.giaddr:
-        fields.update(_relayed(exchange.request))
+        fields.update(_relay_log_fields(exchange.request))
     return RunHook(("lease", text, mac)), Log(logging.INFO, "lease-granted", fields)
 
 
-def _relayed(request: Message) -> dict[str, object]:
+def _relay_log_fields(request: Message) -> dict[str, object]:
     """Return the log fields for a request's relay agent and option 82, if it was relayed."""
     if not request.giaddr:
         return {}
@@ -337,20 +359,20 @@ def _asks_for_name(request: Message, fqdn_policy: FqdnPolicy) -> bool:
     return is_published and c.OPT_HOSTNAME in request.options.get(c.OPT_PARAMETER_LIST, b"")
 
 
-def _answers(
-    request: Message, policy: ClientPolicy, fqdn_policy: FqdnPolicy, *, is_rapid: bool, has_selected: bool
+def _options_in_response(
+    request: Message, policy: ClientPolicy, fqdn_policy: FqdnPolicy, *, is_rapid: bool, selects_subnet: bool
 ) -> dict[int, bytes]:
     """Build the options for names (RFC 4702 4), subnet selection (RFC 3011 2) and Rapid Commit (RFC 4039 4)."""
     answers: dict[int, bytes] = {}
-    has_own_name = _asks_for_name(request, fqdn_policy) and c.OPT_HOSTNAME not in policy.options
-    if has_own_name and (label := fqdn_policy.label(request.name)):
+    returns_client_name = _asks_for_name(request, fqdn_policy) and c.OPT_HOSTNAME not in policy.options
+    if returns_client_name and (label := fqdn_policy.label(request.name)):
         has_nul = request.options.get(c.OPT_HOSTNAME, b"").endswith(b"\0")
         answers[c.OPT_HOSTNAME] = label + b"\0" if has_nul else label
     fqdn = request.fqdn
     if fqdn is not None:
         reserved_name = policy.reservation.hostname if policy.reservation is not None else b""
         answers[c.OPT_FQDN] = fqdn_policy.reply(fqdn, policy.domain, request.name, reserved_name)
-    if has_selected:
+    if selects_subnet:
         answers[c.OPT_SUBNET_SELECTION] = request.options[c.OPT_SUBNET_SELECTION]
     if is_rapid:
         answers[c.OPT_RAPID_COMMIT] = b""

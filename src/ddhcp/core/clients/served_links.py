@@ -1,4 +1,9 @@
-"""Track the client links: their subnets, their options and the addresses that must never be leased."""
+"""Track the client links: their subnets, their options and the addresses that must never be leased.
+
+The node calls this when an interface comes or goes, and when an option or the configuration changes. Each such change
+can alter the *address plan*, which divides all addresses into numbered *scopes*. A scope is a subnet, or the ranges of
+one class in a subnet. ``HOME_SCOPE`` (0) has the addresses of the pool's prefix that are in no subnet.
+"""
 
 from __future__ import annotations
 
@@ -37,7 +42,7 @@ class ServedLinks(Component):
         self._policies = policies
         self._conflicts = conflicts
         self._allocator = allocator
-        self._subnets_here: tuple[ScopeNumber, ...] = ()
+        self._attached_scopes: tuple[ScopeNumber, ...] = ()  # those on the client links, except ``HOME_SCOPE``
 
     def include_stored(self, addresses: Iterable[Address]) -> None:
         """Add the addresses of stored leases to the pool: their subnet may return with an interface or a reload."""
@@ -70,17 +75,19 @@ class ServedLinks(Component):
             return
         self._policies.node_options[code] = value
         self._policies.refresh()
-        self._reserve_own()
+        self._exclude_own_addresses()
 
     def remove_option(self, code: int) -> None:
         """Remove a global DHCP option, and suppress its default value."""
         self._policies.node_options.pop(code, None)
+        # A link with ``surroundings`` gets a default router and name servers from the host. An empty value prevents
+        # that.
         if any(link.surroundings is not None for link in self._policies.links.values()) and code in EXPECTED:
             self._policies.node_options[code] = b""
         self._policies.refresh()
 
     def prepare(self, config: NodeConfig) -> AddressPlan:
-        """Build the address plan of a coming configuration. Safe in a thread."""
+        """Build the address plan of a configuration that is about to be applied. May be called from another thread."""
         return self._address_space.prepare(config, self._networks_under(config))
 
     def reconfigure(self, before: NodeConfig, config: NodeConfig) -> None:
@@ -96,25 +103,36 @@ class ServedLinks(Component):
 
     def ensure_supply(self, now: float) -> None:
         """Keep spare addresses available in the directly attached subnets."""
-        for scope in self._subnets_here:
+        for scope in self._attached_scopes:
             self._allocator.ensure_supply(scope, now)
 
     def _on_links_changed(self) -> None:
+        """Work out again which scopes are on which client link, and tell the components that depend on that."""
         self._follow_networks()
         self._policies.refresh()
-        self._reserve_own()
+        self._exclude_own_addresses()
         plan = self._leases.plan
         on_links = self._policies.subnets.on_links
-        scopes = {scope: network for network in chain(*on_links.values()) for scope in plan.scopes_of(network)}
-        self._demand.is_at_home = (plan.ipv4_scopes == 1 and plan.size_of(HOME_SCOPE) > 0) or HOME_SCOPE in scopes
-        self._subnets_here = tuple(sorted(scope for scope in scopes if scope and plan.size_of(scope)))
-        links = {
-            scope: tuple(name for name, networks in on_links.items() if network in networks)
-            for scope, network in scopes.items()
+        subnet_of = {scope: subnet for subnet in chain(*on_links.values()) for scope in plan.scopes_of(subnet)}
+        has_only_home_scope = plan.ipv4_scopes == 1 and plan.size_of(HOME_SCOPE) > 0
+        self._demand.is_at_home = has_only_home_scope or HOME_SCOPE in subnet_of
+        self._attached_scopes = tuple(
+            sorted(scope for scope in subnet_of if scope != HOME_SCOPE and plan.size_of(scope))
+        )
+        links_of = {
+            scope: tuple(name for name, subnets in on_links.items() if subnet in subnets)
+            for scope, subnet in subnet_of.items()
         }
-        unnumbered = [x.name for x in self._policies.links.values() if all(n >= UNNUMBERED for _, n in x.addresses)]
-        self._conflicts.set_links(links, frozenset(unnumbered))
-        self._demand.floating = {x for x, names in links.items() if all(self._is_only_router(y, x) for y in names)}
+        unnumbered = [
+            link.name
+            for link in self._policies.links.values()
+            if all(prefix_len >= UNNUMBERED for _, prefix_len in link.addresses)
+        ]
+        self._conflicts.set_links(links_of, frozenset(unnumbered))
+        # Where this node has only the router's address, that address may move to a partner (VRRP).
+        self._demand.floating = {
+            scope for scope, names in links_of.items() if all(self._is_only_router(name, scope) for name in names)
+        }
 
     def _is_only_router(self, name: str, scope: ScopeNumber) -> bool:
         """Return whether a link's only addresses in a scope's subnet are those that its clients use as routers."""
@@ -125,6 +143,7 @@ class ServedLinks(Component):
         return bool(own) and own.issubset(routers)
 
     def _follow_networks(self) -> None:
+        """Rebuild the address plan if the networks of the client links have changed."""
         networks = self._networks()
         if networks != self._leases.plan.networks:
             self._replan(networks)
@@ -141,18 +160,23 @@ class ServedLinks(Component):
             self._context.internal_events.append(ScopesRenumbered())
         self._conflicts.configure()
 
-    def _reserve_own(self) -> None:
+    def _exclude_own_addresses(self) -> None:
         """Exclude the network, broadcast, server and router addresses from allocation."""
         pool = self._context.pool
         plan = self._leases.plan
-        reserved = {x for x in map(Address, plan.prefix.span) if plan.scope_at(x) == 0 and plan.reservation(x) is None}
-        reserved.update(address for link in self._policies.links.values() for address, _ in link.addresses)
+        # The first and the last address of the pool's prefix, unless a subnet or a reservation covers them.
+        excluded = {
+            address
+            for address in map(Address, plan.prefix.span)
+            if plan.scope_at(address) == HOME_SCOPE and plan.reservation(address) is None
+        }
+        excluded.update(address for link in self._policies.links.values() for address, _ in link.addresses)
         for view in self._policies.networks():
             for code in (c.OPT_BROADCAST, c.OPT_ROUTER):
                 if code in view.options:
-                    reserved.update(addresses_in(view.options[code].value))
+                    excluded.update(addresses_in(view.options[code].value))
         for code in (c.OPT_ROUTER, c.OPT_SERVER_ID):
-            reserved.update(addresses_in(self._policies.node_options.get(code, b"")))
-        for address in reserved:
+            excluded.update(addresses_in(self._policies.node_options.get(code, b"")))
+        for address in excluded:
             if address in pool:
                 self._address_space.exclude(address)

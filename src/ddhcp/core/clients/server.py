@@ -8,6 +8,9 @@
 
 The handler of each message type drives stages 3 to 5. Nodes may share a server identifier, so a request can be about a
 peer's address; the handlers forward such requests.
+
+An ``Exchange`` is one request in progress. A *peer* is any other node, and a *partner* is a peer that serves the same
+clients, for failover.
 """
 
 from __future__ import annotations
@@ -43,7 +46,7 @@ from .replies4 import Exchange4, Replies4
 from .subnets.client_policy import PolicyResolver
 
 FOREIGN_SERVER_LOG_S: Final = 60.0  # interval between warnings about another DHCP server
-_BOOTP_SIGNS: Final = ("bootp", "bad-cookie")
+_BOOTP_SIGNS: Final = ("bootp", "bad-cookie")  # the reasons for which a BOOTP request fails to parse as DHCP
 MAX_QUEUED_S: Final = 30.0  # older messages are dropped; the client has retransmitted or moved on
 
 
@@ -94,15 +97,16 @@ class Server(Component):
             return
         renewal = self._renewals.find(event.data)
         if renewal is None:
-            self._read(event, link, now)
+            self._parse_and_dispatch(event, link, now)
             return
+        # The fast path: the datagram repeats an earlier renewal, and need not be parsed.
         exchange = self._admission.admit(renewal.parse(event.data), renewal.key, link, event, now)
         if exchange is not None:
             context.tally.requests += 1
             exchange.renewal = renewal
             self._requests.handle(exchange, now)
 
-    def _read(self, event: DhcpReceived, link: ClientLink, now: float) -> None:
+    def _parse_and_dispatch(self, event: DhcpReceived, link: ClientLink, now: float) -> None:
         policy = self._context.config.policy
         try:
             request = parse_request(event.data, leasequery=bool(policy.leasequery_sources))
@@ -116,7 +120,7 @@ class Server(Component):
         elif kind == c.REQUEST:
             self._on_request(request, link, event, now)
         elif request.options.get(c.OPT_VENDOR_CLASS) == c.SEARCH_VENDOR_CLASS:
-            self._context.count("dhcp.drop.search")
+            self._context.count("dhcp.drop.search")  # not a client, but a ddhcp node that looks for foreign servers
         elif (exchange := self._admit(request, link, event, now)) is not None:
             self._answer(exchange, kind, event, now)
 
@@ -124,7 +128,7 @@ class Server(Component):
         key = binding_identity(request, ignore_client_id=self._context.config.policy.ignore_client_id)
         return self._admission.admit(request, key, link, event, now)
 
-    def _fits(self, exchange: Exchange4) -> bool:
+    def _may_keep_address(self, exchange: Exchange4) -> bool:
         """Return whether this node's configuration lets a client keep the address that it uses."""
         address = exchange.in_use
         return (
@@ -136,7 +140,7 @@ class Server(Component):
 
         Some clients send these options when they renew. Other clients fill in ciaddr while they are still selecting a
         server. So ciaddr alone does not identify a renewal: there must also be a sign that the client uses the address
-        (``is_bound``), such as a lease here or the datagram's source address.
+        (see :meth:`_uses_ciaddr`).
 
         Returns True if the options were removed although option 54 named a running partner with another configuration.
         The client may then be accepting that partner's offer.
@@ -145,28 +149,49 @@ class Server(Component):
         if not ciaddr or request.requested_address not in (None, ciaddr):
             return False
         lease = self._leases.at(ciaddr)
-        is_held = lease is not None and lease.state in HELD and has_hardware(lease, request.chaddr)
-        named = [peer for peer in self._peers.partners.values() if peer.partner_address == request.server_identifier]
-        # With option 54 and no lease, the client may be selecting another server, unless that one is silent.
-        may_select = request.server_identifier is not None and not any(peer.is_unreachable for peer in named)
-        if request.giaddr and is_held:
-            is_bound = request.server_identifier is not None
-        elif request.giaddr:  # the source address is the relay's, so ciaddr is trusted only while a partner is silent
-            has_both = request.server_identifier is not None and request.requested_address is not None
-            is_bound = not may_select and not has_both and any(x.is_unreachable for x in self._peers.partners.values())
-        elif is_unicast_on(event.destination, link):
-            is_bound = is_held or event.source == ciaddr
-        else:
-            is_bound = event.source == ciaddr and (is_held or not may_select)
-        differs = any(not peer.is_unreachable and plan_differs(peer) for peer in named)
-        if not is_bound or (differs and not is_held):
+        has_lease = lease is not None and lease.state in HELD and has_hardware(lease, request.chaddr)
+        # Option 54 may name a partner that is unreachable, or whose subnets or reservations differ from this node's.
+        server_id = request.server_identifier
+        names_unreachable_partner = False
+        names_differing_partner = False
+        for partner in self._peers.partners.values():
+            if partner.partner_address != server_id:
+                continue
+            if partner.is_unreachable:
+                names_unreachable_partner = True
+            elif plan_differs(partner):
+                names_differing_partner = True
+        if names_differing_partner and not has_lease:
+            return False
+        # A client that sends option 54 may be accepting an offer, unless the server that it names is unreachable.
+        may_select = server_id is not None and not names_unreachable_partner
+        if not self._uses_ciaddr(request, event, link, ciaddr, has_lease=has_lease, may_select=may_select):
             return False
         request.ciaddr = ciaddr
         request.options.pop(c.OPT_REQUESTED_ADDRESS, None)
         request.options.pop(c.OPT_SERVER_ID, None)
-        return differs
+        return names_differing_partner
+
+    def _uses_ciaddr(
+        self, request: Message, event: DhcpReceived, link: ClientLink, ciaddr: Address, *, has_lease: bool,
+        may_select: bool,
+    ) -> bool:  # fmt: skip
+        """Return whether a lease here or the datagram's source address shows that a client is using ``ciaddr``."""
+        if not request.giaddr:
+            if is_unicast_on(event.destination, link):
+                return has_lease or event.source == ciaddr
+            return event.source == ciaddr and (has_lease or not may_select)
+        if has_lease:
+            return request.server_identifier is not None
+        # The source address is the relay's, and proves nothing. So ciaddr is trusted only while a partner, which may
+        # have granted the lease, is unreachable.
+        has_options_50_and_54 = request.server_identifier is not None and request.requested_address is not None
+        if may_select or has_options_50_and_54:
+            return False
+        return any(partner.is_unreachable for partner in self._peers.partners.values())
 
     def _answer(self, exchange: Exchange4, kind: int, event: DhcpReceived, now: float) -> None:
+        """Handle an admitted DISCOVER, RELEASE, DECLINE or INFORM."""
         context = self._context
         if kind == c.DISCOVER:
             context.tally.discovers += 1
@@ -175,8 +200,8 @@ class Server(Component):
             if self._admission.admit_discover(exchange, now):
                 self._discovers.handle(exchange, now)
         elif (event.waited_s > STALE_AFTER_S or event.is_overloaded) and kind in (c.RELEASE, c.DECLINE):
-            # A peer may have renewed the lease while this message was queued. In a flood it is likely forged, and
-            # the probe that would protect its victim may be lost.
+            # A peer may have renewed the lease while this message was queued. During a flood, the message is probably
+            # forged, and the conflict probe that would protect the real client may be lost.
             exchange.on_ignored("stale", NO_ADDRESS, now)
         elif kind == c.RELEASE:
             context.counters["dhcp.recv_release"] += 1
@@ -191,12 +216,14 @@ class Server(Component):
             self._on_inform(exchange, now)
 
     def _on_request(self, request: Message, link: ClientLink, event: DhcpReceived, now: float) -> None:
+        """Work out in which state the sender of a REQUEST is, pass the request to its handler, and cache a renewal."""
         may_be_selecting = self._normalise_renewal(request, event, link)
         exchange = self._admit(request, link, event, now)
         if exchange is None:
             return
         self._context.tally.requests += 1
-        if may_be_selecting and not self._fits(exchange):  # a NAK would make the client start over
+        if may_be_selecting and not self._may_keep_address(exchange):
+            # The client may be accepting a partner's offer. A NAK would make the client start over.
             self._requests.on_other_server_chosen(exchange)
             return
         if request.server_identifier is not None:
@@ -205,7 +232,7 @@ class Server(Component):
                 return
             exchange.is_selecting = True
             exchange.requested = exchange.requested or exchange.in_use or None
-            exchange.in_use = request.ciaddr = NO_ADDRESS  # must be zero in this state, but some clients fill it in
+            exchange.in_use = request.ciaddr = NO_ADDRESS  # ciaddr must be 0 in SELECTING, but some clients fill it in
         elif exchange.in_use and not self._needs_write(exchange.in_use, now):
             exchange.renewal = CachedRenewal(request, exchange.key)
         self._requests.handle(exchange, now)
@@ -230,7 +257,7 @@ class Server(Component):
     def _on_bootp(self, event: DhcpReceived, link: ClientLink, reason: str, now: float) -> bool:
         """Serve a BOOTP client that has a reserved address (RFC 1534 2). Returns whether the message was handled.
 
-        ``reason``: why it could not be parsed as DHCP.
+        ``reason``: why the message could not be parsed as DHCP.
         """
         if reason not in _BOOTP_SIGNS or not self._context.config.policy.reservations:
             return False

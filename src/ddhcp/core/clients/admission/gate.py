@@ -1,4 +1,11 @@
-"""The admission stage: decide whether this node answers a client message."""
+"""The admission stage: decide whether this node answers a DHCPv4 message.
+
+The server passes each parsed message to :meth:`Admission.admit`, which checks the relay agent and the deny lists, and
+finds the client's subnet. The result is an ``Exchange4``: the message with the settings that apply to its client.
+Further ``admit_`` methods add the checks for single message types: load balancing, rate limits and option 54.
+
+Each dropped message leaves a reason in the decision log, from which ``ddhcpctl explain`` tells what happened.
+"""
 
 from __future__ import annotations
 
@@ -19,6 +26,7 @@ from .relay_filter import RelayFilter, is_on_link, is_unicast_on
 
 CHADDR_AT: Final = 28  # offsets in a DHCP message (RFC 2131 2)
 CIADDR_AT: Final = 12
+_GIADDR_AT: Final = 24
 _CHADDR_SIZE: Final = 16
 
 
@@ -42,16 +50,20 @@ class Admission(Component):
         self._replies = replies
 
     def is_known(self, event: DhcpReceived) -> bool:
-        """Return whether an unparsed datagram is from a current or former client, and matches its lease."""
+        """Return whether an unparsed datagram is from a current or former client, and matches its lease.
+
+        When the daemon is overloaded, it uses this to prefer real clients to a flood.
+        """
         data = event.data
         chaddr = data[CHADDR_AT : CHADDR_AT + _CHADDR_SIZE]
-        if any(ciaddr := data[CIADDR_AT : CIADDR_AT + 4]):
+        ciaddr = data[CIADDR_AT : CIADDR_AT + 4]
+        if any(ciaddr):
             return self._rate_limits.has_address(chaddr, Address(int.from_bytes(ciaddr, "big")))
-        giaddr = Address(int.from_bytes(data[CHADDR_AT - 4 : CHADDR_AT], "big"))
+        giaddr = Address(int.from_bytes(data[_GIADDR_AT:CHADDR_AT], "big"))
         if giaddr and not self._policies.subnets.accepts_relay(giaddr):
             if not self._relays.is_neighbour(giaddr, event.link):
                 return False
-            giaddr = NO_ADDRESS
+            giaddr = NO_ADDRESS  # the relay is on the receiving link, so its clients belong to that link's subnets
         scopes = self._policies.subnets.scopes_near(event.link, giaddr)
         return any(self._rate_limits.is_known(chaddr, scope) for scope in scopes)
 
@@ -59,6 +71,7 @@ class Admission(Component):
         self, request: Message, key: bytes, link: ClientLink, event: DhcpReceived, now: float
     ) -> Exchange4 | None:
         """Return a client message with its resolved policy, or None if its relay, client or subnet is not served."""
+        # ``reason`` says why the message is dropped, and stays empty if the message is admitted.
         reason = self._relays.check(request.giaddr, link, event.is_astray, now) if request.giaddr else ""
         policy: ClientPolicy | None = None
         is_unicast = is_unicast_on(event.destination, link)
@@ -86,8 +99,8 @@ class Admission(Component):
     def _refuse(self, exchange: Exchange4, reason: str, now: float) -> None:
         """Drop the message of a client that the configuration does not serve in its subnet.
 
-        If the client has selected another server, that is recorded first: such clients are the first to go to a foreign
-        server, and so reveal it.
+        If the client has selected another server, that choice is recorded first. A client that this node does not serve
+        accepts the offer of any foreign DHCP server, and so reveals that server.
         """
         request = exchange.request
         if request.message_type == c.REQUEST and self._policies.names_other_server(request, exchange.policy):
@@ -101,10 +114,12 @@ class Admission(Component):
     def is_left_to_accepted_server(self, exchange: Exchange, address: Address, now: float) -> bool:
         """Return whether a server in ``accepted-servers`` may have leased ``address`` to the client.
 
-        That is possible if the address fits the client's link, and this node has no range, reservation or binding for
-        it. The accepted server need not be on that link, since a relay agent may forward to it.
+        That setting lists the other DHCP servers that the operator expects. Such a server may have leased the address
+        if it fits the client's link, and this node has no range, reservation or binding for it. The server need not be
+        on that link, since a relay agent may forward to the server.
         """
         accepted = self._context.config.policy.accepted_servers
+        # DHCPv6 servers are listed as bytes, and the numbers from FIRST_SLOT on stand for IPv6 addresses and prefixes.
         if not any(isinstance(server, bytes) == (address >= FIRST_SLOT) for server in accepted):
             return False
         plan = self._leases.plan
@@ -112,12 +127,13 @@ class Admission(Component):
         return not is_planned and self._leases.binding(address) is None and exchange.fits_link(address, now)
 
     def _note_arrival(self, request: Message, link: ClientLink, now: float) -> None:
+        """Record that a broadcast or relayed message has arrived, which shows that clients can reach this node."""
         self._context.absence.broadcast_heard_at = now
         arrivals = self._decisions.arrivals
         plan = self._leases.plan
         if not request.giaddr:
             arrivals.on_link(link.name).note(now)
-        elif request.message_type in (c.DISCOVER, c.INFORM):  # some relays send a REQUEST to its server alone
+        elif request.message_type in (c.DISCOVER, c.INFORM):  # some relays send a REQUEST only to the server it names
             for scope in self._policies.subnets.networks(request, link):
                 arrivals.note_relayed(plan.network_of(scope).prefix, request.giaddr, now)
 

@@ -6,6 +6,9 @@ the delay runs out, the preferred server has *missed* that client.
 
 A relay agent may forward to only some of the servers, and no message says to which. So a node stops waiting for a
 partner that keeps missing a relay's clients, and now and then gives that partner another try.
+
+A *peer* is any other node, and a *partner* is a peer that serves the same clients, for failover. Nodes list their
+client links in their HELLO messages, and so learn which peers share a link.
 """
 
 from __future__ import annotations
@@ -63,7 +66,10 @@ class _Misses:
 
 @dataclass(slots=True)
 class _LinkPeer:
-    """A peer that serves clients on the local ``links``."""
+    """A peer that serves clients on the local ``links``, and has ``addresses`` on its own client links.
+
+    ``compared``: this node's and the peer's hash of the options, as they were when last compared.
+    """
 
     peer: Peer
     addresses: frozenset[Address]
@@ -73,6 +79,8 @@ class _LinkPeer:
 
 
 class _DeferredMessage:
+    """A DISCOVER that this node answers at the time ``until``, unless the client selects a server before."""
+
     __slots__ = ("exchange", "misses", "until")
 
     def __init__(self, exchange: Exchange4, until: float, misses: _Misses) -> None:
@@ -89,18 +97,23 @@ class LoadBalancer(Component):
         self._standing = standing
         self._address_space = address_space
         self._policies = policies
-        self._known: dict[NodeIdentity, _LinkPeer] = {}  # by address on the server link
+        self._link_peers: dict[NodeIdentity, _LinkPeer] = {}  # by address on the server link
         self._relay_paths: dict[tuple[Address, NodeIdentity], _Misses] = {}  # by giaddr and partner, oldest first
         self._deferred: dict[tuple[str, tuple[int, ...], bytes], _DeferredMessage] = {}  # by ``_key``, oldest first
-        self._reserved: set[Address] = set()
-        self.own_slots: list[Address] = []  # this node's IPv6 addresses that peers might lease
+        self._excluded: set[Address] = set()  # the addresses of peers, which must not be leased
+        # This node's own IPv6 addresses that peers might lease, as *slots*: the numbers that stand for IPv6 addresses
+        # in the lease table.
+        self.own_slots: list[Address] = []
 
     # --- servers on the link ----------------------------------------------------------------------
 
     def update_served(self) -> bool:
         """Update the client links and own slots advertised in HELLO messages. Returns whether they changed."""
         before = self._context.served
-        links = [ServedLink(x.address, x.prefix_len, self._digest(x)) for x in self._policies.all_links().values()]
+        links = [
+            ServedLink(link.address, link.prefix_len, self._digest(link))
+            for link in self._policies.all_links().values()
+        ]
         self._context.served = (*links, *(ServedLink(slot, SLOT_ALONE, bytes(_DIGEST_SIZE)) for slot in self.own_slots))
         return self._context.served != before
 
@@ -114,51 +127,57 @@ class LoadBalancer(Component):
 
     def on_hello(self, peer: Peer, served: tuple[ServedLink, ...]) -> None:
         """Record a peer's client links, and exclude its addresses from allocation."""
-        own = {link.address for link in self._policies.links.values()}  # mesh nodes share one address
-        addresses = frozenset(each.address for each in served if each.address < FIRST_SLOT) - own
-        self._exclude(frozenset(each.address for each in served if is_own_slot(each)))
-        known = self._known.get(peer.address)
-        if known is None or known.peer is not peer or known.addresses != addresses:
-            self._known.pop(peer.address, None)
+        own_addresses = {link.address for link in self._policies.links.values()}  # mesh nodes share one address
+        # IPv4 only
+        addresses = frozenset(entry.address for entry in served if entry.address < FIRST_SLOT) - own_addresses
+        self._exclude(frozenset(entry.address for entry in served if is_own_slot(entry)))
+        server = self._link_peers.get(peer.address)
+        if server is None or server.peer is not peer or server.addresses != addresses:
+            self._link_peers.pop(peer.address, None)
             if not addresses:
                 return
-            known = self._known[peer.address] = _LinkPeer(peer, addresses)
+            server = self._link_peers[peer.address] = _LinkPeer(peer, addresses)
             self._exclude(addresses)
         for link in self._policies.links.values():
-            if link.mac == self._context.node_id[:_MAC_SIZE] and any(_is_on(address, link) for address in addresses):
-                known.links.add(link.name)  # this client link is also the server link
-            for each in served:
-                if link.name in known.links and _is_on(each.address, link):
-                    self._compare(known, link, each)
+            # A node id begins with the MAC address of the server link, on which the HELLO has arrived.
+            is_server_link = link.mac == self._context.node_id[:_MAC_SIZE]
+            if is_server_link and any(_is_on(address, link) for address in addresses):
+                server.links.add(link.name)
+            for entry in served:
+                if link.name in server.links and _is_on(entry.address, link):
+                    self._compare_options(server, link, entry)
 
     def _exclude(self, addresses: frozenset[Address]) -> None:
-        for address in addresses - self._reserved:
-            if len(self._reserved) < MAX_ADDRESSES:
-                self._reserved.add(address)
+        for address in addresses - self._excluded:
+            if len(self._excluded) < MAX_ADDRESSES:
+                self._excluded.add(address)
                 self._address_space.exclude(address)
 
-    def _compare(self, server: _LinkPeer, link: ClientLink, served: ServedLink) -> None:
+    def _compare_options(self, server: _LinkPeer, link: ClientLink, served: ServedLink) -> None:
         """Warn, once per change, if a peer gives clients on the same link different options."""
-        ours = next((own.terms for own in self._context.served if own.address == link.address), b"")
-        both = ours, served.terms
-        if server.compared != both and both[0] != both[1]:
+        own_digest = next((own.terms for own in self._context.served if own.address == link.address), b"")
+        digests = own_digest, served.terms
+        if server.compared != digests and own_digest != served.terms:
             self._context.log(logging.WARNING, "peer-options-differ", address=dotted(served.address), link=link.name)
-        server.compared = both
+        server.compared = digests
 
     # --- deferring --------------------------------------------------------------------------------
 
     def defer(self, exchange: Exchange4, now: float) -> bool:
         """Defer a DISCOVER if another server is preferred for the client. Returns whether it was deferred."""
-        has_forgotten = self._standing.has_forgotten(now)
-        if not self._known and not has_forgotten:
+        has_unknown_partner = self._standing.has_forgotten(now)  # see may_have_unknown_partner()
+        if not self._link_peers and not has_unknown_partner:
             return False
         key = self._key(exchange)
         waiting = self._deferred.get(key)
         if waiting is not None:
             waiting.exchange = exchange
             return True
-        misses = self._first_behind_relay(exchange, now) if exchange.request.giaddr else self._first(exchange, now)
-        if misses is None and has_forgotten:  # an unknown partner shows itself only by serving
+        if exchange.request.giaddr:
+            misses = self._first_behind_relay(exchange, now)
+        else:
+            misses = self._first_on_link(exchange, now)
+        if misses is None and has_unknown_partner:  # let that partner answer first, and so reveal itself
             misses = _Misses()
         if misses is None or len(self._deferred) >= MAX_DEFERRED:
             return False
@@ -171,26 +190,26 @@ class LoadBalancer(Component):
         networks = self._policies.subnets.networks(request, exchange.policy.link) if request.giaddr else ()
         return exchange.link, networks, exchange.key
 
-    def _first(self, exchange: Exchange4, now: float) -> _Misses | None:
+    def _first_on_link(self, exchange: Exchange4, now: float) -> _Misses | None:
         """For a client on a link, return the miss counter of the peer that should answer first.
 
         Peers that have missed too many clients are skipped. Returns None if this node should answer at once.
         """
-        servers = [server.peer for server in self._known.values() if exchange.link in server.links]
+        servers = [server.peer for server in self._link_peers.values() if exchange.link in server.links]
         for peer in self._preferred(servers, exchange.device, now):
-            misses = self._known[peer.address].misses
+            misses = self._link_peers[peer.address].misses
             misses.forget_before(peer.heard_at)
             if misses.count < MAX_MISSED:
                 return misses
         return None
 
     def _first_behind_relay(self, exchange: Exchange4, now: float) -> _Misses | None:
-        """Like :meth:`_first`, for a relayed client. Misses are counted for each pair of relay and partner."""
+        """Like :meth:`_first_on_link`, for a relayed client. Misses are counted for each pair of relay and partner."""
         subnet = self._leases.plan.network_of(exchange.policy.scope).prefix
         partners = [peer for peer in self._peers.partners.values() if peer.serves(subnet)]
         for peer in self._preferred(partners, exchange.device, now):
             misses = self._relay_path(exchange.request.giaddr, peer)
-            misses.forget_before(peer.restarted_at)  # a heartbeat does not show that the relay reaches it
+            misses.forget_before(peer.restarted_at)  # a heartbeat does not show that the relay reaches the peer
             if misses.count < MAX_MISSED:
                 return misses
             misses.count += 1
@@ -207,7 +226,7 @@ class LoadBalancer(Component):
         return misses
 
     def may_have_unknown_partner(self, now: float) -> bool:
-        """Return whether this node has had a sign of a partner that it does not know.
+        """Return whether this node has had a sign of a partner that it does not know, as after the loss of its store.
 
         All new clients are then answered late, so that the partner can answer first.
         """
@@ -215,43 +234,50 @@ class LoadBalancer(Component):
 
     def is_preferred(self, device: bytes, address: Address, now: float) -> bool:
         """Return whether this node is a client's preferred server among the partners in the subnet of ``address``."""
-        return not self._preferred([x for x in self._peers.partners.values() if x.serves(address)], device, now)
+        partners = [peer for peer in self._peers.partners.values() if peer.serves(address)]
+        return not self._preferred(partners, device, now)
 
     def _preferred(self, servers: list[Peer], device: bytes, now: float) -> list[Peer]:
-        """Return the running servers that outrank this node for a client by rendezvous hashing, highest first."""
-        own = _rank(self._context.node_id, device)
+        """Return the running servers that take precedence over this node for a client, the most preferred first."""
+        own_weight = _weight(self._context.node_id, device)
         heartbeat_s = self._context.config.heartbeat_s
-        # Behind a broken sync cable a partner keeps its clients: only it knows the leases that it grants meanwhile.
+        # A partner that is unreachable on the server link, but still heard on a client link, keeps its clients. Only
+        # that partner knows the leases that it grants meanwhile.
         higher = [
             peer
             for peer in servers
             if not peer.has_left
             and not peer.is_silent_everywhere(heartbeat_s, now)
-            and _rank(peer.node_id, device) > own
+            and _weight(peer.node_id, device) > own_weight
         ]
-        return higher if len(higher) < 2 else _by_rank(higher, device)
+        return higher if len(higher) < 2 else _by_weight(higher, device)
 
     def on_server_selected(self, exchange: Exchange4, server_id: int, now: float) -> None:
         """Drop the deferred DISCOVER of a client that selected ``server_id``, and mark that server as answering."""
         waiting = self._deferred.pop(self._key(exchange), None)
-        if waiting is not None:  # also if the server identifier is not an address that the peer advertises
+        # Any selection counts for the preferred server, whose identifier need not be an address that it advertises.
+        if waiting is not None:
             waiting.misses.count = 0
-        selected = [server for server in self._known.values() if server_id in server.addresses]
+        selected = [server for server in self._link_peers.values() if server_id in server.addresses]
         for server in selected:
-            if exchange.request.giaddr:  # which does not show that the server is on this link
+            if exchange.request.giaddr:  # a relayed message does not show that the server is on this link
                 self._relay_paths.pop((exchange.request.giaddr, server.peer.address), None)
             else:
                 server.links.add(exchange.link)
                 server.misses.count = 0
         if not selected:
-            self._report_unknown(exchange, server_id, waiting is not None or self._awaits_offer(exchange, now))
+            has_discovered = waiting is not None or self._awaits_offer(exchange, now)
+            self._report_unknown(exchange, server_id, has_discovered)
 
     def _awaits_offer(self, exchange: Exchange4, now: float) -> bool:
+        """Return whether this node has recently handled a DISCOVER of the client."""
         lease = self._leases.in_scope(exchange.policy.scope, exchange.key, exchange.chaddr)
-        is_held = lease is not None and lease.state is OFFERED  # during its conflict probe, no decision is noted
-        return is_held or self._decisions.is_discovering(exchange.chaddr, now)
+        # While the address is being probed for conflicts, the decision log has no entry for the DISCOVER yet.
+        is_set_aside = lease is not None and lease.state is OFFERED
+        return is_set_aside or self._decisions.is_discovering(exchange.chaddr, now)
 
     def _report_unknown(self, exchange: Exchange4, server_id: int, has_discovered: bool) -> None:
+        """Report that a client has selected a server that is no known peer, and so may be a foreign DHCP server."""
         chosen = OtherServerChosen(
             server=server_id,
             chaddr=exchange.chaddr,
@@ -265,7 +291,10 @@ class LoadBalancer(Component):
         self._context.internal_events.append(chosen)
 
     def note_served_elsewhere(self, address: Address, now: float) -> None:
-        """Note that a client of either family has accepted another server's offer of an address."""
+        """Note that a client of either family has accepted another server's offer of an address.
+
+        If this node expects an unknown partner, an address from this node's own ranges shows that the partner serves.
+        """
         if self._standing.has_forgotten(now) and self._leases.plan.is_dynamic(address):
             self._context.internal_events.append(UnknownPartnerServes())
 
@@ -290,9 +319,10 @@ def _is_on(address: Address, link: ClientLink) -> bool:
     return address >> (32 - link.prefix_len) == link.address >> (32 - link.prefix_len)
 
 
-def _rank(node_id: bytes, device: bytes) -> tuple[int, bytes]:
+def _weight(node_id: bytes, device: bytes) -> tuple[int, bytes]:
+    """Return a server's weight for a client. The server with the highest weight is preferred (rendezvous hashing)."""
     return _crc32(node_id + device), node_id
 
 
-def _by_rank(servers: list[Peer], device: bytes) -> list[Peer]:
-    return sorted(servers, key=lambda peer: _rank(peer.node_id, device), reverse=True)
+def _by_weight(servers: list[Peer], device: bytes) -> list[Peer]:
+    return sorted(servers, key=lambda peer: _weight(peer.node_id, device), reverse=True)

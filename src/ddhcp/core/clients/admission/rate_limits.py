@@ -16,7 +16,10 @@ INFORM_BURST: Final = 200
 
 
 class RateLimits(Component):
-    """Token buckets for each hardware address, and a shared one from which known clients are exempt."""
+    """Limits each hardware address by its own token bucket, and all addresses together by a shared bucket.
+
+    Clients that have or had a lease are exempt from the shared bucket, so that a flood does not lock them out.
+    """
 
     def __init__(self, state: State) -> None:
         super().__init__(state)
@@ -31,7 +34,7 @@ class RateLimits(Component):
         self._inform_rate = RateLimiter(per_s, burst, INFORMS_PER_S, INFORM_BURST)
 
     def is_known(self, chaddr: bytes, scope: ScopeNumber) -> bool:
-        """Return whether a hardware address has or had a lease in a scope."""
+        """Return whether a hardware address has or had a lease in a scope (a subnet, or a class's ranges in it)."""
         return self._leases.has_served(chaddr, scope)
 
     def has_address(self, chaddr: bytes, address: Address) -> bool:

@@ -15,7 +15,8 @@ from ..subnets.subnet_selection import UNNUMBERED
 
 MAX_DROPPED: Final = 16  # rejected relays that are remembered
 REPORTED_S: Final = 600.0  # how long a rejected relay is reported after its last message
-# Unlisted relays in the link's own subnet. A reply to an invented one occupies a neighbour entry for seconds.
+# Limits for relays that are not configured, but lie in the link's own subnet. Each reply to an invented relay address
+# occupies an entry of the kernel's ARP table for seconds.
 MAX_NEIGHBOURS: Final = 1024
 NEW_NEIGHBOURS_PER_S: Final = 5
 NEW_NEIGHBOURS_BURST: Final = 100
@@ -24,15 +25,17 @@ NEW_NEIGHBOURS_BURST: Final = 100
 class RelayFilter(Component):
     """Checks giaddr, which any client can forge. A configured relay is accepted on the interface that leads to it.
 
-    A *neighbour* is a relay whose giaddr is in the subnet of the receiving link. It is accepted without configuration,
-    since it can obtain nothing that a client on that link could not.
+    A *neighbour* is a relay whose giaddr is in the subnet of the receiving link. A neighbour is accepted without
+    configuration, since it can obtain nothing that a client on that link could not.
     """
 
     def __init__(self, state: State, policies: PolicyResolver) -> None:
         super().__init__(state)
         self._policies = policies
+        # By giaddr and interface: the reason and the time of the last rejection.
         self._dropped: OrderedDict[tuple[Address, str], tuple[str, float]] = OrderedDict()
         self._neighbours: OrderedDict[Address, None] = OrderedDict()
+        # Only the total rate is limited.
         self._neighbour_rate = RateLimiter(0, 1, NEW_NEIGHBOURS_PER_S, NEW_NEIGHBOURS_BURST)
 
     def check(self, giaddr: Address, link: ClientLink, is_astray: bool, now: float) -> str:
@@ -47,7 +50,7 @@ class RelayFilter(Component):
             reason = "relay-not-allowed"
         elif link.name not in self._context.config.policy.relay_interfaces and (
             is_astray or (not is_on_link(giaddr, link) and any(is_on_link(giaddr, other) for other in links.values()))
-        ):
+        ):  # the message has arrived on an interface that does not lead to the relay
             reason = "relay-elsewhere"
         else:
             if self._dropped:
@@ -83,11 +86,14 @@ class RelayFilter(Component):
 
     def dropped(self, now: float) -> list[tuple[Address, str, str]]:
         """Return address, interface and reason of each recently rejected relay, the latest last."""
-        return [(key[0], key[1], reason) for key, (reason, at) in self._dropped.items() if now - at < REPORTED_S]
+        return [
+            (giaddr, link, reason) for (giaddr, link), (reason, at) in self._dropped.items() if now - at < REPORTED_S
+        ]
 
 
 def is_on_link(address: Address, link: ClientLink) -> bool:
     """Return whether an address is in one of a link's networks."""
+    # Two addresses are in one network if they differ only in the host bits.
     is_in_first = not (address ^ link.address) >> (32 - link.prefix_len)
     return is_in_first or any(not (address ^ own) >> (32 - prefix_len) for own, prefix_len in link.more)
 
@@ -96,4 +102,8 @@ def is_unicast_on(destination: int, link: ClientLink) -> bool:
     """Return whether a destination is neither the limited broadcast address nor that of a link's network."""
     if destination in (link.address, BROADCAST_ADDRESS):
         return destination != BROADCAST_ADDRESS
-    return not any(destination == own | BROADCAST_ADDRESS >> n for own, n in link.addresses if n < UNNUMBERED)
+    return not any(
+        destination == own | (BROADCAST_ADDRESS >> prefix_len)
+        for own, prefix_len in link.addresses
+        if prefix_len < UNNUMBERED
+    )

@@ -1,4 +1,16 @@
-"""Find an address for a new client: a free one, else one reclaimed from a stale offer or binding."""
+"""Find an address for a new client: a free one, else one reclaimed from a stale offer or binding.
+
+The allocator calls this when a client has no address to return to. The search stays within the client's *scope* (its
+subnet, or its class's ranges there), and tries these sources in order:
+
+1. a free address that has been probed for conflicts in advance;
+2. any free address;
+3. an offer that no client has taken up;
+4. an unused lease of a MAC address that has leases under many client identifiers;
+5. a quarantined address, which was declined or found in use, if no other device answers for it now.
+
+Sources 4 and 5 may need a probe, which suspends the client's request (its ``Exchange``).
+"""
 
 from __future__ import annotations
 
@@ -22,7 +34,8 @@ REPROBE_S: Final = 60.0  # interval between probes of a quarantined address that
 MAX_LIVE_PROBED: Final = 3  # stop reclaiming once this many leases of one MAC have proved to be in use
 PROBE_PENDING: Final = NO_ADDRESS  # in place of an address: a probe is pending
 
-Resumption = Callable[[Exchange], Callback]  # makes the callback that follows a client's probe, should there be one
+# Given a request, makes the callback that continues the request after a probe.
+Resumption = Callable[[Exchange], Callback]
 
 
 class AddressSearch(Component):
@@ -41,6 +54,7 @@ class AddressSearch(Component):
         ``then`` resumes the client after the probe.
         """
         scope = exchange.policy.scope
+        # A MAC address at its limit of leases must reuse one of them, unless several prove to be in use.
         if self._granting.has_max_identities(exchange.chaddr, scope) and exchange.live_leases_seen < MAX_LIVE_PROBED:
             address = self._reclaim_idle(exchange, exchange.chaddr, now, then)
             if address is not None or exchange.live_leases_seen < MAX_LIVE_PROBED:
@@ -49,28 +63,30 @@ class AddressSearch(Component):
         if address is None:
             address = self._leases.pick_free(exchange.key, scope)
         if address is None:
-            address = self._recycle(scope, now)
+            address = self._reclaim_offer(scope, now)
         if address is None:
             address = self._reclaim_idle(exchange, b"", now, then)
         return address if address is not None else self._reclaim_quarantined(exchange, now, then)
 
-    def _recycle(self, scope: ScopeNumber, now: float) -> Address | None:
+    def _reclaim_offer(self, scope: ScopeNumber, now: float) -> Address | None:
         """Reclaim the oldest offer if it is stale, so that a DISCOVER flood cannot exhaust the pool."""
         oldest = self._leases.oldest_offer(scope)
         if oldest is None or not self._is_stale(oldest, now) or self._conflicts.is_awaited(oldest.address):
             return None
         self._context.count_for(oldest.address, "offers_recycled")
-        return self._forget(oldest)
+        return self._withdraw(oldest)
 
     @staticmethod
     def _is_stale(offer: Lease, now: float) -> bool:
         return offer.expires_at - OFFER_LIFETIME_S + OFFER_GRACE_S <= now
 
-    def _forget(self, offer: Lease) -> Address | None:
+    def _withdraw(self, offer: Lease) -> Address | None:
+        """Withdraw an offer, and return its address if that is free now."""
         self._granting.withdraw_offer(offer)
         return offer.address if self._leases.is_free(offer.address) else None
 
     def _abandon(self, lease: Lease, now: float) -> Address | None:
+        """End a binding, and return its address if that is free now."""
         self._termination.abandon(lease, now)
         return lease.address if self._leases.is_free(lease.address) else None
 
@@ -85,18 +101,21 @@ class AddressSearch(Component):
             if lease is None:
                 return None
             if lease.state is OFFERED:
-                return self._forget(lease) if self._is_stale(lease, now) else None
+                return self._withdraw(lease) if self._is_stale(lease, now) else None
             responder_mac = self._conflicts.responder(lease.address, now)
             if responder_mac is None and self._conflicts.can_probe(exchange):
                 return self._probe(exchange, lease.address, now, then)
+            # The lease counts as unused if no device has answered the probe or, without a probe, if a renewal is
+            # overdue.
             if responder_mac == NOBODY or (responder_mac is None and self._has_missed_renewal(lease, now)):
                 if exchange.relation_to(lease).has_same_hardware:
                     return self._abandon(lease, now)
-                if not lease.place:  # otherwise it is on another node's link, out of reach of the probe
+                # Only if the client last renewed at this node. The probe does not reach another node's link.
+                if not lease.place:
                     self._termination.release(lease.address, now)
                     return lease.address if self._leases.is_free(lease.address) else None
             elif responder_mac is None:
-                return None
+                return None  # no probe is possible, and the lease may be in use
             self._termination.note_alive(lease)
             exchange.live_leases_seen += 1
             if exchange.live_leases_seen >= MAX_LIVE_PROBED:

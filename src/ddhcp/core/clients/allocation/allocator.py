@@ -1,4 +1,9 @@
-"""The allocation stage: choose the address for a client (RFC 2131 4.3.1)."""
+"""The allocation stage: choose the address for a client (RFC 2131 4.3.1).
+
+An ``Exchange`` is the client's request in progress. Its *scope* is the set of addresses that serve the client: a
+subnet, or a class's ranges in it. Nodes claim addresses in aligned runs, the *blocks*, and this node offers only
+addresses about which it may decide. This module chooses; ``commit.py`` records the choice.
+"""
 
 from __future__ import annotations
 
@@ -59,12 +64,12 @@ class Allocator(Component):
                 self._conflicts.probe(exchange, lease.address, now, then(exchange))
                 return PROBE_PENDING
             if lease.state in ASSIGNED:
-                return None  # no second address while the block of the first is fenced
+                return None  # the client's lease cannot be confirmed now, and it must not get a second address
         wanted = exchange.requested
         if wanted is not None and self._leases.binding(wanted) is None and self.is_grantable(exchange, wanted, now):
             return wanted
         if self._claimer.awaits_safer_block(exchange.policy.scope, now):
-            return None
+            return None  # the remaining free addresses may have leases that this node does not know
         address = self._search.find(exchange, now, then)
         if address is None or address == PROBE_PENDING or self.is_grantable(exchange, address, now):
             return address
@@ -81,20 +86,23 @@ class Allocator(Component):
             return None
         named = self._leases.at(exchange.requested or lease.address)
         if named is not None and named is not lease and named.state is LEASED and has_hardware(named, exchange.chaddr):
-            # After a partition a client may have two leases. It names the one that it uses.
+            # After a partition a client may have two leases. Its requested address shows which lease it uses.
             lease = named if exchange.owns(named) and self.is_valid_for(named.address, exchange) else lease
         if lease.state is KEPT and self._leases.is_reserved(lease.address):
-            return None
+            return None  # the lease has ended here, and the address has been excluded from allocation
         if self._conflicts.is_other_machine(exchange, lease, now):
             self._conflicts.separate(exchange, lease)
             return None
-        if lease.ending.has_agreed or (lease.state is OFFERED and self._authority.node_for(lease.address, now) != SELF):
-            return None
-        if self._authority.state(self._context.pool.index_of(lease.address), now) is RIVAL_CLAIM:
-            return None
-        claimed = self._table.claiming.get(self._context.pool.index_of(lease.address))
+        if lease.ending.has_agreed:
+            return None  # this node has accepted another replica's proposal to end the lease
+        if lease.state is OFFERED and self._authority.node_for(lease.address, now) != SELF:
+            return None  # since the offer, this node has ceased to decide about the address
+        index = self._context.pool.index_of(lease.address)
+        if self._authority.state(index, now) is RIVAL_CLAIM:
+            return None  # another node has a competing claim to the block
+        claimed = self._table.claiming.get(index)
         if claimed is not None and is_late(claimed, now):
-            return None
+            return None  # the block is being claimed again, and that takes too long for the client to wait
         return lease if self.is_valid_for(lease.address, exchange) else None
 
     def is_grantable(self, exchange: Exchange, address: Address, now: float) -> bool:
@@ -102,7 +110,10 @@ class Allocator(Component):
         return self.refusal(exchange, address, now) is None
 
     def refusal(self, exchange: Exchange, address: Address, now: float) -> Refusal | None:
-        """Return why this node may not offer ``address`` to the client now, or None if it may."""
+        """Return why this node may not offer ``address`` to the client now, or None if it may.
+
+        A reserved address needs no claim. If no node serves its block, this node begins to store the block here.
+        """
         if address == exchange.policy.reserved:
             self._unclaimed.open_reserved(address, now)
         return self._eligibility.refusal(exchange, address, OFFER, now)

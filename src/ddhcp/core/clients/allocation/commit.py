@@ -1,4 +1,8 @@
-"""Record offers and leases, and send the OFFER or ACK for them."""
+"""Record offers and leases, and send the OFFER or ACK for them.
+
+This is the last step for a client's request (its ``Exchange``), after an address has been chosen and probed. An ACK may
+have to wait until another node has stored the lease, so that the lease survives the loss of this node.
+"""
 
 from __future__ import annotations
 
@@ -45,7 +49,7 @@ class LeaseCommitter(Component):
             self._granting.withdraw_offer(lease)
 
     def cancel_offer(self, offer: Lease) -> Lease | None:
-        """Free an offered address, and return the ended binding of its last client, if any."""
+        """Free an offered address. Returns the ended binding of the address's previous client, if there is one."""
         self._granting.withdraw_offer(offer)
         return self._leases.at(offer.address)
 
@@ -59,11 +63,15 @@ class LeaseCommitter(Component):
         self._replies.offer(exchange, address, length, now)
 
     def send_unheld_offer(self, exchange: Exchange, address: Address, now: float) -> None:
-        """Send an OFFER that binds nothing here: another node leases the address, or it is 0.0.0.0 (RFC 8925)."""
+        """Send an OFFER without setting the address aside: another node leases it, or it is 0.0.0.0 (RFC 8925)."""
         self._replies.offer(exchange, address, self._lease_times.length(exchange, address, TO_FORWARD, now), now)
 
     def commit(self, exchange: Exchange, address: Address, now: float, *, is_rapid: bool = False) -> bool:
-        """Lease an address and acknowledge it. Returns False if the block's claim cannot cover the lease."""
+        """Lease an address and acknowledge it.
+
+        Returns False if no lease time can be granted, because this node's claim to the address's block would not last
+        as long.
+        """
         length = self._granting.bind(exchange, address, now)
         if not length.seconds:
             return False
@@ -75,6 +83,7 @@ class LeaseCommitter(Component):
         return True
 
     def _ack_later(self, exchange: Exchange, address: Address, is_rapid: bool, length: Length, now: float) -> None:
+        """Send an ACK that has waited for replication, unless the client is no longer served."""
         if (current := exchange.refreshed()) is not None:
             self.send_ack(current, address, length, now, is_rapid=is_rapid)
 

@@ -1,4 +1,9 @@
-"""Take a DISCOVER through allocation and conflict detection to its OFFER."""
+"""Take a DISCOVER through allocation and conflict detection to its OFFER.
+
+The DISCOVER handler decides where the address is to come from, and calls one of the ``offer_`` methods. An address of
+this node is set aside, probed if necessary, and then offered. If a probe finds it in use, another address is chosen. If
+none is free, the request (its ``Exchange``) is queued, and answered when an address becomes free.
+"""
 
 from __future__ import annotations
 
@@ -62,12 +67,12 @@ class Offers(Component):
     def accepts_remote(self, exchange: Exchange, address: Address) -> bool:
         """Return whether an address that a peer has confirmed or lent is valid for the client."""
         lease = self._leases.at(address)
-        # A replica that cannot commit has missed the DECLINE.
+        # The peer may have missed the DECLINE of this address, because the peer cannot write to its store.
         is_declined = lease is not None and lease.state is DECLINED and not exchange.is_found_using(lease)
         return not is_declined and self._allocator.is_valid_for(address, exchange)
 
     def offer_remote(self, exchange: Exchange, address: Address, now: float, *, is_held: bool) -> None:
-        """Offer an address that a peer has confirmed or lent. ``is_held``: the client has a lease of it there.
+        """Offer an address that a peer has confirmed or lent. ``is_held``: the client already leases it there.
 
         If the address is new to the client and its owner is unknown here, the client's REQUEST could not be forwarded.
         No offer is sent then.
@@ -82,8 +87,10 @@ class Offers(Component):
         self._committer.send_unheld_offer(exchange, NO_ADDRESS, now)
 
     def _offer(self, exchange: Exchange, address: Address, now: float) -> None:
+        """Set an address of this node aside for the client, and offer it at once or after a conflict probe."""
         lease = self._leases.at(address)
-        if lease is not None and lease.state is DECLINED:  # the client itself answered the probe
+        # The address is quarantined only because this very client has answered a probe.
+        if lease is not None and lease.state is DECLINED:
             self._committer.send_offer(exchange, address, now)
             return
         needs_probe = self._conflicts.needs_probe(exchange, address, lease, now)
@@ -97,9 +104,10 @@ class Offers(Component):
         self._allocator.ensure_supply(exchange.policy.scope, now)
 
     def _on_probed(self, address: Address, exchange: Exchange, now: float) -> None:
+        """After the probe of an address that was set aside, offer it, or choose another if a device uses it."""
         lease = self._leases.at(address)
         if lease is None or lease.state not in ASSIGNED or not exchange.owns(lease):
-            return
+            return  # the address is no longer set aside for this client
         if not self._conflicts.confirm_offer(exchange, address, now):
             self.offer_own(exchange, now)
         elif self._allocator.is_grantable(exchange, address, now):

@@ -1,4 +1,9 @@
-"""Offer a client its reserved address, whichever node owns the block."""
+"""Offer a client its reserved address, whichever node owns the block.
+
+Nodes claim addresses in aligned runs, the *blocks*, and a reserved address may lie in any of them. If this node decides
+about the address, it offers the address. Otherwise it asks the node that does, or claims the block while the client
+waits. If none of that is possible, a warning names the reason, and the client gets a dynamic address.
+"""
 
 from __future__ import annotations
 
@@ -44,6 +49,7 @@ class ReservedOffers(Component):
         index = self._context.pool.index_of(address)
         self._unclaimed.open_reserved(address, now)
         state = self._authority.state(index, now)
+        # This node is still asking the block's other replicas what it has missed, or cannot write to its store.
         if state is SETTLING or not self._context.can_commit:
             self._offers.wait(exchange, now)
             return True
@@ -54,13 +60,13 @@ class ReservedOffers(Component):
         elif self._lookup.confirm_address(exchange, address, now):
             self._decisions.note(exchange.chaddr, now, "DISCOVER", "asking", "other-node", address)
             return True
-        elif self._awaits_members(address, now):
+        elif self._awaits_replicas(address, now):
             self._offers.wait(exchange, now)
             return True
-        elif state.is_serving and self._replica_sets.at(address).epoch:  # else it is unclaimed
-            reason = "owner-silent"  # its allocator may not know the reservation
+        elif state.is_serving and self._replica_sets.at(address).epoch:  # epoch 0: no node has claimed the block
+            reason = "owner-silent"  # the node that allocates the address may not know the reservation
         elif self._authority.owner_address(index) is not None:
-            reason = "classic-owner"  # ddhcpd has no reservations and may lease it to any client
+            reason = "classic-owner"  # the C daemon has no reservations, and may lease the address to any client
         elif self._table.state(index) is BlockState.BLOCKED:
             reason = "blocked"
         elif self._arbitration.is_withheld(index, now):
@@ -74,24 +80,26 @@ class ReservedOffers(Component):
 
     def on_unconfirmed(self, exchange: Exchange, address: Address, now: float) -> bool:
         """Resume after no peer has confirmed a reserved address. Returns False if the client needs a dynamic one."""
-        if self._awaits_members(address, now):
+        if self._awaits_replicas(address, now):
             self._offers.wait(exchange, now)
             return True
         self._log_unavailable(exchange, address, "owner-refused")
         return False
 
-    def _awaits_members(self, address: Address, now: float) -> bool:
+    def _awaits_replicas(self, address: Address, now: float) -> bool:
         """Return whether a reserved host should wait, because the nodes that store its block are still settling.
 
-        These nodes (the block's replica set) are either comparing their leases, or the set is just being founded.
+        These nodes (the block's replica set) are either synchronising their leases, or the set is just being founded.
         """
         index = self._context.pool.index_of(address)
         if not self._authority.state(index, now).is_serving or self._authority.node_for(address, now) == SELF:
             return False
         replicas = self._replica_sets.at(address)
         owner = self._authority.owner_address(index)
-        # A member's first claim may overtake the news that it has founded the set.
-        is_founding = not replicas.epoch and any(x.address == owner and not x.is_unreachable for x in replicas.peers)
+        # The set has no epoch until the news of its founding arrives, and the founder's claim may arrive before that.
+        is_founding = not replicas.epoch and any(
+            peer.address == owner and not peer.is_unreachable for peer in replicas.peers
+        )
         return replicas.syncing_since is not None or is_founding
 
     def _log_unavailable(self, exchange: Exchange, address: Address, reason: str) -> None:

@@ -1,4 +1,9 @@
-"""Queue the clients for which no address is free, so that they get an offer without retransmitting."""
+"""Queue the clients for which no address is free, so that they get an offer without retransmitting.
+
+Each *scope* (a subnet, or a class's ranges in it) has its own queues. The number of queued clients is kept in
+``_demand``, from which other components see that more address blocks must be claimed. While no claim is running, the
+queue asks peers to lend single addresses.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +23,9 @@ WAIT_LIFETIME_S: Final = 30.0  # a live client repeats its DISCOVER sooner
 MAX_WAITING: Final = 16384  # new clients; known ones are bounded by the lease table
 BORROW_EVERY_S: Final = 1.0  # between requests to peers; doubles while no client retransmits or is served
 MAX_BORROW_EVERY_S: Final = 8.0
-RESERVED_WAIT_S: Final = 15.0  # before a reserved host gets a borrowed address; outlasts a claim or a comparison
+# A host waits this long for its reserved address before it gets a borrowed one. That is longer than a block claim or a
+# lease synchronisation takes.
+RESERVED_WAIT_S: Final = 15.0
 
 # The queues of a scope, in the order in which they are served.
 _RESERVED: Final = 0
@@ -28,6 +35,11 @@ _NEW: Final = 2
 
 @dataclass(slots=True)
 class _Client:
+    """A queued DISCOVER.
+
+    The client has waited ``since`` that time, and is dropped at ``until`` unless it retransmits.
+    """
+
     exchange: Exchange
     since: float
     until: float
@@ -51,7 +63,8 @@ class WaitQueue(Component):
         self._rate_limits = rate_limits
         self._borrowing = borrowing
         self._exchanges = exchanges
-        # By scope and kind of client; by identity.
+        # By scope and kind of client. Each queue is keyed by client identity, in the order of the clients' last
+        # DISCOVERs.
         self._queues: dict[tuple[ScopeNumber, int], dict[bytes, _Client]] = {}
         self._borrow_at = math.inf
         self._borrow_every_s = BORROW_EVERY_S
@@ -61,21 +74,26 @@ class WaitQueue(Component):
         self._context.count_for(exchange.policy.network.prefix, "no_address")
         scope = exchange.policy.scope
         is_new = not self._rate_limits.is_known(exchange.chaddr, scope)
-        kind = _RESERVED if exchange.policy.reserved is not None else _NEW if is_new else _KNOWN
+        if exchange.policy.reserved is not None:
+            kind = _RESERVED
+        elif is_new:
+            kind = _NEW
+        else:
+            kind = _KNOWN
         clients = self._queues.setdefault((scope, kind), {})
         since = now
-        is_first = exchange.key not in clients
-        if not is_first:
+        is_first_discover = exchange.key not in clients
+        if not is_first_discover:
             since = clients.pop(exchange.key).since
         elif is_new and self._demand.total >= MAX_WAITING:
             exchange.on_ignored("too-many-waiting", NO_ADDRESS, now)
             return False
         else:
             self._demand.change(scope, 1)
-        exchange.on_waiting(is_first)
+        exchange.on_waiting(is_first_discover)
         clients[exchange.key] = _Client(exchange, since, now + WAIT_LIFETIME_S)
-        needs_reserved = kind == _RESERVED and not self._leases.plan.size_of(scope)
-        reason = "reservation-unavailable" if needs_reserved else "no-free-address"
+        has_no_dynamic_fallback = kind == _RESERVED and not self._leases.plan.size_of(scope)
+        reason = "reservation-unavailable" if has_no_dynamic_fallback else "no-free-address"
         self._decisions.note(exchange.chaddr, now, "DISCOVER", "waiting", reason)
         self._decisions.note_scope(exchange.chaddr, self._leases.plan.address_in(scope))
         self._decisions.note_name(exchange.chaddr, exchange.name())
@@ -85,7 +103,9 @@ class WaitQueue(Component):
 
     def update(self, exchange: Exchange) -> None:
         """Let a client's new DISCOVER replace its queued one, whose xid the client may no longer accept."""
-        for kind in (_RESERVED, _KNOWN, _NEW) if self._demand.total else ():
+        if not self._demand.total:
+            return
+        for kind in (_RESERVED, _KNOWN, _NEW):
             if (client := self._queues.get((exchange.policy.scope, kind), {}).get(exchange.key)) is not None:
                 client.exchange = exchange
 
@@ -121,7 +141,7 @@ class WaitQueue(Component):
                 if exchange is None or offer(exchange, now):
                     self.remove(client.exchange)
                 elif kind != _RESERVED and not self._leases.free_in_scope(scope):
-                    break
+                    break  # the rest of this queue would find no address either
 
     def _borrow(self, now: float) -> None:
         """Ask peers for an address for the first client of each queue, unless blocks are being claimed."""
@@ -130,7 +150,7 @@ class WaitQueue(Component):
             return
         self._borrow_every_s = min(MAX_BORROW_EVERY_S, 2 * self._borrow_every_s)
         for (scope, _), clients in self._queues.items():
-            first = next((each.exchange for each in clients.values() if each.may_borrow(now)), None)
+            first = next((client.exchange for client in clients.values() if client.may_borrow(now)), None)
             if first is not None:
                 self._borrowing.borrow(first, scope, now)
 
@@ -142,7 +162,7 @@ class WaitQueue(Component):
         for clients in self._queues.values():
             for client in clients.values():
                 at = min(at, client.until)
-                break
+                break  # the first client of a queue expires first
         return at
 
     def run(self, now: float) -> None:

@@ -1,6 +1,8 @@
 """If a client requests an address in an unclaimed block, claim that block and let the client wait for the claim.
 
-In this way, the clients of a previous DHCP server keep their addresses. The requested address is the client's *wish*.
+A *block* is an aligned run of addresses, and a node leases addresses only from blocks that have been claimed. Without
+this step, the clients of a previous DHCP server would lose their addresses. The requested address is the client's
+*wish*.
 """
 
 from __future__ import annotations
@@ -20,7 +22,7 @@ from ..exchange import MAX_AWAITING, Exchange, Exchanges
 PATIENCE_S: Final = 3.0  # twice what a claim takes; a client's retransmission after this is served without its wish
 RETRY_AFTER_S: Final = 60.0  # after this, the same client may wait again
 STALE_S: Final = 10.0  # a message that has waited for longer has been retransmitted or given up
-_BEING_CLAIMED: Final = (BlockState.CLAIMING, BlockState.TENTATIVE)
+_BEING_CLAIMED: Final = (BlockState.CLAIMING, BlockState.TENTATIVE)  # by this node, and by another node
 
 
 class WishedBlocks(Component):
@@ -31,24 +33,25 @@ class WishedBlocks(Component):
         self._ownership = ownership
         self._claimer = claimer
         self._exchanges = exchanges
-        self._asked_at: dict[BlockIndex, float] = {}  # the latest message that waits, by block
+        self._asked_at: dict[BlockIndex, float] = {}  # by block: when the latest suspended message arrived
         self._waiting_since: OrderedDict[bytes, float] = OrderedDict()  # by client identity
 
     def await_claim(self, exchange: Exchange, address: Address, now: float) -> bool:
         """If the block of a requested address is free, start to claim it. Returns whether the message was suspended."""
         leases = self._leases
         index = self._context.pool.index_of(address)
-        # In a mesh, each client that comes back with an old address would tie up a block at some node.
+        # Wishes count only if all peers are failover partners. In a mesh, each client that comes back with an old
+        # address would tie up a block at some node.
         is_lan = len(self._peers) == len(self._peers.partners)
         if not is_lan or not self._context.link_up or leases.plan.scope_at(address) != exchange.scope:
             return False
         if not leases.plan.is_dynamic(address) or leases.is_reserved(address):
             return False
         if self._table.state(index) is BlockState.FREE and self._ownership.is_learning:
-            return self._suspend(index, exchange, now)
+            return self._suspend(index, exchange, now)  # this node has just started, and does not know all claims yet
         since = self._waiting_since.get(exchange.key)
         if since is not None and PATIENCE_S < now - since < RETRY_AFTER_S:
-            return False
+            return False  # this client has waited long enough
         self._claimer.want_if_available(index, now)
         if self._table.state(index) not in _BEING_CLAIMED:
             return False
@@ -70,4 +73,4 @@ class WishedBlocks(Component):
             if now - self._asked_at.pop(index) <= STALE_S:
                 self._context.internal_events.append(BlockSettled(index))
             else:
-                self._exchanges.take_awaiting(index)
+                self._exchanges.take_awaiting(index)  # drop the messages, which are outdated

@@ -1,4 +1,8 @@
-"""Assign clients to classes by their options, hardware address, relay port and other classes."""
+"""Assign clients to classes by their options, hardware address, relay port and other classes.
+
+A client's classes decide which options it gets and which ranges it may use. Classes are tested in their configured
+order, so a class can depend on earlier ones. ``KNOWN`` is the built-in class of all clients with a reservation.
+"""
 
 from __future__ import annotations
 
@@ -20,6 +24,7 @@ class Classifier:
         bits = {each.name: 1 << number for number, each in enumerate(classes)}
         self._known = bits[KNOWN] = 1 << len(classes)
         self._bits = bits
+        # For each class with criteria: its bit, the class, and the masks of the other classes that it tests.
         self._rules = [
             (bits[each.name], each, self.of(each.any_of), self.of(each.all_of), self.of(each.none_of))
             for each in classes
@@ -32,35 +37,38 @@ class Classifier:
 
     def memberships(self, request: Message, host: Reservation | None, relay: Mapping[int, bytes]) -> int:
         """Return a client's class bit mask. ``host``: its reservation. ``relay``: trusted option 82 sub-options."""
-        found = self._known | self.of(host.classes) if host is not None else 0
-        for bit, each, any_of, all_of, none_of in self._rules:
-            if found & none_of or found & all_of != all_of or (any_of and not found & any_of):
+        mask = self._known | self.of(host.classes) if host is not None else 0
+        for bit, client_class, any_of, all_of, none_of in self._rules:
+            if mask & none_of or (mask & all_of) != all_of:
                 continue
-            if _matches(each, request, relay):
-                found |= bit
-        return found
+            if any_of and not mask & any_of:
+                continue
+            if _matches(client_class, request, relay):
+                mask |= bit
+        return mask
 
     def named(self, memberships: int) -> tuple[ClientClass, ...]:
         """Return the client classes in a bit mask."""
         return tuple(each for number, each in enumerate(self._classes) if memberships >> number & 1)
 
 
-def _matches(each: ClientClass, request: Message, relay: Mapping[int, bytes]) -> bool:
+def _matches(rule: ClientClass, request: Message, relay: Mapping[int, bytes]) -> bool:
     """Return whether a request meets the option, MAC and relay criteria of a class."""
-    if each.vendor_prefixes and not request.options.get(c.OPT_VENDOR_CLASS, b"").startswith(each.vendor_prefixes):
+    if rule.vendor_prefixes and not request.options.get(c.OPT_VENDOR_CLASS, b"").startswith(rule.vendor_prefixes):
         return False
-    if each.mac_prefixes and not request.chaddr[:_MAC_SIZE].startswith(each.mac_prefixes):
+    if rule.mac_prefixes and not request.chaddr[:_MAC_SIZE].startswith(rule.mac_prefixes):
         return False
-    if each.user_classes and not any(value in each.user_classes for value in request.user_classes):
+    if rule.user_classes and not any(value in rule.user_classes for value in request.user_classes):
         return False
-    if not all(_was_sent(option, request, relay) for option in each.sent):
+    if not all(_was_sent(option, request, relay) for option in rule.sent):
         return False
-    if each.circuit_ids and relay.get(c.RELAY_CIRCUIT_ID) not in each.circuit_ids:
+    if rule.circuit_ids and relay.get(c.RELAY_CIRCUIT_ID) not in rule.circuit_ids:
         return False
-    return not each.remote_ids or relay.get(c.RELAY_REMOTE_ID) in each.remote_ids
+    return not rule.remote_ids or relay.get(c.RELAY_REMOTE_ID) in rule.remote_ids
 
 
 def _was_sent(option: Sent, request: Message, relay: Mapping[int, bytes]) -> bool:
+    """Return whether a request has the option that a criterion names, with a value that the criterion accepts."""
     value = _tested_value(option, request, relay)
     if value is None:
         return False
@@ -70,6 +78,7 @@ def _was_sent(option: Sent, request: Message, relay: Mapping[int, bytes]) -> boo
 
 
 def _tested_value(option: Sent, request: Message, relay: Mapping[int, bytes]) -> bytes | None:
+    """Return the option that a criterion tests, or the nested sub-option that its ``path`` leads to; None if absent."""
     if not option.path:
         return request.options.get(option.code)
     if option.is_from_relay:  # in DHCPv6, an identifier that the relay has not sent is empty

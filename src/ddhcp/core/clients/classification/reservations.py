@@ -1,4 +1,9 @@
-"""Find a client's reservation by its identifiers and its subnet."""
+"""Find a client's reservation by its identifiers and its subnet.
+
+One identifier can have several reservations, such as one for each subnet in which a laptop appears. A subnet is named
+here by its *scope* number in the address plan. DHCPv6 uses the same index, and presents its hosts to it as if their
+IPv6 addresses and subnets were IPv4 ones.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +16,7 @@ from ...host_table import CLIENT_ID, DUID, MAC, NAME, PORT, HostTable
 from ...policy import Reservation, port_key
 
 _MAC_SIZE = 6
-ELSEWHERE = ScopeNumber(-1)  # the scope of a host whose addresses are all of the other family
+ELSEWHERE = ScopeNumber(-1)  # the scope of a host that has addresses only in the other IP version
 
 
 class _Choice:
@@ -27,7 +32,11 @@ class _Choice:
         self._by_scope: dict[ScopeNumber, Reservation] = {}
 
     def add(self, host: Reservation, scope: ScopeNumber | None, only: list[ScopeNumber | None]) -> None:
-        """Add a reservation. ``scope``: the subnet of its address, if any. ``only``: the subnets it is limited to."""
+        """Add a reservation.
+
+        ``scope``: the subnet of its address, if it has one. ``only``: the subnets to which the reservation is limited,
+        with None for a subnet that is not served.
+        """
         if only:
             for subnet in only:
                 if subnet is not None:
@@ -56,7 +65,7 @@ class ReservationIndex:
         located: Callable[[Reservation], Reservation] = lambda host: host,
     ) -> None:
         self._by_identifier = hosts.by_identifier
-        self._has_special = bool(hosts.special)  # the others are known by their MAC addresses alone
+        self._has_special = bool(hosts.special)  # if false, every host is known by its MAC addresses alone
         self._scope_at = scope_at
         self._located = located
         self._choices: dict[bytes, _Choice] = {}
@@ -67,34 +76,38 @@ class ReservationIndex:
         self, request: Message, scope: ScopeNumber = HOME_SCOPE, relay: Mapping[int, bytes] | None = None
     ) -> Reservation | None:
         """Return the sender's reservation, matched by MAC, client id, DUID, relay port or name."""
-        key = MAC + request.chaddr[:_MAC_SIZE]
-        found = self._find(key, scope)
-        if found is not None:
-            return found
-        others = _other_keys(request, relay) if self._has_special else []
-        for other in others:
-            if (found := self._find(other, scope)) is not None:
-                return found
-        for other in (key, *others) if self._of_other_family else ():
-            if other in self._of_other_family and (found := self._of_other_family[other].find(scope)) is not None:
-                return found
+        mac_key = MAC + request.chaddr[:_MAC_SIZE]
+        host = self._find(mac_key, scope)
+        if host is not None:
+            return host
+        other_keys = _other_keys(request, relay) if self._has_special else []
+        for other_key in other_keys:
+            if (host := self._find(other_key, scope)) is not None:
+                return host
+        if not self._of_other_family:
+            return None
+        for other_key in (mac_key, *other_keys):
+            choice = self._of_other_family.get(other_key)
+            if choice is not None and (host := choice.find(scope)) is not None:
+                return host
         return None
 
     def _find(self, key: bytes, scope: ScopeNumber) -> Reservation | None:
         if key not in self._by_identifier:
             return None
-        return (self._choices.get(key) or self._place(key)).find(scope)
+        return (self._choices.get(key) or self._build_choice(key)).find(scope)
 
-    def _place(self, key: bytes) -> _Choice:
+    def _build_choice(self, key: bytes) -> _Choice:
+        """Sort the reservations of one identifier by subnet, and cache the result."""
         choice = self._choices[key] = _Choice()
         for host in self._by_identifier[key]:
-            each = self._located(host)
-            only = [self._scope_at(network.prefix) for network in each.subnets]
-            scope = self._scope_at(each.address) if each.address is not None else None
-            if each.address is None and (each.address6 is not None or each.prefix6 is not None):
+            located = self._located(host)
+            only = [self._scope_at(network.prefix) for network in located.subnets]
+            scope = self._scope_at(located.address) if located.address is not None else None
+            if located.address is None and (located.address6 is not None or located.prefix6 is not None):
                 scope = ELSEWHERE
-            if each.address is None and each.subnets6 and not only:
-                continue
+            if located.address is None and located.subnets6 and not only:
+                continue  # the reservation is limited to subnets of the other IP version
             into = self._of_other_family.setdefault(key, _Choice()) if scope == ELSEWHERE else choice
             into.add(host, scope, only)
         return choice

@@ -1,4 +1,12 @@
-"""Detect address conflicts without blocking: by ARP on client links (RFC 5227), by ICMP echo behind relays."""
+"""Detect address conflicts without blocking: by ARP on client links (RFC 5227), by ICMP echo behind relays.
+
+A *probe* asks whether any device uses an address, and its *responder* is the MAC address that answers. This module
+starts probes, times them out, calls back whoever waits, and caches the results. ``detector.py`` decides what to probe.
+
+An ARP probe has one of two forms. The form of RFC 5227 has the sender address 0.0.0.0, and a client that is just
+acquiring the address takes it for a conflict. An *ordinary* request has the server's own address, and alarms no client.
+A *scope* is a subnet, or a class's ranges in a subnet.
+"""
 
 from __future__ import annotations
 
@@ -23,8 +31,10 @@ FRESH_S: Final = 10.0  # how long a result is valid
 # An access point holds broadcasts until its next DTIM beacon, commonly for up to 0.3 s. An address is not offered
 # sooner than this after a probe in the form of RFC 5227.
 BROADCAST_DELAY_S: Final = 0.5
-MAX_WAIT_S: Final = 8.0  # in the queue of a limited rate; the address is set aside for its client only a little longer
-NOBODY: Final = b""
+# The longest time for which the rate limit may delay a probe. The address is set aside for its client only a little
+# longer.
+MAX_WAIT_S: Final = 8.0
+NOBODY: Final = b""  # the responder of a probe that no device has answered
 ROUTED: Final = ""  # in place of a link name: probe by ICMP echo
 
 Callback = Callable[[float], None]  # called with the instant at which the probe ends
@@ -41,12 +51,14 @@ class ProbeListener:
 
 
 class _Probe:
+    """A probe in progress, with those who wait for its result."""
+
     __slots__ = ("listener", "then", "unsent")
 
     def __init__(self, unsent: int) -> None:
-        self.unsent = unsent  # on how many links it is still queued; the timeout runs from the last
+        self.unsent = unsent  # on how many links the probe is still queued; the timeout starts when that is 0
         self.listener: ProbeListener | None = None
-        self.then: dict[bytes, Callback] | None = None  # by the identity of each client that waits
+        self.then: dict[bytes, Callback] | None = None  # callbacks, by the identity of each waiting client
 
 
 class ArpProbes(Component):
@@ -101,8 +113,11 @@ class ArpProbes(Component):
 
     def responder(self, address: Address, now: float) -> bytes | None:
         """Return the MAC address that answered a recent probe, ``NOBODY`` if none did, or None without a probe."""
-        found = self._results.get(address)
-        return found[1] if found is not None and now - found[0] <= FRESH_S else None
+        result = self._results.get(address)
+        if result is None:
+            return None
+        probed_at, responder = result
+        return responder if now - probed_at <= FRESH_S else None
 
     def is_awaited(self, address: Address) -> bool:
         """Return whether a client waits for the conflict probe of ``address``."""
@@ -125,7 +140,10 @@ class ArpProbes(Component):
     def probe_ahead(
         self, address: Address, scope: ScopeNumber, now: float, listener: ProbeListener | None, *, is_idle: bool
     ) -> None:
-        """Probe an address for which no client waits. ``is_idle``: no client caused this."""
+        """Probe an address for which no client waits.
+
+        ``is_idle``: the probe is background work that no client caused.
+        """
         pending = self._in_progress.get(address) or self._start(address, scope, now, is_idle=is_idle)
         if listener is not None:
             pending.listener = listener
@@ -139,7 +157,10 @@ class ArpProbes(Component):
         return not unnumbered or unnumbered.isdisjoint(self.links.get(scope, ()))
 
     def recheck(self, address: Address, scope: ScopeNumber, now: float) -> None:
-        """Probe an address that is offered without waiting for the result. An answer is handled as a late answer."""
+        """Probe an address that is being offered, without waiting for the result.
+
+        If a device answers, :meth:`probed` reports a late answer.
+        """
         self._enqueue(address, scope, is_idle=False)
         self._send(now)
 
@@ -154,9 +175,11 @@ class ArpProbes(Component):
         return pending
 
     def _enqueue(self, address: Address, scope: ScopeNumber, *, is_idle: bool) -> int:
+        """Queue a probe on each link of the scope, and return the number of links."""
         self._context.count("dhcp.probes")
         links = self.links.get(scope) or (ROUTED,)
         former = self._leases.last_client(address) or self._leases.at(address)
+        # An ARP cache may answer an ordinary request in the name of the address's last client; see _asks_again().
         if former is not None and former.state not in ASSIGNED and not is_idle and self.can_recheck(scope):
             remember(self._last_clients, address, former.chaddr, MAX_PROBES)
         elif address in self._last_clients:
@@ -187,7 +210,7 @@ class ArpProbes(Component):
         """Handle the result of a conflict probe. Returns True if a device has answered after the probe had ended."""
         if event.in_use and event.link != ROUTED:
             is_void = self._proxy_arp.is_answer_void(event, now, self.sender)
-            self._send(now)
+            self._send(now)  # the detector may have queued the probes of a proxy ARP test
             if is_void or self._asks_again(event, now):
                 return False
         if event.address in self._in_progress:

@@ -1,4 +1,11 @@
-"""The conflict detection stage: find out whether another device uses an address (RFC 2131 2.2)."""
+"""The conflict detection stage: find out whether another device uses an address (RFC 2131 2.2).
+
+The rest of the pipeline reaches conflict detection only through this module. A *probe* asks by ARP or ICMP echo whether
+any device uses an address. Its *responder* is the MAC address that answers: ``NOBODY`` if none does, ``UNIDENTIFIED``
+for an echo reply. An address that is found in use is *quarantined*: for a while, it is not offered to other devices.
+
+An ``Exchange`` is a client's request in progress, and a *scope* is a subnet, or a class's ranges in a subnet.
+"""
 
 from __future__ import annotations
 
@@ -33,14 +40,14 @@ class ConflictDetector(Component):
         super().__init__(state)
         self._termination = termination
         self._probes = probes
-        self._probed = probed
+        self._stock = probed
         self.configure()
 
     def configure(self) -> None:
         """Apply a changed policy or address plan to address conflict detection."""
-        self._checks_new = self._context.config.policy.conflicts.probe is Probe.ALWAYS
+        self._probes_new_addresses = self._context.config.policy.conflicts.probe is Probe.ALWAYS
         self._probes.configure()
-        self._probed.configure()
+        self._stock.configure()
 
     def set_links(self, links: dict[ScopeNumber, tuple[str, ...]], unnumbered: frozenset[str]) -> None:
         """Set the client links on which each scope is probed by ARP, and those without a network of their own."""
@@ -62,25 +69,29 @@ class ConflictDetector(Component):
         """
         if not self._probes.can_probe_offer(exchange, address):
             return False
+        # ``before`` is this client's own binding, or that of its host under the same reservation.
         if before is not None and (
             exchange.owns(before) or self._leases.is_reservation_holder(before, exchange.key, exchange.chaddr)
         ):
             return self._leases.is_marked_for_probe(address)
-        return self._checks_new or before is not None or self._leases.is_marked_for_probe(address)
+        return self._probes_new_addresses or before is not None or self._leases.is_marked_for_probe(address)
 
     def probe(self, exchange: Exchange, address: Address, now: float, then: Callback) -> None:
         """Probe an address for a client, and call ``then`` when the result is known."""
         if not self._probes.is_in_progress(address):
-            self._probed.charge(exchange.policy.scope)
+            self._stock.charge(exchange.policy.scope)
         self._probes.probe(address, exchange.policy.scope, now, then, exchange.key)
         lease = self._leases.at(address)
         if not self._probes.is_in_progress(address) and lease is not None and lease.state is OFFERED:
-            # The rate limit refused the probe, and the retransmission would pass for one after a lost OFFER.
+            # The rate limit refused the probe, but the address is already set aside. The client's next DISCOVER would
+            # look as if only the OFFER had been lost, and would get the address unprobed.
             self._termination.require_probe(address)
 
     def confirm_offer(self, exchange: Exchange, address: Address, now: float) -> bool:
         """Return whether a probed address may be offered; quarantine it if another device answered."""
         responder_mac = self._probes.responder(address, now)
+        # The client's own answer is harmless, unless its MAC address has further addresses: several clients then share
+        # that MAC address, and another of them may have answered.
         if responder_mac and not (
             exchange.answers_as(responder_mac, address)
             and self._leases.taken_by(exchange.chaddr, exchange.policy.scope) <= 1
@@ -94,7 +105,8 @@ class ConflictDetector(Component):
         """When a device answers the probe for an offer, withhold the address from every client but that device."""
         former = self._leases.last_client(address)
         if responder_mac == UNIDENTIFIED and former is not None and former.state is LeaseState.RELEASED:
-            responder_mac = former.chaddr[: len(UNIDENTIFIED)]  # most likely its RELEASE was forged, and it will renew
+            # Most likely the RELEASE was forged, so the former client still uses the address and will renew.
+            responder_mac = former.chaddr[: len(UNIDENTIFIED)]
         self._termination.quarantine_conflict(address, responder_mac, now)
 
     def check_reserved(self, exchange: Exchange, address: Address, now: float, then: Callback) -> bool | None:
@@ -132,11 +144,15 @@ class ConflictDetector(Component):
     def probed(self, event: AddressProbed, now: float) -> None:
         """Handle the result of a conflict probe. An answer counts even after the wait for it has ended."""
         address = event.address
-        if not self._probes.probed(event, now) or (scope := self._leases.plan.scope_at(address)) is None:
+        is_late_answer = self._probes.probed(event, now)
+        if not is_late_answer:
+            return
+        scope = self._leases.plan.scope_at(address)
+        if scope is None:
             return
         lease = self._leases.at(address)
         if self._leases.is_free(address):
-            self._probed.found_in_use(address, scope, event.mac, now)
+            self._stock.found_in_use(address, scope, event.mac, now)
         elif lease is not None and self._contradicts(event, lease, now):
             self._quarantine(address, event.mac, now)
 
@@ -150,7 +166,7 @@ class ConflictDetector(Component):
 
     # --- machines that look like one client: cloned disks, and containers with their host's MAC ----
 
-    def _is_certain(self, exchange: Exchange, lease: Lease) -> bool:
+    def _cannot_be_clone(self, exchange: Exchange, lease: Lease) -> bool:
         """Return whether a lease that was found for a client cannot be in use by another machine."""
         if lease.state not in HELD or exchange.relation_to(lease) is SAME_CLIENT:
             return True
@@ -160,10 +176,10 @@ class ConflictDetector(Component):
     def probe_holder(self, exchange: Exchange, lease: Lease, now: float, then: Callback) -> bool:
         """If the lease found for a client may belong to a clone, probe its address, and return True.
 
-        A client that sends a DISCOVER is not using its address, so an answer shows another machine. ``then`` is called
-        when the result is known.
+        A *clone* is a second machine that identifies itself like the client. A client that sends a DISCOVER is not
+        using its address, so an answer shows another machine. ``then`` is called when the result is known.
         """
-        if self._is_certain(exchange, lease) or self._probes.responder(lease.address, now) is not None:
+        if self._cannot_be_clone(exchange, lease) or self._probes.responder(lease.address, now) is not None:
             return False
         if exchange.relay or not self._probes.can_probe_scope(exchange.policy.scope):
             return False
@@ -173,12 +189,12 @@ class ConflictDetector(Component):
     def is_other_machine(self, exchange: Exchange, lease: Lease, now: float) -> bool:
         """Return whether a probe has shown that a lease which was found for a client is another machine's."""
         responder_mac = self._probes.responder(lease.address, now)
-        if not responder_mac or self._is_certain(exchange, lease):
+        if not responder_mac or self._cannot_be_clone(exchange, lease):
             return False
         return exchange.relation_to(lease).has_same_hardware or not exchange.answers_as(responder_mac, lease.address)
 
     def separate(self, exchange: Exchange, lease: Lease) -> None:
-        """If a client has the same identifier as the other machine that holds ``lease``, give it a key of its own."""
+        """If a client sends the same identifier as the machine that holds ``lease``, add its MAC to its key."""
         if exchange.relation_to(lease) is OTHER_HARDWARE:
             exchange.key = keys.for_clone(exchange.key, exchange.chaddr)
             self._context.log(
@@ -196,31 +212,31 @@ class ConflictDetector(Component):
         """Return a free address that was probed in advance, if there is one for the client."""
         scope = exchange.policy.scope
         is_probed = self.can_probe(exchange) or (exchange.relay and self._probes.can_ping_scope(scope))
-        return self._probed.take(exchange.key, scope, now) if is_probed else None
+        return self._stock.take(exchange.key, scope, now) if is_probed else None
 
     def probe_ahead(self, scope: ScopeNumber, now: float) -> None:
         """Probe free addresses of a scope for conflicts in advance, if few probed ones are left."""
-        self._probed.fill(scope, now)
+        self._stock.fill(scope, now)
 
     def probe_for_waiting(self, scope: ScopeNumber, now: float) -> None:
         """Probe addresses of the blocks that are being claimed for a scope's waiting clients."""
-        self._probed.early.probe_for_waiting(scope, now)
+        self._stock.early.probe_for_waiting(scope, now)
 
     def probe_requested(self, exchange: Exchange, address: Address, now: float) -> None:
         """Probe the address that a client asks for, while the client waits for the claim of its block."""
         if self._probes.can_probe_offer(exchange, address):
-            self._probed.early.probe_requested(address, exchange.policy.scope, now)
+            self._stock.early.probe_requested(address, exchange.policy.scope, now)
 
     def probe_all_ahead(self, now: float) -> None:
         """Probe free addresses in advance on all client links."""
         for scope in self._probes.links:
-            self._probed.fill(scope, now)
+            self._stock.fill(scope, now)
 
     def deadline(self) -> float:
         """Return when :meth:`run` must next finish or repeat conflict probes, infinity if never."""
-        return min(self._probes.deadline(), self._probed.deadline())
+        return min(self._probes.deadline(), self._stock.deadline())
 
     def run(self, now: float) -> None:
         """Finish the conflict probes that have timed out, and repeat outdated ones."""
         self._probes.run(now)
-        self._probed.run(now)
+        self._stock.run(now)

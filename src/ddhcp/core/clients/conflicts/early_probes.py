@@ -1,6 +1,10 @@
 """Probe addresses while their block is being claimed, so that a client waits for the claim and the probe at once.
 
-The results are only cached here. Once this node owns the block, the offer evaluates them like any other probe result.
+A node that has run out of addresses must claim another *block* (an aligned run of addresses), and must then *probe*
+each address for conflicts before offering it. One after the other, both steps would add up to a noticeable delay. The
+results are only cached here. Once this node owns the block, the offer evaluates them like any other probe result.
+
+A *scope* is a subnet, or a class's ranges in a subnet.
 """
 
 from __future__ import annotations
@@ -24,12 +28,12 @@ class EarlyProbes(Component):
         super().__init__(state)
         self._probes = probes
         self._probed: dict[ScopeNumber, OrderedDict[Address, None]] = {}  # not yet taken, in the order of their claims
-        self._checks: Timers[ScopeNumber] = Timers()
+        self._next_round: Timers[ScopeNumber] = Timers()
 
     def configure(self) -> None:
         """Forget the probed addresses, because the address ranges or the conflict policy may have changed."""
         self._probed.clear()
-        self._checks = Timers()
+        self._next_round = Timers()
 
     def _may_probe(self, scope: ScopeNumber) -> bool:
         """Return whether a scope's addresses may be probed before this node owns them.
@@ -47,8 +51,8 @@ class EarlyProbes(Component):
 
     def probe_for_waiting(self, scope: ScopeNumber, now: float) -> None:
         """Probe addresses for the clients that wait in a scope, now or with the next batch."""
-        if self._demand.total and self._table.claiming and scope not in self._checks and self._may_probe(scope):
-            self._check(scope, now)
+        if self._demand.total and self._table.claiming and scope not in self._next_round and self._may_probe(scope):
+            self._probe_more(scope, now)
 
     def has_addresses(self, scope: ScopeNumber) -> bool:
         """Return whether any of a scope's addresses that were probed early has yet to be taken."""
@@ -60,33 +64,37 @@ class EarlyProbes(Component):
         while probed:
             address = next(iter(probed))
             if self._context.pool.index_of(address) in self._table.claiming:
-                break
+                break  # this claim is still running
             del probed[address]
             if self._leases.is_free(address):
                 return address
         return None
 
-    def _coming(self, scope: ScopeNumber) -> Iterator[Address]:
+    def _addresses_being_claimed(self, scope: ScopeNumber) -> Iterator[Address]:
         """Yield a scope's addresses in the blocks that this node is about to own."""
         plan = self._leases.plan
         for block in self._table.claiming.values():
+            # Only the quick claim of a free block counts, as a node makes it whose peers are all on its LAN.
             if block.was_free and block.inquiry_gap_s <= LAN_GAP_S and plan.is_useful(block.index, scope):
                 for address in plan.dynamic_addresses(block.index):
                     if plan.scope_at(address) == scope and not self._leases.is_reserved(address):
                         yield address
 
-    def _check(self, scope: ScopeNumber, now: float) -> None:
+    def _probe_more(self, scope: ScopeNumber, now: float) -> None:
         """Send probes until a scope has one early-probed address for each waiting client."""
         waiting = self._demand.in_scope(scope)
         claiming = self._table.claiming
         pool = self._context.pool
         probed = self._probed[scope] = OrderedDict(
-            (x, None) for x in self._probed.get(scope, ()) if pool.index_of(x) in claiming or self._leases.is_free(x)
+            (address, None)
+            for address in self._probed.get(scope, ())
+            if pool.index_of(address) in claiming or self._leases.is_free(address)  # else lost or taken meanwhile
         )
-        for address in self._coming(scope):
+        for address in self._addresses_being_claimed(scope):
             if len(probed) >= waiting or not self._may_probe(scope):
                 return
-            self._checks.set(scope, now + BATCH_GAP_S)  # more room, or a later round of claims
+            # Look again soon: the rate limit may allow more probes by then, or further claims may have begun.
+            self._next_round.set(scope, now + BATCH_GAP_S)
             if not self._probes.sender.room(now):
                 return
             if address not in probed:
@@ -95,9 +103,9 @@ class EarlyProbes(Component):
 
     def deadline(self) -> float:
         """Return when to look for more addresses to probe, infinity if never."""
-        return self._checks.next_at()
+        return self._next_round.next_at()
 
     def run(self, now: float) -> None:
         """Probe for the clients that have begun to wait."""
-        while (scope := self._checks.pop(now)) is not None:
-            self._check(scope, now)
+        while (scope := self._next_round.pop(now)) is not None:
+            self._probe_more(scope, now)

@@ -1,4 +1,9 @@
-"""Pace conflict probes: switches with ARP inspection shut down a port that sends too many."""
+"""Pace conflict probes: switches with ARP inspection shut down a port that sends too many.
+
+A *probe* asks whether any device uses an address. Probes are queued here, and leave in batches at the configured rate.
+An *idle* probe is background work that no client caused; :meth:`ProbeSender.idle_at` spaces those more widely. An
+*ordinary* ARP request has the server's own address as its sender, where the form of RFC 5227 has 0.0.0.0.
+"""
 
 from __future__ import annotations
 
@@ -11,9 +16,10 @@ from ...effects import ProbeAddress
 from ...instants import LONG_AGO
 from ...state.component import Component, State
 
-ANSWER_WINDOW_S: Final = 2.0  # RFC 5227 2.1.1, ANNOUNCE_WAIT; Wi-Fi devices in power save need most of a second
-# Each probe delays the next idle one, which no client caused, by this.
-# With the three of a proxy ARP test, that makes at most 10 in any second.
+# How long an answer is listened for (RFC 5227 2.1.1, ANNOUNCE_WAIT). Wi-Fi devices in power save need most of a second.
+ANSWER_WINDOW_S: Final = 2.0
+# Each probe that is sent delays the next idle probe by this gap. Together with the three probes of a proxy ARP test, an
+# idle server sends at most 10 probes in any second.
 IDLE_GAP_S: Final = 0.15
 MAX_IDLE_DELAY_S: Final = 2.0
 # Probes leave in batches that fit into a socket's send buffer: a dropped probe would pass for an unanswered one.
@@ -22,7 +28,7 @@ BATCH_GAP_S: Final = 0.008
 
 
 class ProbeSender(Component):
-    """Queues probes, and sends them in order. The configured rate limits all links together, in any second.
+    """Queues probes, and sends them in order. The configured rate is a limit for all links together.
 
     ``unnumbered``: the links on which this node has no address from which to send an ordinary ARP request.
     """
@@ -40,7 +46,8 @@ class ProbeSender(Component):
         per_s = self._context.config.policy.conflicts.probes_per_s
         if per_s:
             self._batch = max(1, min(BATCH, int(per_s * BATCH_GAP_S)))
-            # A second may begin at the end of one batch and end at the beginning of another.
+            # The limit must hold for any span of one second. Such a span can touch one batch more than it has gaps,
+            # hence the "- 1".
             self._gap_s = 1 / (per_s // self._batch - 1)
         else:
             self._batch = BATCH
@@ -72,7 +79,8 @@ class ProbeSender(Component):
         the broadcast until a client has been given the address. If the probe had the form of RFC 5227, that client
         would then report a conflict (section 2.1.1).
         """
-        self._queue.append(ProbeAddress(link, address, ANSWER_WINDOW_S, not is_idle and link not in self.unnumbered))
+        is_ordinary = not is_idle and link not in self.unnumbered
+        self._queue.append(ProbeAddress(link, address, ANSWER_WINDOW_S, is_ordinary))
 
     def ask_device(self, link: str, address: Address, mac: bytes) -> None:
         """Queue a probe for the device ``mac``. It has the form of RFC 5227, which ARP caches do not answer."""

@@ -1,6 +1,12 @@
 """Probe free addresses ahead of demand, so that new clients do not wait for conflict detection.
 
 Addresses can be in use without a lease: by statically configured hosts, or by the clients of a previous server.
+
+A *probe* asks by ARP or ICMP echo whether a device uses an address, and an unanswered probe takes its full timeout. So
+each *scope* (a subnet, or a class's ranges in it) keeps a *stock* of free addresses whose probe has had no answer.
+
+Free addresses that may have leases unknown to this node are used last. The addresses that are *next in order* are the
+safest free ones, and only those are stocked.
 """
 
 from __future__ import annotations
@@ -23,8 +29,8 @@ from .probe_sender import ANSWER_WINDOW_S, BATCH
 
 MIN_STOCK: Final = 8  # probed addresses per scope, unless more spares are configured
 REPROBE_S: Final = 600.0  # a probed address is ready for this long
-PROBES_PER_CLIENT: Final = 2  # one replaces the address that it takes, the other lets the stock grow in a burst
-CREDIT_S: Final = 1.0  # how long after the last new client its probes may be spent
+PROBES_PER_CLIENT: Final = 2  # one replaces the client's address, the other lets the stock grow in a burst
+CREDIT_S: Final = 1.0  # credit (see ProbedAddresses) lapses this long after the last new client
 _crc32: Final = zlib.crc32
 
 
@@ -37,13 +43,14 @@ class _Stock(ProbeListener):
         self.owner = owner
         self.scope = scope
         self.ready: OrderedDict[Address, float] = OrderedDict()  # with the instant of their probe, oldest first
-        self.answered: set[Address] = set()  # free, but probed again before any offer
-        self.known: set[Address] = set()  # ready, answered or being probed
+        self.answered: set[Address] = set()  # found in use, but not quarantined; probed again before any offer
+        self.known: set[Address] = set()  # ready, answered or being probed; ``make_unknown`` removes from this set
         self.burst = BurstDetector()
         self.credit = 0  # probes that new clients have earned and not used
         self.credit_until = LONG_AGO
 
     def __len__(self) -> int:
+        """Return how many addresses are ready or being probed."""
         return len(self.known) - len(self.answered)
 
     def on_probed(self, address: Address, responder: bytes, now: float) -> None:
@@ -102,22 +109,29 @@ class ProbedAddresses(Component):
             return early
         ready = stock.ready
         while ready:
-            address = list(ready)[_crc32(client) % len(ready)] if len(ready) <= MIN_STOCK else next(iter(ready))
+            if len(ready) <= MIN_STOCK:
+                position = _crc32(client) % len(ready)
+                address = list(ready)[position]
+            else:
+                address = next(iter(ready))
             probed_at = ready[address]
             del ready[address]
             self._leases.make_unknown(address, stock.known)
-            former = self._leases.at(address)  # a lease since the probe voids its result
-            is_usable = self._leases.is_free(address) and self._leases.is_next_in_order(address)
-            if is_usable and (former is None or former.expires_at <= probed_at):
-                is_stale = now - probed_at > FRESH_S
-                if is_stale and not self._arp_probes.can_recheck(scope):
-                    return address  # the client waits for another probe
-                if is_stale and self._arp_probes.sender.room(now):
-                    # A host may have been switched on since. Its answer normally arrives before the client's REQUEST.
-                    stock.credit -= 1
-                    self._arp_probes.recheck(address, scope, now)
-                self._arp_probes.note(address, NOBODY, now)
-                return address
+            if not self._leases.is_free(address) or not self._leases.is_next_in_order(address):
+                continue
+            former = self._leases.at(address)
+            if former is not None and former.expires_at > probed_at:
+                continue  # the address has been leased since its probe, which voids the result
+            is_stale = now - probed_at > FRESH_S
+            if is_stale and not self._arp_probes.can_recheck(scope):
+                return address  # no result is noted, so the client waits for another probe
+            if is_stale and self._arp_probes.sender.room(now):
+                # A host may have been switched on since the probe. Probe again without delaying the offer: the host's
+                # answer normally arrives before the client's REQUEST.
+                stock.credit -= 1
+                self._arp_probes.recheck(address, scope, now)
+            self._arp_probes.note(address, NOBODY, now)
+            return address
         return None
 
     def charge(self, scope: ScopeNumber) -> None:
@@ -141,11 +155,13 @@ class ProbedAddresses(Component):
             self._top_up_at = max(self._top_up_at, now)
 
     def _spend_credit(self, stock: _Stock, scope: ScopeNumber, now: float) -> None:
+        """Refill a stock towards the expected demand, as far as its credit and the rate limit allow."""
         wanted = min(max(self._min_stock, stock.burst.expected(now)), self._leases.count_next_in_order(scope))
         count = min(min(BATCH, stock.credit), wanted - len(stock))
-        if count < max(1, min(BATCH, len(stock) // 4)):  # finding addresses costs a pass over the blocks
+        # Finding free addresses costs a pass over the blocks, so a large stock is refilled only in large steps.
+        if count < max(1, min(BATCH, len(stock) // 4)):
             return
-        if self.early.has_addresses(scope):  # the stock would choose the same ones
+        if self.early.has_addresses(scope):  # the stock would choose the addresses that were probed early
             return
         probes = self._arp_probes
         if not probes.can_probe_scope(scope) and not probes.can_ping_scope(scope):
@@ -157,6 +173,7 @@ class ProbedAddresses(Component):
             self._next_batch.set(scope, probes.sender.room_at())
 
     def _probe_some(self, stock: _Stock, scope: ScopeNumber, count: int, now: float, *, is_idle: bool) -> int:
+        """Probe up to ``count`` free addresses for a stock, and return how many there were."""
         addresses = self._leases.some_free(scope, count, stock.known)
         stock.known.update(addresses)
         for address in addresses:
@@ -175,7 +192,7 @@ class ProbedAddresses(Component):
         """Add an address to the stock that had it probed, unless it is in use."""
         scope = stock.scope
         if stock is not self._stocks.get(scope):
-            return  # configured anew meanwhile
+            return  # a reconfiguration has discarded this stock
         if not self._leases.is_free(address):
             self._leases.make_unknown(address, stock.known)
             self.fill(scope, now)
@@ -184,7 +201,9 @@ class ProbedAddresses(Component):
         else:
             stock.ready[address] = now
             self._termination.note_unused(address)
-            if self._arp_probes.can_recheck(scope):  # otherwise a newer result would spare no client the wait
+            # Where take() cannot recheck an old result, the client waits for a new probe anyway. Renewing the result
+            # would then gain nothing.
+            if self._arp_probes.can_recheck(scope):
                 self._expire_by(scope, now + REPROBE_S)
 
     def found_in_use(self, address: Address, scope: ScopeNumber, responder_mac: bytes, now: float) -> None:
@@ -197,9 +216,9 @@ class ProbedAddresses(Component):
             self._leases.make_unknown(address, stock.known)
             self._termination.quarantine_conflict(address, responder_mac, now)
         else:
-            # An echo reply does not identify its sender, so a quarantine would also refuse the address to the device
-            # that has it: a client of the previous server, for example. And a client removes its address only
-            # after it has sent its RELEASE.
+            # No quarantine in two cases. An echo reply does not identify its sender, so a quarantine would also refuse
+            # the address to the device that has it, such as a client of the previous server. And a client whose lease
+            # has just ended may still answer, since it removes its address only after sending its RELEASE.
             stock.known.add(address)
             stock.answered.add(address)
             self._arp_probes.forget(address)
@@ -211,6 +230,7 @@ class ProbedAddresses(Component):
             self._expiries.set(scope, at)
 
     def _expire(self, scope: ScopeNumber, now: float) -> None:
+        """Drop the stock's old results and its addresses found in use, so that they can be probed again."""
         stock = self._stock(scope)
         for address in stock.answered:
             self._leases.make_unknown(address, stock.known)

@@ -1,4 +1,9 @@
-"""Detect proxy ARP, so that a router that answers every probe does not take the whole pool out of service."""
+"""Detect proxy ARP, so that a router that answers every probe does not take the whole pool out of service.
+
+Each answer to a conflict probe passes through here. A device that has answered for several addresses is tested with a
+few arbitrary addresses of the network. If the device answers for all of them, it is a proxy: its answers are ignored
+from then on, and the addresses that were quarantined because of them become free again.
+"""
 
 from __future__ import annotations
 
@@ -48,19 +53,19 @@ class ProxyArpDetector(Component):
         self._termination = termination
         self._policies = policies
         self._devices: OrderedDict[bytes, _Device] = OrderedDict()
-        self._known: OrderedDict[bytes, None] = OrderedDict()
-        self._tested: dict[bytes, _Device] = {}
+        self._proxies: OrderedDict[bytes, None] = OrderedDict()
+        self._under_test: dict[bytes, _Device] = {}
 
     def is_answer_void(self, event: AddressProbed, now: float, sender: ProbeSender) -> bool:
         """Record an ARP reply. Returns whether to ignore it, as proxy ARP or as the reply to a proxy ARP test."""
         mac = event.mac
-        if mac in self._known:
+        if mac in self._proxies:
             return True
         device = self._devices.get(mac)
         if device is None:
             device = self._devices[mac] = _Device()
             if len(self._devices) > MAX_DEVICES:
-                self._tested.pop(self._devices.popitem(last=False)[0], None)
+                self._under_test.pop(self._devices.popitem(last=False)[0], None)
         if event.address in device.samples:
             device.samples.discard(event.address)
             if not device.samples:
@@ -73,7 +78,7 @@ class ProxyArpDetector(Component):
         link = self._policies.links.get(event.link)
         if len(device.answered) >= device.suspicious_at and not device.samples and link is not None:
             self._test(mac, device, link, sender, now)
-        return mac in self._known
+        return mac in self._proxies
 
     def _test(self, mac: bytes, device: _Device, link: ClientLink, sender: ProbeSender, now: float) -> None:
         """Test a device for proxy ARP by probing addresses that it is unlikely to have."""
@@ -81,43 +86,46 @@ class ProxyArpDetector(Component):
         if not device.samples:  # there is no other address in this network
             self._recognise(mac, device, link.name, now)
             return
-        self._tested[mac] = device
+        self._under_test[mac] = device
         for address in sorted(device.samples):
             sender.add(link.name, address)
         device.until = now + sender.wait_s(now) + ANSWER_WINDOW_S
 
     @staticmethod
     def _samples(device: _Device, link: ClientLink) -> set[Address]:
+        """Choose addresses scattered over the link's network, for which the device has not answered yet."""
         size = 1 << (32 - link.prefix_len)
         first = link.address & ~(size - 1)
-        found: set[Address] = set()
+        samples: set[Address] = set()
         for number in range(1, min(size, MAX_ADDRESSES)):
             address = Address(first + number * _STRIDE % size)
             if address - first in (0, size - 1) or address == link.address or address in device.answered:
                 continue
-            found.add(address)
-            if len(found) == SAMPLES:
+            samples.add(address)
+            if len(samples) == SAMPLES:
                 break
-        return found
+        return samples
 
     def _recognise(self, mac: bytes, device: _Device, link: str, now: float) -> None:
-        self._tested.pop(mac, None)
+        self._under_test.pop(mac, None)
         del self._devices[mac]
-        remember(self._known, mac, None, MAX_DEVICES)
+        remember(self._proxies, mac, None, MAX_DEVICES)
         self._context.log(logging.WARNING, "proxy-arp", mac=mac_text(mac), link=link)
         for address, is_leased in device.answered.items():
-            if not is_leased:  # else its client may use it until the quarantine ends
+            # A client that had a lease of the address may still use it, so that quarantine runs its course.
+            if not is_leased:
                 self._termination.end_quarantine(address, mac, now)
 
     def deadline(self) -> float:
         """Return when the next proxy ARP test times out, infinity if never."""
-        return min((device.until for device in self._tested.values()), default=math.inf) if self._tested else math.inf
+        return min(device.until for device in self._under_test.values()) if self._under_test else math.inf
 
     def run(self, now: float) -> None:
         """End the expired proxy ARP tests: those devices merely have several addresses."""
-        for mac, device in list(self._tested.items()):
+        for mac, device in list(self._under_test.items()):
             if device.until <= now:
-                del self._tested[mac]
+                del self._under_test[mac]
                 device.samples = set()
                 device.until = math.inf
+                # Test the device again only after twice as many addresses.
                 device.suspicious_at = 2 * len(device.answered)

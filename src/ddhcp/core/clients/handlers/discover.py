@@ -1,4 +1,9 @@
-"""Handle DHCPDISCOVER (RFC 2131 4.3.1)."""
+"""Handle DHCPDISCOVER (RFC 2131 4.3.1).
+
+A client should get its previous address again, even if another node leased it. So a DISCOVER (its ``Exchange``) may be
+suspended: for a probe, for a lookup at peers, or until the *block* with the address has an owner. A block is an aligned
+run of addresses that one node claims. Each suspension is noted in the decision log, for ``ddhcpctl explain``.
+"""
 
 from __future__ import annotations
 
@@ -52,33 +57,31 @@ class DiscoverHandler(Component):
             return
         self._wait_queue.update(exchange)
         lease = self._leases.in_scope(policy.scope, exchange.key, exchange.chaddr)
-        if lease is not None and self._conflicts.probe_holder(
-            exchange, lease, now, self._exchanges.continuation(exchange, self.handle)
-        ):
-            self._decisions.note(exchange.chaddr, now, "DISCOVER", "checking", "who-uses-it", lease.address)
-            return
         if lease is not None:
-            lease = self._allocator.lease_of(exchange, now)
+            # The lease may belong to a second machine with the same identity. A probe then has to decide.
+            if self._conflicts.probe_holder(exchange, lease, now, self._exchanges.continuation(exchange, self.handle)):
+                self._decisions.note(exchange.chaddr, now, "DISCOVER", "checking", "who-uses-it", lease.address)
+                return
+            lease = self._allocator.lease_of(exchange, now)  # None if the address cannot be offered again
         if policy.reserved is not None:
             has_reserved = lease is not None and lease.state in ASSIGNED and lease.address == policy.reserved
             if not has_reserved and self._reserved.offer(exchange, policy.reserved, now):
                 return
-        has_local_lease = lease is not None and lease.state in ASSIGNED
-        # Without a lease here, the client's earlier address may be in a block whose owner is gone, in a free block, or
-        # at a peer. Each case suspends the DISCOVER.
-        if not has_local_lease and self._awaits_adoption(exchange, now):
-            requested = exchange.requested or NO_ADDRESS
-            self._decisions.note(exchange.chaddr, now, "DISCOVER", "asking", "owner-silent", requested)
+        if lease is not None and lease.state in ASSIGNED:
+            self._offers.offer_own(exchange, now)
             return
-        if hint and lease is None and self._wishes.await_claim(exchange, hint, now):
+        # The client has no address here. Its earlier address may be in a block whose owner is gone, in a free block, or
+        # at a peer. Each case suspends the DISCOVER.
+        requested = exchange.requested or NO_ADDRESS
+        if self._awaits_adoption(exchange, now):
+            self._decisions.note(exchange.chaddr, now, "DISCOVER", "asking", "owner-silent", requested)
+        elif hint and lease is None and self._wishes.await_claim(exchange, hint, now):
             self._decisions.note(exchange.chaddr, now, "DISCOVER", "waiting", "claiming", hint)
             self._conflicts.probe_requested(exchange, hint, now)
-            return
-        if not has_local_lease and self._lookup.find_lease(exchange, exchange.policy.scope, now):
-            requested = exchange.requested or NO_ADDRESS
+        elif self._lookup.find_lease(exchange, policy.scope, now):
             self._decisions.note(exchange.chaddr, now, "DISCOVER", "asking", "other-node", requested)
-            return
-        self._offers.offer_own(exchange, now)
+        else:
+            self._offers.offer_own(exchange, now)
 
     def _awaits_adoption(self, exchange: Exchange, now: float) -> bool:
         """Return whether the client waits for a node to take over the ownerless block of its previous address."""
@@ -89,7 +92,10 @@ class DiscoverHandler(Component):
         return False
 
     def on_lookup_result(self, exchange: Exchange, address: Address | None, now: float, *, is_held: bool) -> None:
-        """Resume a DISCOVER after a peer lookup, which confirmed ``address`` or found none."""
+        """Resume a DISCOVER after a peer lookup, which confirmed ``address`` or found none.
+
+        ``is_held``: the client already leases the address at that peer.
+        """
         if self._context.stopping:
             return
         if address is not None and self._offers.accepts_remote(exchange, address):

@@ -1,4 +1,4 @@
-"""Handle DHCPLEASEQUERY (RFC 4388)."""
+"""Handle DHCPLEASEQUERY (RFC 4388), with which a relay agent asks who has an address, or which address a client has."""
 
 from __future__ import annotations
 
@@ -40,12 +40,14 @@ class LeaseQueryHandler(Component):
             context.count("dhcp.drop.leasequery-source")
             return
         leases = [
-            x for x in self._leases_of(query) if x.state is LEASED and x.expires_at > now and x.address < FIRST_SLOT
+            lease
+            for lease in self._leases_of(query)
+            if lease.state is LEASED and lease.expires_at > now and lease.address < FIRST_SLOT  # IPv4 only
         ]
         if leases:
             kind = c.LEASEACTIVE
             reply = self._active(query, leases, link, now)
-        else:  # echo only the query's keys
+        else:  # the reply repeats only the fields by which the query named its address or client
             is_ours = query.ciaddr in context.pool and self._is_serving(query.ciaddr, now)
             kind = c.LEASEUNASSIGNED if is_ours else c.LEASEUNKNOWN
             reply = Message(ciaddr=query.ciaddr, htype=query.htype, hlen=query.hlen, chaddr=query.chaddr)
@@ -97,17 +99,19 @@ class LeaseQueryHandler(Component):
         """Return the seconds until a lease's expiry, and until the T1 and T2 that its client was told, by option."""
         remaining_s = lease.expires_at - now
         is_infinite = lease.term_s == INFINITE_LEASE_S and remaining_s > INFINITE_LEASE_S / 2
+        # The length of the latest grant. ``renewed_at`` is LONG_AGO if the time of that grant is unknown.
         granted_s = lease.granted_s if lease.renewed_at == LONG_AGO else round(lease.expires_at - lease.renewed_at)
-        told = self._replies.timers.get(lease.address)
-        if told is not None and told[0] + SAME_GRANT_S > lease.renewed_at:
-            told_at, t1_s, t2_s = told
+        sent_timers = self._replies.timers.get(lease.address)
+        # The remembered timers apply only if their ACK, whose time comes first in the tuple, was the latest grant.
+        if sent_timers is not None and sent_timers[0] + SAME_GRANT_S > lease.renewed_at:
+            acked_at, t1_s, t2_s = sent_timers
         else:  # a peer sent the ACK, or this node before its restart
-            told_at = lease.expires_at - granted_s
+            acked_at = lease.expires_at - granted_s
             t1_s, t2_s = timers_s(
                 self._policies.of_lease(lease, link), INFINITE_LEASE_S if is_infinite else granted_s, 0
             )
         return {
             c.OPT_LEASE_TIME: INFINITE_LEASE_S if is_infinite else remaining_s,
-            c.OPT_T1: told_at + t1_s - now if t1_s else 0,
-            c.OPT_T2: told_at + t2_s - now if t2_s else 0,
+            c.OPT_T1: acked_at + t1_s - now if t1_s else 0,
+            c.OPT_T2: acked_at + t2_s - now if t2_s else 0,
         }

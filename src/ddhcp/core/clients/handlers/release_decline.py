@@ -1,4 +1,8 @@
-"""Handle DHCPRELEASE and DHCPDECLINE (RFC 2131 4.3.4, 4.3.3)."""
+"""Handle DHCPRELEASE and DHCPDECLINE (RFC 2131 4.3.4, 4.3.3).
+
+The node that receives the message need not be the node that decides about the address. ``node_for`` names that node;
+its result is false if that is this node, or if no node is known. A message for another node is forwarded.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,13 @@
-"""Decide whether a DHCPREQUEST gets an ACK, a NAK or no reply (RFC 2131 4.3.2). The steps stand in their order."""
+"""Decide whether a DHCPREQUEST gets an ACK, a NAK or no reply (RFC 2131 4.3.2).
+
+The numbered sections follow the way of a request (its ``Exchange``). ``Eligibility`` says whether the client may have
+the address, and this module acts on the result. A wrong NAK costs a client its address, so a node that cannot tell asks
+another node or stays silent. DHCPv6 requests take the same way.
+
+Nodes claim addresses in aligned runs, the *blocks*. A block has one *owner*, and its *replicas* also store its leases.
+A *partner* is a node that serves the same clients, for failover. ``exchange.in_use`` is the address that the client
+says it is using (ciaddr), and ``exchange.requested`` is option 50.
+"""
 
 from __future__ import annotations
 
@@ -45,8 +54,9 @@ _POLICY_MISMATCHES: Final = (
     Refusal.RESERVED_FOR_ANOTHER,
     Refusal.PARTNER_DIFFERS,
 )
-# Some clients omit the reservation's identifier from their DISCOVER and get a dynamic address again. They are sent two
-# NAKs, in case one is lost, and then only one in this interval.
+# A client is moved to its reserved address by a NAK. Some clients omit the reservation's identifier from the DISCOVER
+# that follows, and get a dynamic address again. Such a client is sent two NAKs, in case one is lost, and after that
+# only one in this interval.
 MOVED_EVERY_S: Final = 3600.0
 
 
@@ -113,7 +123,7 @@ class RequestHandler(Component):
             address = self._implied_address(exchange, now)
             is_selecting = False
         if address:
-            self._check(address, SELECTING if is_selecting else _request_type(exchange), exchange, now)
+            self._move_or_decide(address, SELECTING if is_selecting else _request_type(exchange), exchange, now)
 
     def _implied_address(self, exchange: Exchange, now: float) -> Address:
         """Return the client's current address for a REQUEST that names none. Without one, drop it and return 0."""
@@ -125,7 +135,7 @@ class RequestHandler(Component):
 
     # --- 2. a host is moved to its reserved address, since many devices never restart ---------------
 
-    def _check(self, address: Address, request_type: RequestType, exchange: Exchange, now: float) -> None:
+    def _move_or_decide(self, address: Address, request_type: RequestType, exchange: Exchange, now: float) -> None:
         """If another address is reserved for the client, try to move it there. Otherwise decide about ``address``."""
         reserved = exchange.policy.reserved
         if (
@@ -135,7 +145,7 @@ class RequestHandler(Component):
             and self._eligibility.policy_mismatch(exchange, address) is None
             and not self._may_be_from_partner(exchange, address, request_type, now)
         ):
-            retry = self._exchanges.continuation(exchange, partial(self._check, address, request_type))
+            retry = self._exchanges.continuation(exchange, partial(self._move_or_decide, address, request_type))
             if self._begin_move(exchange, address, reserved, retry, now):
                 return
         self._decide(address, request_type, exchange, now)
@@ -144,7 +154,8 @@ class RequestHandler(Component):
         """Return whether a partner may have granted ``address`` because it does not know the client's reservation."""
         if not self._eligibility.is_left_to_partner(exchange, address, request_type, now):
             return False
-        # A host boots with an address that it remembers from elsewhere, and would get it as a new lease.
+        # A rebooting host may merely remember the address from another network, and would get it as a new lease. So
+        # there must be a sign of a real lease: a record here, or a block whose records only other nodes have.
         index = self._context.pool.index_of(address)
         is_stored_elsewhere = not self._leases.has_block(index) and self._authority.owner_address(index) is not None
         return request_type is not REBOOTING or is_stored_elsewhere or exchange.owns(self._leases.at(address))
@@ -158,21 +169,23 @@ class RequestHandler(Component):
         # If the binding is this client's own, the DHCPv6 Reply that moved it was lost.
         is_own = exchange.relation_to(lease) is SAME_CLIENT
         if exchange.in_use and lease is not None and lease.state in HELD and not is_own:
-            return False  # another interface of the same host uses it
+            return False  # another interface of the same host uses the reserved address
         if exchange.in_use and lease is not None and may_be_guest(lease, exchange.key, exchange.chaddr):
-            return False  # its host has released the address, and will return
+            return False  # the client is a container; its host has released the address, and will return
         if self._allocator.is_reserved_grantable(exchange, reserved, now):
             is_unused = self._conflicts.check_reserved(exchange, reserved, now, then)
-            return is_unused is None or (is_unused and self._move(exchange, address, now))
-        if not self._seek(exchange, reserved, now):
+            if is_unused is None:
+                return True  # a probe is running, and ``then`` follows
+            return is_unused and self._nak_to_move(exchange, address, now)
+        if not self._ask_owner_of_reserved(exchange, reserved, now):
             return False
         self._decisions.note(exchange.chaddr, now, "REQUEST", "asking", "other-node", reserved)
         return True
 
-    def _seek(self, exchange: Exchange, address: Address, now: float) -> bool:
-        """Ask the owner of a reserved address whether it is free, and return True.
+    def _ask_owner_of_reserved(self, exchange: Exchange, address: Address, now: float) -> bool:
+        """Ask the owner of a reserved address whether the address is free. Returns whether there is an owner to ask.
 
-        Without an owner, claim its block.
+        If there is none, begin to claim the address's block.
         """
         if self._lookup.confirm_address(exchange, address, now):
             return True
@@ -182,11 +195,13 @@ class RequestHandler(Component):
     def reserved_located(self, exchange: Exchange, event: ClientLocated, now: float) -> None:
         """Resume a REQUEST once a peer has reported whether the client's reserved address is available."""
         address = exchange.requested or exchange.in_use
+        # A client that is using its address stays there if its host already leases the reserved address, since another
+        # interface then uses that one.
         is_to_move = event.address is not None and not (event.is_held and exchange.in_use)
-        if not is_to_move or not self._move(exchange, address, now):
+        if not is_to_move or not self._nak_to_move(exchange, address, now):
             self._decide(address, _request_type(exchange), exchange, now)
 
-    def _move(self, exchange: Exchange, address: Address, now: float) -> bool:
+    def _nak_to_move(self, exchange: Exchange, address: Address, now: float) -> bool:
         """Send a NAK so that the client restarts with a DISCOVER. Returns False if that is rate limited."""
         is_moved = exchange.finds_reservation() or self._move_rate.allows(exchange.device, now)
         if is_moved:
@@ -196,6 +211,9 @@ class RequestHandler(Component):
     # --- 3. whether the client may have the address -------------------------------------------------
 
     def _decide(self, address: Address, request_type: RequestType, exchange: Exchange, now: float) -> None:
+        """Grant, refuse or forward a request for ``address``, as ``Eligibility`` rules."""
+        # In two cases a lease may be granted in a block that this node does not store yet, so that it must begin to
+        # store the block: for a reserved address, and for a renewal that an unreachable partner may have granted.
         if address == exchange.policy.reserved:
             self._unclaimed.open_reserved(address, now)
         elif (
@@ -220,9 +238,16 @@ class RequestHandler(Component):
     def _grant(self, exchange: Exchange, address: Address, now: float) -> None:
         """Lease an address that the client may have, and acknowledge it."""
         holder = self._leases.at(address)
-        if holder is not None and holder.state is OFFERED and exchange.owns(self._leases.last_client(address)):
-            holder = holder if exchange.owns(holder) else self._committer.cancel_offer(holder)
-        if not self._is_admitted(exchange, address, holder, now):
+        # If the address's previous client returns while the address is offered to another client, that offer is
+        # withdrawn.
+        if (
+            holder is not None
+            and holder.state is OFFERED
+            and exchange.owns(self._leases.last_client(address))
+            and not exchange.owns(holder)
+        ):
+            holder = self._committer.cancel_offer(holder)
+        if not self._is_within_rate(exchange, address, holder, now):
             return
         if not self._committer.commit(exchange, address, now):
             self._decisions.note(exchange.chaddr, now, "REQUEST", "ignored", "not-promised", address)
@@ -237,11 +262,11 @@ class RequestHandler(Component):
         if refusal is Refusal.PARTNER_DIFFERS:
             exchange.on_ignored(refusal.value, address, now)
             return
-        may_refuse = self._context.config.policy.authoritative and (
+        is_authoritative_here = self._context.config.policy.authoritative and (
             request_type is RENEWING or not self._may_be_from_other_server(exchange, address, now)
         )
-        is_ours = request_type is SELECTING or refusal is Refusal.RESERVED_FOR_ANOTHER
-        if is_ours or may_refuse or self._has_record(exchange, address):
+        is_certainly_wrong = request_type is SELECTING or refusal is Refusal.RESERVED_FOR_ANOTHER
+        if is_certainly_wrong or is_authoritative_here or self._has_record(exchange, address):
             self._replies.nak(exchange, refusal.value, address, now)
             return
         self._context.count_for(address, "unknown_address")
@@ -265,7 +290,7 @@ class RequestHandler(Component):
 
     def _refuse(self, exchange: Exchange, address: Address, refusal: Refusal, now: float, retry: Callback) -> None:
         """Answer a request for an address of this node that the client may not have now; ``retry`` follows a probe."""
-        if not self._is_admitted(exchange, address, self._leases.at(address), now):
+        if not self._is_within_rate(exchange, address, self._leases.at(address), now):
             return
         if refusal is Refusal.UNKNOWN_CLIENT:
             self._context.count_for(address, "unknown_client")
@@ -277,8 +302,11 @@ class RequestHandler(Component):
         else:
             self._replies.nak(exchange, refusal.value, address, now)
 
-    def _is_admitted(self, exchange: Exchange, address: Address, holder: Lease | None, now: float) -> bool:
-        """Apply the rate limit, except for a bound address and for a client that renews its last one."""
+    def _is_within_rate(self, exchange: Exchange, address: Address, holder: Lease | None, now: float) -> bool:
+        """Return whether a request passes the rate limit.
+
+        The limit does not apply if the address is taken already, or if its last client renews it.
+        """
         if holder is not None and (is_taken(holder.state) or (exchange.in_use and exchange.owns(holder))):
             return True
         return self._admission.check_rate(exchange, "request-rate", now, address)
@@ -307,7 +335,8 @@ class RequestHandler(Component):
         """Handle a REQUEST for an address whose owner is unknown, by asking the block's likely replicas."""
         index = self._context.pool.index_of(address)
         lease_s = self._lease_times.length(exchange, address, TO_FORWARD, now).seconds
-        # A peer can confirm an address for an offer although the announcement of its block is late or was lost.
+        # A peer may have confirmed the address for an offer, although its claim of the block has not arrived here. The
+        # owner may still become known while this node learns its peers' claims, or while the block is being claimed.
         is_inquired = self._table.state(index) in (BlockState.TENTATIVE, BlockState.CLAIMING)
         may_get_owner = self._ownership.is_learning or is_inquired
         if is_selecting and not may_get_owner and not self._leases.has_block(index):
@@ -319,6 +348,7 @@ class RequestHandler(Component):
             self._without_owner(exchange, address, now)
 
     def _awaits_claim(self, exchange: Exchange, address: Address, now: float) -> bool:
+        """Suspend a request while the free block of its address is being claimed. Returns whether it was suspended."""
         is_waiting = self._admission.check_rate(exchange, "", now) and self._wishes.await_claim(exchange, address, now)
         if is_waiting:
             self._decisions.note(exchange.chaddr, now, "REQUEST", "waiting", "claiming", address)
@@ -330,18 +360,19 @@ class RequestHandler(Component):
         is_authoritative = self._context.config.policy.authoritative
         if is_authoritative and self._awaits_claim(exchange, address, now):
             return
-        is_new_here = (
+        is_surely_unleased = (
             is_authoritative
             and self._ownership.is_unowned(index, now)
             and not self._authority.is_in_doubt(address, now)
         )
-        if is_new_here and not exchange.in_use:
+        if is_surely_unleased and not exchange.in_use:
             # The client has probably moved here from another network with the same prefix.
             self._replies.nak(exchange, "no-owner", address, now)
             return
         # Stay silent, since an owner may yet appear. Claiming the block lets the client keep an address that it got
         # from a previous DHCP server.
-        self._ownership.find_owner(index, now, is_needed=is_new_here and self._admission.check_rate(exchange, "", now))
+        is_needed = is_surely_unleased and self._admission.check_rate(exchange, "", now)
+        self._ownership.find_owner(index, now, is_needed=is_needed)
         self._context.count_for(address, "unknown_owner")
         self._decisions.note(exchange.chaddr, now, "REQUEST", "ignored", "owner-unknown", address)
 

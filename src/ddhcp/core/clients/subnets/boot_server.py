@@ -9,7 +9,11 @@ from ...definitions.profile import literal_address
 
 
 def default_boot_server(boot_file: bytes, server_name: bytes, options: Mapping[int, bytes], own: int) -> int:
-    """Return the boot server of a client with these boot fields and options, or 0. ``own``: this node's address."""
+    """Return the boot server of a client with these boot fields and options, or 0. ``own``: this node's address.
+
+    A named TFTP server is used if its name is a literal address. If no server is named at all, this node is assumed to
+    have the ``boot_file``.
+    """
     if not needs_boot_server(boot_file, options):
         return 0
     if named := options.get(c.OPT_TFTP_SERVER) or server_name:

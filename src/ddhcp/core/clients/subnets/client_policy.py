@@ -1,4 +1,13 @@
-"""Resolve a client's subnet, classes and reservation into its options and lease times, and cache the result."""
+"""Resolve a client's subnet, classes and reservation into its options and lease times, and cache the result.
+
+Admission calls :meth:`PolicyResolver.resolve` for each message. The settings come in *layers* of one ``Profile`` each:
+global, subnet, classes, reservation. A later layer overrides the earlier ones. The resulting ``ClientPolicy`` is shared
+by all clients with the same link, scope, classes and reservation. (``config.policy`` is something else: the whole
+shared configuration.)
+
+A *scope* is a numbered set of addresses: a subnet, or the ranges of one class in a subnet. A subnet is named by the
+number of its ordinary scope. ``HOME_SCOPE`` has the addresses of the pool's prefix that are in no subnet.
+"""
 
 from __future__ import annotations
 
@@ -31,7 +40,7 @@ from .subnet_selection import SubnetSelector
 
 MAX_CACHED: Final = 4096  # cached policies, beside two for each scope
 _MAC_SIZE: Final = 6
-# Strings that are NUL-terminated for clients that do so themselves.
+# Strings that are NUL-terminated for clients that do so themselves. 17 is the root path, 40 and 64 are NIS domains.
 _STRINGS: Final = (c.OPT_HOSTNAME, c.OPT_DOMAIN_NAME, 17, 40, 64, c.OPT_TFTP_SERVER)
 _BOOT_STRINGS: Final = (c.OPT_BOOT_FILE,)  # for all clients: some firmware reads on to the next NUL
 _NO_RELAY_INFO: Final[Mapping[int, bytes]] = {}
@@ -42,13 +51,14 @@ EXPECTED: Final = (c.OPT_ROUTER, c.OPT_DNS)  # options that get a default, since
 class ClientPolicy:
     """The effective settings for one client, resolved from its subnet, classes and reservation.
 
-    ``scope``, ``network``: the address range and subnet that it is served from.
+    ``scope``, ``network``: the address range and subnet from which the client is served.
     ``source``: this node's address in that subnet.
     ``lease_s``, ``min_s``, ``max_s``: the default lease time and its bounds.
     ``t1_s``, ``t2_s``: the configured timers, else 0.
     ``options_with_nul``: ``options`` with NUL-terminated strings.
-    ``reserved``: the address of its ``reservation``, if that is in this subnet.
-    ``denied``: why it is not served, "" if it is.
+    ``v6only``: a client that prefers IPv6-only operation gets no address (RFC 8925).
+    ``reserved``: the address of the client's ``reservation``, if that address is in this subnet.
+    ``denied``: why the client is not served; "" if it is served.
     """
 
     link: ClientLink
@@ -85,12 +95,14 @@ class PolicyResolver(Component):
     def __init__(self, state: State) -> None:
         super().__init__(state)
         self.links: dict[str, ClientLink] = {}
-        self.stand_ins: dict[str, ClientLink] = {}  # for the links that serve DHCPv6
+        self.stand_ins: dict[str, ClientLink] = {}  # the DHCPv6 links, described like IPv4 links
         self.node_options: dict[int, bytes] = dict(self._context.config.options)
         self.subnets = SubnetSelector(state)
-        self._lacking: dict[tuple[str, str], str] = {}  # missing options already logged, by link and network
-        self._plain: dict[str, ClientPolicy] = {}
-        self._known: dict[tuple[str, int, Reservation | None, int, str], ClientPolicy] = {}
+        self._logged_missing: dict[tuple[str, str], str] = {}  # missing options already logged, by link and network
+        # Without subnets, classes and reservations, all clients of a link have one policy. These are kept by link name.
+        self._uniform_policies: dict[str, ClientPolicy] = {}
+        # By link name, scope, reservation, class bit mask, and the reason why no range serves the client.
+        self._cache: dict[tuple[str, int, Reservation | None, int, str], ClientPolicy] = {}
         self.configure()
 
     def configure(self) -> None:
@@ -103,6 +115,7 @@ class PolicyResolver(Component):
         longest_s = self._context.config.lease_time_s
         for profile in self._profiles():
             longest_s = max(longest_s, profile.lease_time_s or 0, profile.max_lease_s or 0)
+        # A block's claim must outlast the longest lease in it.
         self._context.cover_lease(longest_s, is_dynamic=False)
 
     def replan(self) -> None:
@@ -126,10 +139,10 @@ class PolicyResolver(Component):
 
     def refresh(self) -> None:
         """Rebuild the cached client policies after a change of an option, a link or the lease time."""
-        self._known.clear()
+        self._cache.clear()
         self.subnets.set_links(self.links.values())
-        self._is_plain = self._has_no_rules and all(self.subnets.on_links.values())
-        self._plain = {name: self._make(link, HOME_SCOPE, None, ()) for name, link in self.links.items()}
+        self._is_uniform = self._has_no_rules and all(self.subnets.on_links.values())
+        self._uniform_policies = {name: self._make(link, HOME_SCOPE, None, ()) for name, link in self.links.items()}
         for view in self.networks():
             self._warn_missing_options(view)
 
@@ -137,10 +150,11 @@ class PolicyResolver(Component):
         """Warn once if a network's clients get no router or DNS server and this was not configured."""
         lacking = ""
         place = (view.interface, view.network)
+        # Only a link with ``surroundings`` (the host's own routers and name servers) gets default options.
         if self.links[view.interface].surroundings is not None:
             lacking = ", ".join(option_name(code) for code in EXPECTED if code not in view.options)
-        if lacking != self._lacking.get(place, ""):
-            self._lacking[place] = lacking
+        if lacking != self._logged_missing.get(place, ""):
+            self._logged_missing[place] = lacking
             if lacking:
                 self._context.log(
                     logging.WARNING, "clients-lack-options", link=view.interface, network=view.network, options=lacking
@@ -149,7 +163,10 @@ class PolicyResolver(Component):
     # --- queries ----------------------------------------------------------------------------------
 
     def all_links(self) -> dict[str, ClientLink]:
-        """Return the client links by which peers recognise a failover partner; by IPv4 where a link has it."""
+        """Return the client links by which peers recognise a failover partner.
+
+        A link with both IP versions is described by its IPv4 addresses.
+        """
         return self.links | {name: link for name, link in self.stand_ins.items() if name not in self.links}
 
     def names_other_server(self, request: Message, policy: ClientPolicy) -> bool:
@@ -184,13 +201,13 @@ class PolicyResolver(Component):
 
     def resolve(self, request: Message, link: ClientLink, is_unicast: bool = True) -> ClientPolicy | None:
         """Return the policy for the sender of ``request``; None if it is in no subnet."""
-        if self._is_plain and not request.giaddr:
-            return self._plain[link.name]
+        if self._is_uniform and not request.giaddr:
+            return self._uniform_policies[link.name]
         networks = self.subnets.networks(request, link, is_unicast)
         if not networks:
             return None
-        if self._is_plain:
-            return self._plain[link.name]
+        if self._is_uniform:
+            return self._uniform_policies[link.name]
         return self._resolve_in(networks, request, link)
 
     def of_lease(self, lease: Lease, link: ClientLink) -> ClientPolicy | None:
@@ -210,6 +227,7 @@ class PolicyResolver(Component):
     ) -> ClientPolicy:
         """Return the policy of a client whose link has these subnets. ``relay``: trusted sub-options of option 82."""
         reservation = reserved = None
+        # Of the link's subnets, the first in which the client has a reserved address wins.
         if self._hosts is not None:
             for network in networks:
                 found = self._hosts.of(request, network, relay)
@@ -220,17 +238,17 @@ class PolicyResolver(Component):
                     break
         memberships = self.subnets.classes.memberships(request, reservation, relay)
         scope = self.subnets.scope(request, networks, memberships, reserved)
-        lack = ""
+        no_range_reason = ""
         if scope is None:
             scope = networks[0]
-            lack = exclusion(has_ranges=self.subnets.has_ranges(networks))
-        key = (link.name, scope, reservation, memberships, lack)
-        policy = self._known.get(key)
+            no_range_reason = exclusion(has_ranges=self.subnets.has_ranges(networks))
+        key = (link.name, scope, reservation, memberships, no_range_reason)
+        policy = self._cache.get(key)
         if policy is None:
-            if len(self._known) >= MAX_CACHED + 2 * self._plan.scope_count:
-                self._known.clear()
-            policy = self._known[key] = self._make(link, scope, reservation, self.subnets.classes.named(memberships))
-            policy.denied = policy.denied or lack
+            if len(self._cache) >= MAX_CACHED + 2 * self._plan.scope_count:
+                self._cache.clear()
+            policy = self._cache[key] = self._make(link, scope, reservation, self.subnets.classes.named(memberships))
+            policy.denied = policy.denied or no_range_reason
         return policy
 
     def _reserved(self, host: Reservation, network: ScopeNumber) -> Address | None:
@@ -251,7 +269,7 @@ class PolicyResolver(Component):
 
     def networks(self) -> list[NetworkView]:
         """Return the networks on the client links with their options."""
-        found = []
+        views = []
         for link in self.links.values():
             for scope in self.subnets.on_links[link.name]:
                 network = self._network(link, scope)
@@ -259,8 +277,8 @@ class PolicyResolver(Component):
                 broadcast = _overlaid(options, [], network)[c.OPT_BROADCAST]
                 if broadcast != options[c.OPT_BROADCAST].value:
                     options[c.OPT_BROADCAST] = GivenOption(broadcast, "follows from the subnet mask")
-                found.append(NetworkView(link.name, str(network), options))
-        return found
+                views.append(NetworkView(link.name, str(network), options))
+        return views
 
     def _is_in_subnet_of(self, address: Address, scope: ScopeNumber) -> bool:
         """Return whether an address is in a scope or in another of its subnet, such as a class's range."""
@@ -279,7 +297,7 @@ class PolicyResolver(Component):
 
     def subnet_options(self, link: ClientLink | None, scope: ScopeNumber) -> dict[int, bytes]:
         """Return the options of a scope's clients before classes and reservations apply."""
-        return _given(self._options(link, scope, self._network(link, scope)))
+        return _values(self._options(link, scope, self._network(link, scope)))
 
     def _options(self, link: ClientLink | None, scope: ScopeNumber, network: Network) -> dict[int, GivenOption]:
         is_only_one = self._has_one_network or self._has_off_link_router()
@@ -291,9 +309,12 @@ class PolicyResolver(Component):
             return True
         plan = self._plan
         routers = addresses_in(self.node_options.get(c.OPT_ROUTER, b""))
-        if not routers or self._policy.serves_links:  # their network may yet appear with an interface
+        if not routers or self._policy.serves_links:  # the routers' network may yet appear with an interface
             return False
-        return not any(plan.scope_at(x) is not None or any(x in each for each in plan.networks) for x in routers)
+        return not any(
+            plan.scope_at(router) is not None or any(router in network for network in plan.networks)
+            for router in routers
+        )
 
     def _layers(
         self, scope: ScopeNumber, reservation: Reservation | None, classes: tuple[ClientClass, ...]
@@ -309,17 +330,16 @@ class PolicyResolver(Component):
     def _make(
         self, link: ClientLink, scope: ScopeNumber, reservation: Reservation | None, classes: tuple[ClientClass, ...]
     ) -> ClientPolicy:
+        """Build the policy of a client from the layers that apply to it."""
         network = self._network(link, scope)
-        classes = tuple(
-            x for x in classes if not (x.subnets or x.subnets6) or any(network.prefix in each for each in x.subnets)
-        )
+        classes = tuple(client_class for client_class in classes if _applies_in(client_class, network))
         layers = self._layers(scope, reservation, classes)
         options, forced = _client_options(self._options(link, scope, network), layers, network, reservation)
         lease_s = most_specific(layers, "lease_time_s", None) or self._context.lease_time_s
         reserved = reservation.address if reservation is not None else None
         source = own_address(link, network)
-        boot_file = _boot(layers, "boot_file")
-        server_name = _boot(layers, "server_name")
+        boot_file = _boot_field(layers, "boot_file")
+        server_name = _boot_field(layers, "server_name")
         boot_server = default_boot_server(boot_file, server_name, options, source)
         return ClientPolicy(
             link=link,
@@ -347,6 +367,13 @@ class PolicyResolver(Component):
         )
 
 
+def _applies_in(client_class: ClientClass, network: Network) -> bool:
+    """Return whether a class applies in a network. A class that lists no subnets applies everywhere."""
+    if not client_class.subnets and not client_class.subnets6:
+        return True
+    return any(network.prefix in subnet for subnet in client_class.subnets)
+
+
 def _client_options(
     of_network: Mapping[int, GivenOption], layers: list[Profile], network: Network, reservation: Reservation | None
 ) -> tuple[dict[int, bytes], list[int]]:
@@ -367,12 +394,13 @@ def _overlaid(of_network: Mapping[int, GivenOption], layers: list[Profile], netw
         options.update(layer.options)
         if layer.v6only_wait_s is not None:
             options[c.OPT_IPV6_ONLY] = layer.v6only_wait_s.to_bytes(4, "big")
-    if of_network[c.OPT_BROADCAST].because == FROM_NETWORK and all(c.OPT_BROADCAST not in x.options for x in layers):
+    is_derived = of_network[c.OPT_BROADCAST].because == FROM_NETWORK
+    if is_derived and all(c.OPT_BROADCAST not in layer.options for layer in layers):
         options[c.OPT_BROADCAST] = default_broadcast(network, options[c.OPT_SUBNET_MASK])
     return options
 
 
-def _given(options: Mapping[int, GivenOption]) -> dict[int, bytes]:
+def _values(options: Mapping[int, GivenOption]) -> dict[int, bytes]:
     """Return the values of DHCP options, omitting empty ones."""
     return {code: option.value for code, option in options.items() if option.value}
 
@@ -386,7 +414,8 @@ def most_specific(layers: list[Profile], name: str, default: int | None) -> int 
     return default
 
 
-def _boot(layers: list[Profile], name: str) -> bytes:
+def _boot_field(layers: list[Profile], name: str) -> bytes:
+    """Like :func:`most_specific`, for the boot file or the boot server's name; b"" if no layer sets it."""
     values: Iterable[bytes | None] = (getattr(layer, name) for layer in reversed(layers))
     return next((value for value in values if value is not None), b"")
 

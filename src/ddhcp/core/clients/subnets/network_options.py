@@ -1,4 +1,9 @@
-"""Derive mask, router and name servers from a client's network, the global options and this machine's own settings."""
+"""Derive mask, router and name servers from a client's network, the global options and this machine's own settings.
+
+An operator need not configure these options. If one is missing, the link's ``surroundings`` supply a default: the
+host's own gateway, forwarding state and name servers. Each value is a ``GivenOption``, which also says where the value
+came from, for display to the operator.
+"""
 
 from __future__ import annotations
 
@@ -34,34 +39,34 @@ def network_options(
     only in the network that contains their gateway. ``is_only_one``: they are sent unfiltered, because this is the only
     network, or the routers lie outside all networks on purpose.
     """
-    found = {
+    options = {
         c.OPT_SUBNET_MASK: GivenOption(_mask(network), FROM_NETWORK),
         c.OPT_BROADCAST: GivenOption(_bytes([network.last]), FROM_NETWORK),
     }
-    given = {code: GivenOption(value) for code, value in configured.items() if code != c.OPT_ROUTER}
+    global_options = {code: GivenOption(value) for code, value in configured.items() if code != c.OPT_ROUTER}
     if not is_only_one:
-        for code in _ROUTES.intersection(given):
-            given[code] = GivenOption(routes_through(configured[code], network.__contains__))
+        for code in _ROUTES.intersection(global_options):
+            global_options[code] = GivenOption(routes_through(configured[code], network.__contains__))
     replaced = replaced_options(network, configured) if subnet is not None else ()
-    found |= {code: option for code, option in given.items() if code not in replaced}
+    options |= {code: option for code, option in global_options.items() if code not in replaced}
     if link is not None and c.OPT_SERVER_ID not in configured:
-        found[c.OPT_SERVER_ID] = GivenOption(_bytes([own_address(link, network)]), "the address of this server")
+        options[c.OPT_SERVER_ID] = GivenOption(_bytes([own_address(link, network)]), "the address of this server")
     if subnet is not None:
-        own: Mapping[int, bytes] = subnet.profile.options
+        subnet_options: Mapping[int, bytes] = subnet.profile.options
         if subnet.routers:
-            own = {c.OPT_ROUTER: _bytes(subnet.routers), **own}
-        found.update((code, GivenOption(value, f"subnet {subnet.name}")) for code, value in own.items())
-    routers = found.pop(c.OPT_ROUTER, None)
+            subnet_options = {c.OPT_ROUTER: _bytes(subnet.routers), **subnet_options}
+        options.update((code, GivenOption(value, f"subnet {subnet.name}")) for code, value in subnet_options.items())
+    routers = options.pop(c.OPT_ROUTER, None)
     if routers is None:
-        routes = found.get(c.OPT_CLASSLESS_ROUTES, GivenOption(b""))
+        routes = options.get(c.OPT_CLASSLESS_ROUTES, GivenOption(b""))
         routers = _routers(network, link, configured.get(c.OPT_ROUTER), routes.value, is_only_one=is_only_one)
     if routers is not None:
-        found[c.OPT_ROUTER] = routers
-    if c.OPT_DNS not in found:
+        options[c.OPT_ROUTER] = routers
+    if c.OPT_DNS not in options:
         has_router = routers is not None and bool(routers.value)
         if (servers := _name_servers(network, link, has_router=has_router)) is not None:
-            found[c.OPT_DNS] = servers
-    return found
+            options[c.OPT_DNS] = servers
+    return options
 
 
 def replaced_options(network: Network, configured: Mapping[int, bytes]) -> list[int]:
@@ -74,6 +79,7 @@ def replaced_options(network: Network, configured: Mapping[int, bytes]) -> list[
     if mask == HOST_MASK:
         return []
     replaced = [c.OPT_SUBNET_MASK] if mask and mask != _mask(network) else []
+    # All ones fits any network.
     is_foreign = broadcast and broadcast != HOST_MASK and int.from_bytes(broadcast, "big") not in network
     return [*replaced, c.OPT_BROADCAST] if is_foreign else replaced
 
@@ -104,29 +110,36 @@ def _routers(
 ) -> GivenOption | None:
     """Choose option 3 from the global routers, the default route in ``routes`` (option 121) or this machine."""
     if configured is not None:
-        here = configured if is_only_one else _bytes(router for router in addresses_in(configured) if router in network)
-        if here or not configured:
-            return GivenOption(here)
+        usable = configured
+        if not is_only_one:
+            usable = _bytes(router for router in addresses_in(configured) if router in network)
+        # An empty setting suppresses the option. If routers are set, but none is in this network, a default applies.
+        if usable or not configured:
+            return GivenOption(usable)
     if link is None or link.surroundings is None:
         return None
-    around = link.surroundings
+    host = link.surroundings
     if gateway := default_gateway(routes):
         return GivenOption(_bytes([gateway]), f"{DEFAULT}the default route among the routes")
-    if around.gateway in network:
-        return GivenOption(_bytes([around.gateway]), f"{DEFAULT}the router that this server uses itself")
-    if around.forwards and (own := own_address(link, network)) in network:
+    if host.gateway in network:
+        return GivenOption(_bytes([host.gateway]), f"{DEFAULT}the router that this server uses itself")
+    if host.forwards and (own := own_address(link, network)) in network:
         return GivenOption(_bytes([own]), f"{DEFAULT}this server, which forwards packets")
     return None
 
 
 def _name_servers(network: Network, link: ClientLink | None, *, has_router: bool) -> GivenOption | None:
+    """Choose option 6: this machine if it runs a name server, else the name servers that the machine uses.
+
+    Without a router, clients can reach only the servers in their own network.
+    """
     if link is None or link.surroundings is None:
         return None
-    around = link.surroundings
+    host = link.surroundings
     own = own_address(link, network)
-    if own in around.answers_at and (own in network or has_router):
+    if own in host.answers_at and (own in network or has_router):
         return GivenOption(_bytes([own]), f"{DEFAULT}this server, which has a name server")
-    servers = [server for server in around.name_servers if server in network or has_router]
+    servers = [server for server in host.name_servers if server in network or has_router]
     return GivenOption(_bytes(servers), f"{DEFAULT}the name servers that this server uses itself") if servers else None
 
 

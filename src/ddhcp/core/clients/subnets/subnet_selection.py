@@ -1,7 +1,12 @@
 """Select a client's subnet and scope from its interface or relay, its classes and its existing lease.
 
-Each subnet is a scope, and the ranges of a class in a subnet form a further scope. ``HOME_SCOPE`` (0) has the *rest*:
-the addresses of the pool's prefix that are in no subnet.
+A *scope* is a numbered set of addresses. Each subnet is a scope, and the ranges of a class in a subnet form a further
+scope. A subnet is named by the number of its own scope, also where a variable is called ``network``. ``HOME_SCOPE`` (0)
+has the *rest*: the addresses of the pool's prefix that are in no subnet.
+
+For each message, :meth:`SubnetSelector.networks` finds the subnets on the client's link, of which there may be several.
+:meth:`SubnetSelector.scope` then picks one scope from them. Apart from that, :func:`networks_of` decides which networks
+of the interfaces are served without being configured as subnets.
 """
 
 from __future__ import annotations
@@ -26,7 +31,9 @@ UNNUMBERED: Final = 31  # an address with a prefix of this length or longer is i
 MAX_NETWORKS: Final = 1024  # networks of client links that act as subnets without being configured
 MAX_RELAYS: Final = 4096  # relay agents whose subnets are cached; beyond that the cache starts over
 _LINK_LOCAL: Final = Network(Address(0xA9FE0000), 16)  # RFC 3927 1.6: never assigned by DHCP
-AWAITED_BLOCKS: Final = 8  # only the first of a class's range are examined; a large range is seldom new and taken
+# To decide whether clients should wait for a class's range, only this many of its address blocks are examined. A large
+# range is seldom new and fully claimed at once.
+AWAITED_BLOCKS: Final = 8
 
 
 class SubnetSelector(Component):
@@ -45,27 +52,33 @@ class SubnetSelector(Component):
         plan = self._plan = self._leases.plan
         self.classes = Classifier(policy.classes)
         self.on_links: dict[str, tuple[ScopeNumber, ...]] = {}
-        self._local: set[ScopeNumber] = set()
-        self._only = [self.classes.of(scope.only) for scope in plan.scopes]
+        self._attached: set[ScopeNumber] = set()  # the subnets on any client link
+        self._required_classes = [self.classes.of(scope.only) for scope in plan.scopes]  # by scope: a mask, 0 for none
+        # By subnet: its own scope and those of its classes.
         self._scopes = {
-            at: plan.scopes_of(at) for at in plan.scope_numbers[: plan.ipv4_scopes] if plan.scopes[at].network == at
+            scope: plan.scopes_of(scope)
+            for scope in plan.scope_numbers[: plan.ipv4_scopes]
+            if plan.scopes[scope].network == scope
         }
         self._has_rest = any(plan.dynamic_spans(scope) for scope in plan.scopes_of(HOME_SCOPE))
         self._by_interface: dict[str, list[ScopeNumber]] = {}
-        self._by_relay: dict[int, dict[int, list[ScopeNumber]]] = {}  # by host bits, then by prefix
-        self._beside: dict[ScopeNumber, set[ScopeNumber]] = {}  # by subnet: those that list a relay agent within it
+        # The subnets that list a relay network, by the number of that network's host bits and then by its prefix.
+        self._by_relay: dict[int, dict[int, list[ScopeNumber]]] = {}
+        # A relay's *home* is the subnet that contains its address. By home: that subnet and the subnets that list such
+        # a relay, which all share a link.
+        self._subnets_by_relay_home: dict[ScopeNumber, set[ScopeNumber]] = {}
         self._selected: dict[tuple[ScopeNumber, ScopeNumber | None], tuple[ScopeNumber, ...]] = {}  # see _link_of()
         for number, subnet in enumerate(policy.subnets, 1):
-            at = ScopeNumber(number)
-            self._by_interface.setdefault(subnet.interface, []).append(at)
+            subnet_scope = ScopeNumber(number)
+            self._by_interface.setdefault(subnet.interface, []).append(subnet_scope)
             for relay in subnet.relays:
-                self._by_relay.setdefault(32 - relay.prefix_len, {}).setdefault(relay.prefix, []).append(at)
+                self._by_relay.setdefault(32 - relay.prefix_len, {}).setdefault(relay.prefix, []).append(subnet_scope)
                 home = plan.network_at(relay.prefix)
                 if home and relay.last in plan.network_of(home):
-                    self._beside.setdefault(home, {home}).add(at)
+                    self._subnets_by_relay_home.setdefault(home, {home}).add(subnet_scope)
         relays = [*policy.relays, *(relay for subnet in policy.subnets for relay in subnet.relays)]
         self._relays = AddressSet([relay.span for relay in relays])
-        self._known_relays: dict[Address, tuple[ScopeNumber, ...]] = {}  # the accepted ones, with _behind()
+        self._known_relays: dict[Address, tuple[ScopeNumber, ...]] = {}  # a cache: accepted relays and their subnets
         self._demand.full.clear()
 
     def set_links(self, links: Iterable[ClientLink]) -> None:
@@ -73,19 +86,24 @@ class SubnetSelector(Component):
         links = list(links)
         is_any_in_prefix = any(map(self._is_in_prefix, links))
         self.on_links = {link.name: self._on_link(link, is_any_in_prefix=is_any_in_prefix) for link in links}
-        self._local = {network for networks in self.on_links.values() for network in networks}
+        self._attached = {network for networks in self.on_links.values() for network in networks}
         self._selected.clear()
 
     def _on_link(self, link: ClientLink, *, is_any_in_prefix: bool) -> tuple[ScopeNumber, ...]:
+        """Return the subnets on a client link: those that contain its addresses or name it, and perhaps the rest.
+
+        ``is_any_in_prefix``: some client link is in the pool's prefix.
+        """
         plan = self._plan
         by_address = [plan.network_at(address) or HOME_SCOPE for address, _ in link.addresses]
-        found = tuple(sorted({*by_address, *self._by_interface.get(link.name, ())} - {0}))
-        if not self._has_rest or any(_overlap(plan.network_of(at), plan.prefix) for at in found):
-            return found
-        if found:
-            is_beside = any(_overlap(network_of(address, length), plan.prefix) for address, length in link.addresses)
-            return (*found, HOME_SCOPE) if is_beside else found
-        may_be_anywhere = plan.ipv4_scopes == 1 and not is_any_in_prefix  # as with the classic daemon
+        subnets = tuple(sorted({*by_address, *self._by_interface.get(link.name, ())} - {HOME_SCOPE}))
+        if not self._has_rest or any(_overlap(plan.network_of(subnet), plan.prefix) for subnet in subnets):
+            return subnets
+        if subnets:
+            is_in_prefix = any(_overlap(network_of(address, length), plan.prefix) for address, length in link.addresses)
+            return (*subnets, HOME_SCOPE) if is_in_prefix else subnets
+        # Without subnets, and with no link in the prefix, every link serves the prefix, as with the C daemon ddhcpd.
+        may_be_anywhere = plan.ipv4_scopes == 1 and not is_any_in_prefix
         return (HOME_SCOPE,) if may_be_anywhere or self._is_in_prefix(link) else ()
 
     def _is_in_prefix(self, link: ClientLink) -> bool:
@@ -101,18 +119,19 @@ class SubnetSelector(Component):
 
     def _relay_subnets(self, giaddr: Address) -> tuple[ScopeNumber, ...] | None:
         """Return the subnets that list a relay agent, which may be none; None if it is not accepted."""
-        found = self._known_relays.get(giaddr)
-        if found is not None or giaddr not in self._relays:
-            return found
+        subnets = self._known_relays.get(giaddr)
+        if subnets is not None or giaddr not in self._relays:
+            return subnets
         network = self._plan.network_of(self._plan.scope_at(giaddr) or HOME_SCOPE)
         if network.prefix_len < UNNUMBERED and giaddr in (network.prefix, network.last):
-            return None
+            return None  # a network or broadcast address is no relay
         if len(self._known_relays) >= MAX_RELAYS:
             self._known_relays.clear()
-        found = self._known_relays[giaddr] = self._behind(giaddr)
-        return found
+        subnets = self._known_relays[giaddr] = self._subnets_behind(giaddr)
+        return subnets
 
-    def _behind(self, giaddr: Address) -> tuple[ScopeNumber, ...]:
+    def _subnets_behind(self, giaddr: Address) -> tuple[ScopeNumber, ...]:
+        """Return the subnets that list a relay agent, by its address or by a network that contains it."""
         found: list[ScopeNumber] = []
         for bits, subnets in self._by_relay.items():
             found += subnets.get(giaddr >> bits << bits, ())
@@ -121,7 +140,9 @@ class SubnetSelector(Component):
     def _selected_link(self, selected: Address, giaddr: Address) -> tuple[ScopeNumber, ...]:
         """Return the subnets of the link that a relay agent names by one of its addresses (RFC 3527 3)."""
         network = self._plan.network_at(selected)
-        if network is None:  # a link's first network need not be served; a listed network could span many links
+        if network is None:
+            # The address is in no served subnet. It still names the link if subnets list it as a single relay address.
+            # A listed relay network does not count, since it could span many links.
             return tuple(self._by_relay.get(0, {}).get(selected, ()))
         key = (network, self._plan.network_at(giaddr))
         found = self._selected.get(key)
@@ -132,13 +153,12 @@ class SubnetSelector(Component):
         return found
 
     def _link_of(self, network: ScopeNumber, uplink: ScopeNumber | None) -> tuple[ScopeNumber, ...]:
-        """Return a subnet, followed by the other subnets on its link: behind one client interface, or one relay
-        address.
+        """Return a subnet, followed by the others that share its client interface or its relay address.
 
         ``uplink`` is the subnet that contains giaddr. A relay agent that selects another subnet uses the same giaddr
         for all of its links, so that address does not show which subnets share a link.
         """
-        links = [subnets for home, subnets in self._beside.items() if home != uplink or home == network]
+        links = [subnets for home, subnets in self._subnets_by_relay_home.items() if home != uplink or home == network]
         links += [set(subnets) for subnets in self.on_links.values()]
         others = {each for subnets in links if network in subnets for each in subnets}
         return (network, *sorted(others - {network}))
@@ -146,22 +166,22 @@ class SubnetSelector(Component):
     def _is_relayed(self, network: ScopeNumber) -> bool:
         """Return whether all clients of a subnet are behind relays."""
         subnet = self._plan.subnet(network)
-        return bool(self._policy.relays or (subnet is not None and subnet.relays)) and network not in self._local
+        return bool(self._policy.relays or (subnet is not None and subnet.relays)) and network not in self._attached
 
     def served(self) -> frozenset[ScopeNumber]:
         """Return the subnets in which this node can have clients now."""
-        return frozenset([*self._local, *filter(self._is_relayed, self._scopes)] if self.on_links else [])
+        return frozenset([*self._attached, *filter(self._is_relayed, self._scopes)] if self.on_links else [])
 
     def shared_links(self) -> list[tuple[ScopeNumber, ...]]:
         """Return the subnets of each client link, and those behind each listed relay agent."""
         relays = [Address(prefix) for prefixes in self._by_relay.values() for prefix in prefixes]
-        return [*self.on_links.values(), *map(self._behind, relays)]
+        return [*self.on_links.values(), *map(self._subnets_behind, relays)]
 
     def scopes_near(self, link: str, giaddr: Address) -> list[ScopeNumber]:
         """Return the scopes of clients on a link, or behind the relay ``giaddr`` unless that is 0."""
         networks = self.on_links.get(link, ())
         if giaddr:
-            networks = self._behind(giaddr) or (self._plan.network_at(giaddr) or HOME_SCOPE,)
+            networks = self._subnets_behind(giaddr) or (self._plan.network_at(giaddr) or HOME_SCOPE,)
         return [scope for network in networks for scope in self._scopes[network]]
 
     def networks(self, request: Message, link: ClientLink, is_unicast: bool = True) -> tuple[ScopeNumber, ...]:
@@ -169,7 +189,8 @@ class SubnetSelector(Component):
         plan = self._plan
         selected = request.subnet_selection if self._policy.subnet_selection else None
         behind = self._relay_subnets(request.giaddr) if request.giaddr else None
-        if behind is not None:  # any other relay is on the link, and selects nothing
+        # A configured relay. Any other accepted relay is on the receiving link, so that link's subnets apply.
+        if behind is not None:
             if named := request.link_selection:
                 return self._selected_link(named, request.giaddr)
             if selected is None:
@@ -181,27 +202,33 @@ class SubnetSelector(Component):
         if selected is not None:
             network = plan.network_at(selected)
             return () if network is None else (network,)
+        # A unicast renewal bypasses the relay, so only ciaddr shows the client's subnet.
         is_direct = is_unicast and not request.giaddr
         if is_direct and request.ciaddr and request.requested_address is None and plan.ipv4_scopes > 1:
             network = plan.network_at(request.ciaddr)
-            if network is not None and self._is_relayed(network):  # a unicast renewal bypasses the relay
+            if network is not None and self._is_relayed(network):
                 return (network,)
         return self.on_links[link.name]
 
     def scope(
         self, request: Message, networks: tuple[ScopeNumber, ...], memberships: int, reserved: Address | None
     ) -> ScopeNumber | None:
-        """Return the scope to allocate a client's address from, or None. ``reserved``: its reserved address."""
+        """Return the scope to allocate a client's address from, or None if no range serves the client.
+
+        ``networks``: the subnets on the client's link. ``memberships``: its classes, as a bit mask. ``reserved``: its
+        reserved address.
+        """
         plan = self._plan
         scopes = [
             scope
             for network in networks
             for scope in self._scopes[network]
-            if plan.scopes[scope].is_dynamic and (not self._only[scope] or self._only[scope] & memberships)
+            if plan.scopes[scope].is_dynamic
+            and (not self._required_classes[scope] or self._required_classes[scope] & memberships)
         ]
         if reserved is not None and (reserved_scope := plan.scope_at(reserved)) is not None:
             scopes.insert(0, reserved_scope)
-        if request.message_type == c.INFORM:  # it needs options, but no address
+        if request.message_type == c.INFORM:  # an INFORM needs options, but no address
             own = plan.scope_at(request.ciaddr)
             if own is not None and plan.scopes[own].network in networks:
                 return own
@@ -217,7 +244,8 @@ class SubnetSelector(Component):
         """
         requested = request.requested_address or request.ciaddr
         requested_scope = self._plan.scope_at(requested) if requested else None
-        # A member with an ordinary address moves to its class's range when it starts, and so loses no connection.
+        # A class member with an ordinary address is moved to its class's range only when it starts, so that it loses no
+        # connection.
         is_rebooting = request.message_type == c.REQUEST and not request.ciaddr and request.server_identifier is None
         if reserved is None and (is_rebooting or request.message_type == c.DISCOVER):
             scopes = self._preferring_class_ranges(scopes)
@@ -259,14 +287,15 @@ class SubnetSelector(Component):
 
     def _is_worth_waiting(self, scope: ScopeNumber) -> bool:
         """Return whether a class's range may soon supply an address, so that its clients should wait for it."""
-        if self._plan.scopes[scope].network == scope:
+        if self._plan.scopes[scope].network == scope:  # a subnet's own scope, not a class's
             return False
         if scope not in self._demand.full:
             return True
         # No block is left to claim. The range's free addresses may still be on their way to this node.
         if any(peer.is_unreachable for peer in self._peers.partners.values()):
             return False
-        blocks = [BlockIndex(x) for each in self._plan.blocks_of(scope)[:AWAITED_BLOCKS] for x in each[:AWAITED_BLOCKS]]
+        runs = self._plan.blocks_of(scope)[:AWAITED_BLOCKS]
+        blocks = [BlockIndex(index) for run in runs for index in run[:AWAITED_BLOCKS]]
         return any(self._may_supply(index, scope) for index in blocks)
 
     def _may_supply(self, index: BlockIndex, scope: ScopeNumber) -> bool:
@@ -277,10 +306,11 @@ class SubnetSelector(Component):
         if block is None:
             return False
         if block.state is BlockState.CLAIMING or (block.state is BlockState.TENTATIVE and partners):
-            return True
-        if replicas is None:
+            return True  # this node, or perhaps a partner, is claiming the block
+        if replicas is None:  # this node does not store the block, but will if every partner becomes a replica
             return block.owner_address in partners and len(partners) <= self._context.config.replicas
         is_at_partner = any(self._leases.free_at(scope, node) for node in partners)
+        # No replica has been lost, and either a partner has free addresses, or this node is still joining the replicas.
         return replicas.lost_at == LONG_AGO and (is_at_partner or not replicas.has_active(SELF))
 
 
@@ -294,31 +324,33 @@ def networks_of(
     """
     prefix = Network(pool.prefix, pool.prefix_len)
     configured = AddressSet([subnet.network.span for subnet in policy.subnets])
-    here = [network_of(address, prefix_len) for link in links for address, prefix_len in link.addresses]
-    kept = [network for network in before if network in here or not _overlaps_any(network, here)]
+    current = [network_of(address, prefix_len) for link in links for address, prefix_len in link.addresses]
+    kept = [network for network in before if network in current or not _overlaps_any(network, current)]
+    # Served for being on a link.
     by_link = {*kept, *_own_networks(links, policy, configured)} if policy.serves_links else set()
     smallest_part = _smallest_part(links, pool, before)
-    found: list[Network] = []
-    around: list[Network] = []
-    for network in dict.fromkeys([*kept, *here]):
-        if not policy.serves_prefix or not _overlap(network, prefix):
+    served: list[Network] = []
+    enclosing: list[Network] = []  # networks that contain the pool's whole prefix
+    for network in dict.fromkeys([*kept, *current]):
+        if not policy.serves_prefix or not _overlap(network, prefix):  # outside the served prefix
             is_wanted = network in by_link or any(addresses.first in network for addresses in policy.ranges)
         elif network.prefix_len < prefix.prefix_len:
-            around.append(network)
+            enclosing.append(network)
             continue
-        else:
+        else:  # a part of the prefix
             is_wanted = network != prefix and 1 << (32 - network.prefix_len) >= smallest_part
-        is_taken = configured.overlaps(network.prefix, network.last) or _overlaps_any(network, found)
+        is_taken = configured.overlaps(network.prefix, network.last) or _overlaps_any(network, served)
         if is_wanted and _is_servable(network) and not is_taken:
-            found.append(network)
-    return (*found[:MAX_NETWORKS], *around)
+            served.append(network)
+    return (*served[:MAX_NETWORKS], *enclosing)
 
 
 def _smallest_part(links: list[ClientLink], pool: Pool, before: tuple[Network, ...]) -> int:
     """Return how many addresses a link's network within the pool's prefix needs to be served as a subnet."""
     if len(links) > 1 or any(network.prefix_len > pool.prefix_len for network in before):
         return 1
-    # Given flags alone, a single link in a part of the prefix serves all of it, as the classic daemon does.
+    # With command-line flags alone, a single link in a part of the prefix serves the whole prefix, as the C daemon
+    # ddhcpd does. Links have ``surroundings`` only if there is a configuration file.
     has_file = any(link.surroundings is not None for link in links)
     return pool.block_size if has_file else 1 << (32 - pool.prefix_len)
 
