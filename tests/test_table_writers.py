@@ -13,7 +13,7 @@ CORE = Path(__file__).resolve().parent.parent / "src" / "ddhcp" / "core"
 METHODS = [
     ("leases", "offer withdraw_offer bind forget end keep extend remember set_version pop_expired", "bindings"),
     ("leases", "extend_quarantine note_alive mark_for_probe mark_block_for_probe clear_probe_mark", "bindings"),
-    ("leases", "replan reserve unreserve begin_restoring restore end_restoring", "bindings"),
+    ("leases", "replan exclude end_exclusion begin_restoring restore end_restoring", "bindings"),
     ("table", "apply set_owner enter_claim set_expiry pop_timed_out grow mark_blocked", "ownership"),
     ("peers", "note_message note_claim note_missing mark_identified assume_active", "membership"),
     ("peers", "set_home set_partner set_confirmed set_name", "membership"),

@@ -115,7 +115,7 @@ class LeaseTableMachine(RuleBasedStateMachine):
 
     @rule(address=ADDRESSES)
     def reserve(self, address: int) -> None:
-        self.table.reserve(address)
+        self.table.exclude(address)
         self.reserved.add(address)
 
     @rule(addresses=st.sets(ADDRESSES, max_size=6))

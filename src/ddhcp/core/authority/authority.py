@@ -251,7 +251,7 @@ class Authority(Component):
         """
         context = self._context
         is_able = context.can_commit and not context.transport.is_checking and self._standing.state is not DEMOTED
-        is_dynamic = self._leases.plan.is_dynamic(address) and not self._leases.is_reserved(address)
+        is_dynamic = self._leases.plan.is_dynamic(address) and not self._leases.is_excluded(address)
         return context.has_partner and is_able and is_dynamic
 
     def may_be_stale(self, lease: Lease, now: float) -> bool:

@@ -75,17 +75,17 @@ class AddressSpace(Component):
     def exclude(self, address: Address) -> None:
         """Exclude the address of a server or router from allocation."""
         self._registered.discard(address)
-        self._leases.reserve(address)
+        self._leases.exclude(address)
 
     def set_registered(self, slot: Address, is_registered: bool) -> None:
         """Exclude a dynamic IPv6 address while a host has registered it. A reserved address is not excluded."""
         if is_registered and self._leases.plan.is_dynamic(slot):
-            if not self._leases.is_reserved(slot):
+            if not self._leases.is_excluded(slot):
                 self._registered.add(slot)
-                self._leases.reserve(slot)
+                self._leases.exclude(slot)
         elif slot in self._registered:
             self._registered.remove(slot)
-            self._leases.unreserve(slot)
+            self._leases.end_exclusion(slot)
             self._context.internal_events.append(AddressesFree())
 
     def withhold(self, slots: set[Address]) -> None:
@@ -95,21 +95,21 @@ class AddressSpace(Component):
         """
         freed = self._withheld - slots
         for slot in freed:
-            self._leases.unreserve(slot)
-        self._withheld = {slot for slot in slots if slot in self._withheld or not self._leases.is_reserved(slot)}
+            self._leases.end_exclusion(slot)
+        self._withheld = {slot for slot in slots if slot in self._withheld or not self._leases.is_excluded(slot)}
         for slot in self._withheld:
-            self._leases.reserve(slot)
+            self._leases.exclude(slot)
         if freed:
             self._context.internal_events.append(AddressesFree())
 
     def on_hold_address(self, event: HoldAddress, now: float) -> None:
         """Exclude an address from allocation at the operator's request, or end that exclusion."""
         if event.held:
-            is_excluded = self._leases.is_reserved(event.address) and event.address not in self._registered
+            is_excluded = self._leases.is_excluded(event.address) and event.address not in self._registered
             if not is_excluded and len(self.held) < MAX_ON_HOLD:
                 self.held[event.address] = None
                 self.exclude(event.address)
         elif event.address in self.held:
             del self.held[event.address]
-            self._leases.unreserve(event.address)
+            self._leases.end_exclusion(event.address)
             self._context.internal_events.append(AddressesFree())

@@ -211,7 +211,7 @@ class Eligibility(Component):
                 return Refusal.UNKNOWN_CLIENT  # its lease may be one of those that this node has forgotten
             if is_own and request_type is not OFFER and self._probes.is_awaited(address):
                 return Refusal.PROBING  # the OFFER has not been sent, and a REQUEST must not overtake the probe
-        if holder.state is KEPT and leases.is_reserved(address):
+        if holder.state is KEPT and leases.is_excluded(address):
             return Refusal.NOT_AVAILABLE  # the address was excluded from allocation after it was leased
         related = client.relation_to(holder)
         if is_own and related.has_same_hardware:

@@ -115,7 +115,7 @@ class SupplyInspection(Component):
         seen = set()
         for address in leases.plan.dynamic_addresses(index):
             allocator = leases.allocator(address) if leases.has_block(index) else None
-            if allocator in seen or leases.binding(address) is not None or leases.is_reserved(address):
+            if allocator in seen or leases.binding(address) is not None or leases.is_excluded(address):
                 continue
             if leases.plan.scope_at(address) == scope:
                 seen.add(allocator)

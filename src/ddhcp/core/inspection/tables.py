@@ -354,7 +354,7 @@ class Inspection(Component):
 
     def is_reserved(self, address: Address) -> bool:
         """Return whether ``address`` is excluded from allocation."""
-        return self._leases.is_reserved(address)
+        return self._leases.is_excluded(address)
 
     def leases(
         self, first: int, limit: int, wanted: Callable[[StoredLease], bool] | None = None, *, copies: bool = False,

@@ -160,13 +160,13 @@ class FreeAddresses:
             for address in block.free:
                 self._count_free(block, self._subnet_of(block, address), address, change)
 
-    def reserve(self, address: Address) -> None:
+    def exclude(self, address: Address) -> None:
         """Exclude an address from allocation. A running lease of it expires by itself."""
         self._blocked.add(address)
         self._reindex_free(address)
 
-    def unreserve(self, address: Address) -> None:
-        """Allow allocation of an address again that :meth:`reserve` excluded."""
+    def end_exclusion(self, address: Address) -> None:
+        """Allow allocation of an address again that :meth:`exclude` has excluded."""
         self._blocked.discard(address)
         self._reindex_free(address)
 
@@ -209,7 +209,7 @@ class FreeAddresses:
         """Return whether an address may be in use without a lease."""
         return address in self._to_probe
 
-    def is_reserved(self, address: Address) -> bool:
+    def is_excluded(self, address: Address) -> bool:
         """Return whether an address is excluded from allocation, like a router's."""
         return address in self._blocked
 

@@ -88,7 +88,7 @@ class Allocator(Component):
         if named is not None and named is not lease and named.state is LEASED and has_hardware(named, exchange.chaddr):
             # After a partition a client may have two leases. Its requested address shows which lease it uses.
             lease = named if exchange.owns(named) and self.is_valid_for(named.address, exchange) else lease
-        if lease.state is KEPT and self._leases.is_reserved(lease.address):
+        if lease.state is KEPT and self._leases.is_excluded(lease.address):
             return None  # the lease has ended here, and the address has been excluded from allocation
         if self._conflicts.is_other_machine(exchange, lease, now):
             self._conflicts.separate(exchange, lease)

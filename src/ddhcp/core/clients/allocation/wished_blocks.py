@@ -45,7 +45,7 @@ class WishedBlocks(Component):
         is_lan = len(self._peers) == len(self._peers.partners)
         if not is_lan or not self._context.link_up or leases.plan.scope_at(address) != exchange.scope:
             return False
-        if not leases.plan.is_dynamic(address) or leases.is_reserved(address):
+        if not leases.plan.is_dynamic(address) or leases.is_excluded(address):
             return False
         if self._table.state(index) is BlockState.FREE and self._ownership.is_learning:
             return self._suspend(index, exchange, now)  # this node has just started, and does not know all claims yet

@@ -77,7 +77,7 @@ class EarlyProbes(Component):
             # Only the quick claim of a free block counts, as a node makes it whose peers are all on its LAN.
             if block.was_free and block.inquiry_gap_s <= LAN_GAP_S and plan.is_useful(block.index, scope):
                 for address in plan.dynamic_addresses(block.index):
-                    if plan.scope_at(address) == scope and not self._leases.is_reserved(address):
+                    if plan.scope_at(address) == scope and not self._leases.is_excluded(address):
                         yield address
 
     def _probe_more(self, scope: ScopeNumber, now: float) -> None:

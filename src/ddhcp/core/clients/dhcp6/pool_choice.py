@@ -54,7 +54,7 @@ class PoolChoice(Component):
         else:
             # The slot is withheld while it overlaps a delegation from a former pool. That does not count if this Reply
             # withdraws the client's former delegation.
-            is_in_use = self._leases.is_reserved(slot) and not association.withdrawn
+            is_in_use = self._leases.is_excluded(slot) and not association.withdrawn
         if is_in_use and self._needs_other_pool(transaction, association, slot):
             return None
         first = next(each for each in transaction.associations if each.group == association.group)
