@@ -251,13 +251,14 @@ class Authenticator:
         locator = locator or source
         session = self._session(source)
         is_known = session.epoch == opened.epoch  # the sender has answered a challenge in this epoch
-        is_repeated = is_known and not session.accept(opened.number)
-        is_early = is_known and not is_repeated and session.is_early(opened.stamp, now)
+        has_new_number = is_known and session.accept(opened.number)
+        is_repeated = is_known and not has_new_number
+        is_early = has_new_number and session.is_early(opened.stamp, now)
         if is_early or self._reports_unsent_number(opened):  # this machine was paused or reverted
             self.start_over(data)
             session.locator = session.locator or locator
             self._challenge(session, source, now)
-        if is_repeated or not is_known:
+        if not has_new_number:
             self._report_highest(session, source, opened, now)
         if is_repeated:
             self._count("swarm.drop.replayed")
