@@ -1,6 +1,7 @@
 """Represent IPv4 addresses, IPv6 addresses and prefixes as integers, so that one set of checks covers all.
 
-An IPv4 address is its usual integer. An IPv6 address or prefix is ``(address << 8) + length``.
+An IPv4 address is its usual integer. An IPv6 address or prefix is ``(address << 8) + length``, with the length 128 for
+an address. A *leasable* is such an IPv6 integer: anything that DHCPv6 can lease.
 """
 
 from __future__ import annotations
@@ -35,8 +36,9 @@ def is_delegated(address: int) -> bool:
 
 def as_prefix(address: int) -> Prefix:
     """Return the IPv6 address or prefix that an integer stands for, without any bits beyond its length."""
-    spare = BITS - (address & 255)
-    return Prefix(address >> 8 >> spare << spare, address & 255)
+    length = address & 255
+    host_bits = BITS - length
+    return Prefix(address >> 8 >> host_bits << host_bits, length)
 
 
 def overlap(one: int, other: int) -> bool:

@@ -1,4 +1,7 @@
-"""Run many seeds of one scenario family, sequentially or in parallel."""
+"""Run many seeds of one scenario family, sequentially or in parallel, for ``ddhcp-sim``.
+
+A family (``families/``) is a generator that turns a seed into the sizes, timers and faults of a simulation.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +15,7 @@ from .setup import Setup
 from .simulation import Progress, Report, run, world_for
 from .trace import Sink
 
-QUEUED = 4  # seeds per process: keeps workers busy and bounds memory
+QUEUED_PER_JOB = 4  # seeds per process: keeps workers busy and bounds memory
 
 
 @dataclass(frozen=True)
@@ -43,7 +46,7 @@ class Campaign:
             waiting: set[concurrent.futures.Future[tuple[Report, bool]]] = set()
             for seed in seeds:
                 waiting.add(pool.submit(self.run, seed))
-                if len(waiting) >= QUEUED * jobs:
+                if len(waiting) >= QUEUED_PER_JOB * jobs:
                     done, waiting = concurrent.futures.wait(waiting, return_when=concurrent.futures.FIRST_COMPLETED)
                     yield from (future.result() for future in done)
             for future in concurrent.futures.as_completed(waiting):

@@ -1,6 +1,10 @@
 """A model of the C daemon ddhcpd (a classic node), quirks included, as far as they show on the wire.
 
-Below, t is the tentative timeout and T the block timeout. Comments name these quirks by number:
+The simulator mixes these nodes with ddhcp nodes to test compatibility. A node takes a *block* of addresses by
+multicasting three *inquiries*, which ask for objections. It then announces its *claim* on the block periodically.
+
+Below, t is the tentative timeout and T the block timeout: how long an inquiry and a claim stay valid.
+Comments name the quirks by number:
 
  1. It accepts any timeout in a claim. With 0 the block is free at a later housekeeping only.
  2. It does its housekeeping every t/2 and after every multicast that it receives, so its three inquiries may go out
@@ -50,11 +54,12 @@ from .network import Network
 from .observer import Observer
 from .setup import Setup
 
+# The states of a block: unowned, inquired by a peer, owned by a peer, inquired by this node, and owned by this node.
 FREE, TENTATIVE, CLAIMED, CLAIMING, OURS = range(5)
 OFFER_S = 12
 LEASE_GRACE_S = 10
 REQUEST_KEPT_S = 120
-REFRESH_FACTOR = 4
+REFRESH_FACTOR = 4  # claims are announced again after T divided by this
 
 
 @dataclass(slots=True)
@@ -80,6 +85,8 @@ class ClassicBlock:
 
 @dataclass(slots=True)
 class _Pending:
+    """A client's REQUEST that was forwarded to the ``owner`` of its block, and has no answer yet."""
+
     request: Message
     owner: bytes
     address: int
@@ -102,7 +109,7 @@ class _Memory:
 class ClassicHost(Host):
     """A simulated machine that runs the classic (ddhcpd) daemon.
 
-    ``node_id``: of 8 bytes; newer builds never set it (9), so several may have the same.
+    ``node_id``: of 8 bytes; newer builds never set it (quirk 9), so several may have the same.
     """
 
     is_classic = True
@@ -127,7 +134,7 @@ class ClassicHost(Host):
         self._codec = SwarmCodec(self.node_id, pool.prefix, pool.prefix_len, pool.block_size)
         self._timer = Timer(engine, self._on_timer)
         self._memory = _Memory(random.Random(0))
-        self._reserved = {pool.prefix, pool.prefix + 1, pool.broadcast}
+        self._unleasable = {pool.prefix, pool.prefix + 1, pool.broadcast}
 
     # --- life cycle -------------------------------------------------------------------------------
 
@@ -138,7 +145,7 @@ class ClassicHost(Host):
         self.is_on_link = self.link_is_up
         self.incarnation += 1
         now = self._now()
-        self._memory = _Memory(random.Random(now))  # seeded with the second of the start (13)
+        self._memory = _Memory(random.Random(now))  # seeded with the second of the start (quirk 13)
         if self.setup.learning:
             self._memory.learning_until = now + self.setup.block_timeout_s
         self._timer = Timer(self.engine, self._on_timer)
@@ -180,6 +187,7 @@ class ClassicHost(Host):
         self._refresh(now)
 
     def _time_out(self, now: int) -> None:
+        """Remove the leases that have expired, and free the blocks whose claim or inquiry has expired."""
         memory = self._memory
         if now <= memory.next_expiry:
             return
@@ -190,9 +198,9 @@ class ClassicHost(Host):
                 for offset in ended:
                     del block.leases[offset]
                 if ended and block.state == CLAIMED:
-                    block.state = FREE  # although its owner still claims it (5)
+                    block.state = FREE  # although its owner still claims it (quirk 5)
             if block.state in (TENTATIVE, CLAIMED, OURS) and block.until < now:
-                if block.state == OURS:  # own blocks expire too, with their leases (7)
+                if block.state == OURS:  # own blocks expire too, with their leases (quirk 7)
                     memory.ours.remove(block)
                     block.leases = None
                 block.state = FREE
@@ -207,12 +215,13 @@ class ClassicHost(Host):
         memory.next_expiry = min(memory.next_expiry, until)
 
     def _advance_claims(self, now: int) -> None:
+        """Send the next inquiry for each block that this node wants, and take the blocks that have had three."""
         memory = self._memory
         owned = []
         inquire = []
         for index, count in list(memory.claiming.items()):
             block = self._block(index)
-            if count == 3:  # tested before the state: an objection after the third inquiry is overridden (3)
+            if count == 3:  # tested before the state: an objection after the third inquiry is overridden (quirk 3)
                 del memory.claiming[index]
                 self._own(block, now)
                 owned.append(index)
@@ -244,7 +253,7 @@ class ClassicHost(Host):
         return [
             offset
             for offset in range(self._pool.block_size)
-            if offset not in taken and first + offset not in self._reserved
+            if offset not in taken and first + offset not in self._unleasable
         ]
 
     def _count_free_and_release(self, now: int) -> int:
@@ -261,13 +270,14 @@ class ClassicHost(Host):
                     continue
             else:
                 block.needless_since = None
-            spares += self._pool.block_size - self._reserved_in(block.index) - len(block.leases or {})
+            spares += self._pool.block_size - self._unleasable_in(block.index) - len(block.leases or {})
         return spares
 
-    def _reserved_in(self, index: BlockIndex) -> int:
-        return sum(self._pool.index_of(Address(address)) == index for address in self._reserved)
+    def _unleasable_in(self, index: BlockIndex) -> int:
+        return sum(self._pool.index_of(Address(address)) == index for address in self._unleasable)
 
     def _claim_more(self, spares: int) -> None:
+        """Begin to inquire free blocks until, with the ``spares`` free addresses, they cover ``spare_leases``."""
         memory = self._memory
         size = self._pool.block_size
         missing = self.setup.spare_leases - spares - len(memory.claiming) * size
@@ -290,6 +300,7 @@ class ClassicHost(Host):
         return memory.rng.choice(free) if free else None
 
     def _refresh(self, now: int) -> None:
+        """Announce all own blocks again once one of the claims is due."""
         timeout_s = self.setup.block_timeout_s
         threshold = now + timeout_s - timeout_s // REFRESH_FACTOR
         if any(block.until < threshold for block in self._memory.ours):
@@ -340,24 +351,25 @@ class ClassicHost(Host):
             self._on_lease_message(message, event.source)
 
     def _on_claims(self, node_id: bytes, source: bytes, claims: tuple[Claim, ...]) -> None:
+        """Record a peer's claims. If both nodes claim a block, this node keeps it only if its own id is higher."""
         now = self._now()
-        kept = []
+        defended = []
         for claim in claims:
             if claim.index >= self._pool.block_count:
                 continue
             block = self._block(claim.index)
             if block.state == OURS:
                 if node_id < self.node_id:
-                    kept.append(block.index)
+                    defended.append(block.index)
                     block.until = now + self.setup.block_timeout_s
                     continue
-                self._memory.ours.remove(block)  # its lease table stays allocated (5)
+                self._memory.ours.remove(block)  # its lease table stays allocated (quirk 5)
             block.state = CLAIMED
             block.owner = source
             block.until = now + claim.timeout_s  # with 0 it is free at a later housekeeping
             self._note_expiry(block.until)
-        if kept:
-            self._announce(kept)
+        if defended:
+            self._announce(defended)
 
     def _on_inquire(self, node_id: bytes, indices: tuple[BlockIndex, ...]) -> None:
         now = self._now()
@@ -369,7 +381,7 @@ class ClassicHost(Host):
                 block.until = now + self.setup.block_timeout_s
                 self._announce([index])
             elif block.state != CLAIMING or node_id > self.node_id:
-                block.state = TENTATIVE  # a known claim is discarded (4)
+                block.state = TENTATIVE  # a known claim is discarded (quirk 4)
                 block.until = now + self.setup.tentative_timeout_s
                 self._note_expiry(block.until)
 
@@ -435,7 +447,7 @@ class ClassicHost(Host):
             self._on_request(request)
         elif kind == c.RELEASE:
             self._on_release(request)
-        # DECLINE is ignored (11)
+        # DECLINE is ignored (quirk 11)
 
     def _on_discover(self, request: Message) -> None:
         """Offer the lowest free address of the oldest block, even to a known client (ddhcpd quirk 11)."""
@@ -467,7 +479,7 @@ class ClassicHost(Host):
             self._answer(request, c.ACK, address)
         elif block.state == CLAIMED:
             self._forward(request, block.owner, address)
-        elif self._state(BlockIndex(0)) == OURS:  # the ownership test checks only block 0 (4)
+        elif self._state(BlockIndex(0)) == OURS:  # the ownership test checks only block 0 (quirk 4)
             self._answer(request, c.NAK, 0)
 
     def _forward(self, request: Message, owner: bytes, address: int) -> None:
@@ -490,7 +502,7 @@ class ClassicHost(Host):
             del block.leases[offset]
 
     def _answer(self, request: Message, kind: int, address: int) -> None:
-        """Send a DHCP reply as ddhcpd does. A NAK carries only what the codec requires (11)."""
+        """Send a DHCP reply as ddhcpd does. A NAK carries only what the codec requires (quirk 11)."""
         lease_s = None if kind == c.NAK else self.setup.lease_s
         payload = build_reply(
             request, kind, server_identifier=self._pool.prefix + 1, your_address=Address(address), lease_time_s=lease_s,

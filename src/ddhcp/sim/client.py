@@ -1,6 +1,9 @@
 """Simulated DHCP clients that exchange real messages, and roam, sleep and leave at random.
 
 For the checks, a client holds an address from the ACK until expiry, RELEASE, DECLINE, NAK or an ACK for another one.
+
+The state machine is that of ``dhcp_client``. This module adds the random actions, and reports what happens to the
+``World``, which delivers the packets and runs the checks.
 """
 
 from __future__ import annotations
@@ -21,7 +24,8 @@ from .observer import Observer
 from .topology import VENDOR_CLASS, client_chaddr, is_in_class
 
 CLIENT_DELAY_S = 0.001
-_CLIENT_ID_PREFIXES = {1: b"\x01", 255: b"\xff\0\0\0\x01\0\x03\0\x01"}  # before the MAC; 255: IAID and DUID-LL
+# By the type of option 61: the bytes before the MAC. Type 255 has an IAID and the header of a DUID-LL (RFC 4361).
+_CLIENT_ID_PREFIXES = {1: b"\x01", 255: b"\xff\0\0\0\x01\0\x03\0\x01"}
 
 
 class World(Protocol):
@@ -97,8 +101,8 @@ class Client(LeaseClient[Answer]):
         self.acts_randomly = True
         self.waiting_since: float | None = None
         self.discovered_at: float | None = None
-        self._macs = 0
-        self._other_xid = 0
+        self._mac_changes = 0
+        self._other_xid = 0  # of the second DISCOVER, if the client sends two at once
         self._timer = Timer(self.engine, lambda: self.wake(self.engine.now))
         self._action_timer = Timer(self.engine, self._act)
 
@@ -167,8 +171,8 @@ class Client(LeaseClient[Answer]):
 
     def _change_mac(self) -> None:
         self.drop()
-        self._macs += 1
-        self.world.rename(self, client_chaddr(self.number, self._macs))
+        self._mac_changes += 1
+        self.world.rename(self, client_chaddr(self.number, self._mac_changes))
 
     def drop(self) -> None:
         if self.address:
@@ -256,18 +260,10 @@ class Client(LeaseClient[Answer]):
     # --- random actions ---------------------------------------------------------------------------
 
     def _next_action_at(self) -> float:
+        """Draw the time of the next random action. The actions are independent, so their rates add up."""
         behaviour = self.behaviour
-        rates = [
-            1 / mean
-            for mean in (
-                behaviour.roam_s,
-                behaviour.sleep_s,
-                behaviour.leave_s,
-                behaviour.release_s,
-                behaviour.forget_s,
-            )
-            if mean < math.inf
-        ]
+        means_s = (behaviour.roam_s, behaviour.sleep_s, behaviour.leave_s, behaviour.release_s, behaviour.forget_s)
+        rates = [1 / mean_s for mean_s in means_s if mean_s < math.inf]
         return self.engine.now + self.rng.expovariate(sum(rates)) if rates else math.inf
 
     def _act(self) -> None:
@@ -276,25 +272,25 @@ class Client(LeaseClient[Answer]):
             return
         behaviour = self.behaviour
         rng = self.rng
-        choices = {
+        mean_intervals_s = {
             "roam": behaviour.roam_s, "sleep": behaviour.sleep_s, "leave": behaviour.leave_s,
             "release": behaviour.release_s,
             "forget": behaviour.forget_s,
         }  # fmt: skip
-        names = [name for name, mean in choices.items() if mean < math.inf]
-        (what,) = rng.choices(names, [1 / choices[name] for name in names])
-        self.world.observer.trace.log(f"c{self.number} . {what}")
-        if what == "roam":
+        names = [name for name, mean in mean_intervals_s.items() if mean < math.inf]
+        (action,) = rng.choices(names, [1 / mean_intervals_s[name] for name in names])
+        self.world.observer.trace.log(f"c{self.number} . {action}")
+        if action == "roam":
             self.join(self.world.random_host(rng, self.host))
             return
-        if what == "forget":
+        if action == "forget":
             self.forget()
             self._action_timer.set(self._next_action_at())
             return
-        away_s = rng.expovariate(1 / (behaviour.asleep_s if what == "sleep" else behaviour.away_s))
-        self.leave(what == "release")
+        away_s = rng.expovariate(1 / (behaviour.asleep_s if action == "sleep" else behaviour.away_s))
+        self.leave(releases=action == "release")
         self._action_timer.set(math.inf)
-        self.engine.after(away_s, self._come_back, what == "sleep")
+        self.engine.after(away_s, self._come_back, action == "sleep")
 
     def sleep(self, seconds: float) -> None:
         """Take the simulated client offline, to return to the same network later."""

@@ -1,6 +1,8 @@
 """Simulated DHCPv6 clients (RFC 8415 18.2).
 
-They keep the states and retransmission times of the DHCPv4 client, so that the checks' time limits hold for both.
+They reuse the state machine of the DHCPv4 client, so that the same checks and time limits hold for both. The state
+machine produces DHCPv4 messages, which :meth:`Client6.datagram` translates to DHCPv6. Replies are translated back
+(``dhcp6_replies.py``). Addresses and prefixes are the integers of ``addresses.py``.
 """
 
 from __future__ import annotations
@@ -22,11 +24,15 @@ from .machine import Host
 from .topology import LINK_LOCAL, VENDOR_CLASS, Segment, duid_of, is_in_class
 
 _XID_MASK = 0xFFFFFF
-_REMEMBERED = 4  # messages whose replies are recognised
+_REMEMBERED_MESSAGES = 4  # messages whose replies are recognised
 _COLLECTING_S = 1.0  # SOL_TIMEOUT
 _ETHERNET = b"\0\1"
 _TO_ONE_SERVER = frozenset((c6.REQUEST, c6.RENEW, c6.RELEASE, c6.DECLINE))
-_BY_STATE = {ClientState.REQUESTING: c6.REQUEST, ClientState.RENEWING: c6.RENEW, ClientState.REBINDING: c6.REBIND}
+_REQUEST_TYPE_BY_STATE = {
+    ClientState.REQUESTING: c6.REQUEST,
+    ClientState.RENEWING: c6.RENEW,
+    ClientState.REBINDING: c6.REBIND,
+}
 
 
 class Client6(Client):
@@ -41,8 +47,8 @@ class Client6(Client):
         super().__init__(world, number, rng, behaviour)
         self._segment = segment
         self.is_router = segment.has_prefixes
-        self._kind = c6.OPT_IA_PD if segment.has_prefixes else c6.OPT_IA_NA
-        self._kinds = (c6.OPT_IA_NA, c6.OPT_IA_PD) if segment.has_prefixes and number % 2 else (self._kind,)
+        self._main_ia_type = c6.OPT_IA_PD if segment.has_prefixes else c6.OPT_IA_NA
+        self._ia_types = (c6.OPT_IA_NA, c6.OPT_IA_PD) if segment.has_prefixes and number % 2 else (self._main_ia_type,)
         self._further: dict[int, float] = {}  # its other leases, with their ends
         self._server_duid = b""
         self._sent: dict[int, tuple[int, int]] = {}  # xid on the wire -> (xid of the state machine, message type)
@@ -55,6 +61,7 @@ class Client6(Client):
         super()._change_mac()
 
     def _drop_further(self, *addresses: int) -> None:
+        """Give up these further leases, or all of them if none is named."""
         for address in addresses or list(self._further):
             if self._further.pop(address, None) is not None:
                 self.world.addresses.unbound(self.number, address)
@@ -75,6 +82,7 @@ class Client6(Client):
     def message(
         self, kind: int, now: float, *, xid: int | None = None, ciaddr: int = 0, requested: int = 0, server_id: int = 0
     ) -> Message:
+        """Return a stand-in DHCPv4 message with only what :meth:`datagram` needs. ``ciaddr`` holds the address."""
         options = {c.OPT_MESSAGE_TYPE: bytes((kind,))}
         return Message(xid=self.xid if xid is None else xid, ciaddr=Address(ciaddr or requested), chaddr=self.chaddr,
                        options=options)  # fmt: skip
@@ -90,11 +98,15 @@ class Client6(Client):
         segment = self._segment
         mac = self.chaddr[:6]
         kind = self._type_of(message)
-        xid = (message.xid + kind) & _XID_MASK
-        self._sent = dict([*self._sent.items(), (xid, (message.xid, kind))][-_REMEMBERED:])
-        is_whole = message.message_type != c.DECLINE
-        kinds = () if kind == c6.INFORMATION_REQUEST else self._kinds if is_whole else (self._kind,)
-        request = dhcp6.Message(kind, xid, self._options(kind), [self._ia(each, message.ciaddr) for each in kinds])
+        xid = (message.xid + kind) & _XID_MASK  # unlike in DHCPv4, each message type has its own transaction
+        self._sent = dict([*self._sent.items(), (xid, (message.xid, kind))][-_REMEMBERED_MESSAGES:])
+        if kind == c6.INFORMATION_REQUEST:
+            ias = []
+        elif message.message_type == c.DECLINE:
+            ias = [self._ia(self._main_ia_type, message.ciaddr)]
+        else:
+            ias = [self._ia(ia_type, message.ciaddr) for ia_type in self._ia_types]
+        request = dhcp6.Message(kind, xid, self._options(kind), ias)
         self.world.observer.trace.log(f"c{self.number} . sends it as {c6.MESSAGE_TYPE_NAMES[kind]} {xid:x}")
         source = LINK_LOCAL | int.from_bytes(mac, "big")
         if not segment.is_relayed:
@@ -104,9 +116,10 @@ class Client6(Client):
         return Dhcp6Received(segment.interface, request.encode(), relay, c6.SERVER_PORT, False)
 
     def _type_of(self, message: Message) -> int:
+        """Return the DHCPv6 message type that corresponds to a DHCPv4 message in the client's present state."""
         is_router = self.is_router  # a router neither confirms nor declines a prefix
         if message.message_type == c.REQUEST:
-            return _BY_STATE.get(self.state, c6.REBIND if is_router else c6.CONFIRM)
+            return _REQUEST_TYPE_BY_STATE.get(self.state, c6.REBIND if is_router else c6.CONFIRM)
         return {
             c.DISCOVER: c6.SOLICIT, c.INFORM: c6.INFORMATION_REQUEST, c.RELEASE: c6.RELEASE,
             c.DECLINE: c6.RELEASE if is_router else c6.DECLINE,
@@ -124,16 +137,17 @@ class Client6(Client):
         return options
 
     def _ia(self, kind: int, address: int) -> dhcp6.Ia:
+        """Return an IA of this ``kind`` that lists the client's matching leases: ``address`` and the further ones."""
         further = [x for x, until in self._further.items() if until > self.engine.now]
         held = [as_prefix(x) for x in (address, *further) if x and is_delegated(x) == (kind == c6.OPT_IA_PD)]
-        return dhcp6.Ia(kind, IAID, leases=[dhcp6.IaLease(each.first, each.length) for each in held])
+        return dhcp6.Ia(kind, IAID, leases=[dhcp6.IaLease(lease.first, lease.length) for lease in held])
 
     # --- replies ----------------------------------------------------------------------------------
 
     def answer(self, host: Host, message: Message, granter: int) -> None:
         reply = dhcp6.Message.decode(message.options[OPT_ORIGINAL])
-        xid, asked = self._sent.get(reply.xid, (-1, 0))
-        if not self.world.reaches(self, host) or not self.is_awaited(xid) or not self._expects(asked):
+        xid, sent_type = self._sent.get(reply.xid, (-1, 0))
+        if not self.world.reaches(self, host) or not self.is_awaited(xid) or not self._expects(sent_type):
             return
         if self._waits_for_better(reply):
             self.engine.at(self._asked_at + _COLLECTING_S, self.answer, host, message, granter)
@@ -141,17 +155,17 @@ class Client6(Client):
         reply.xid = xid
         source = (host, granter)
         asked_at = self._asked_at
-        if asked == c6.CONFIRM:
+        if sent_type == c6.CONFIRM:
             self._on_confirmation(reply, source)
             return
         for ia in reply.ias:
-            if ia.kind == self._kind:
+            if ia.kind == self._main_ia_type:
                 self._on_ia(reply, ia, source)
             if reply.kind == c6.REPLY:
                 self._on_further(ia, asked_at, source)
 
     def _waits_for_better(self, reply: dhcp6.Message) -> bool:
-        """Return whether an Advertise is kept until the first Solicit times out (RFC 8415 18.2.1)."""
+        """Return whether to postpone an Advertise until the first Solicit times out (RFC 8415 18.2.1)."""
         is_early = self.attempts == 1 and self.engine.now < self._asked_at + _COLLECTING_S
         return reply.kind == c6.ADVERTISE and is_early and reply.options.get(c6.OPT_PREFERENCE) != b"\xff"
 
@@ -172,9 +186,10 @@ class Client6(Client):
             self.wake_at(max(self.engine.now, self._t1_at))
 
     def _on_ia(self, reply: dhcp6.Message, ia: dhcp6.Ia, source: Answer) -> None:
+        """Pass the reply's main IA to the state machine as an OFFER, ACK or NAK, or send a Request after NoBinding."""
         now = self.engine.now
         is_requesting = self.state is ClientState.REQUESTING
-        granted = sorted(grants(reply, ia), key=lambda each: each.yiaddr != self.address)
+        granted = sorted(grants(reply, ia), key=lambda grant: grant.yiaddr != self.address)  # the present address first
         if granted:
             if self.state is ClientState.SELECTING and reply.kind == c6.REPLY:  # Rapid Commit
                 self.offered(source)
@@ -200,10 +215,11 @@ class Client6(Client):
         return self._segment.server_address(source[0].number)
 
     def _on_further(self, ia: dhcp6.Ia, asked_at: float, source: Answer) -> None:
+        """Record or drop the leases of an IA other than the client's main ``address``."""
         for lease in ia.leases:
             address = leasable(lease.address, lease.length)
-            if lease.preferred_s and ia.kind == self._kind:
-                self._further.pop(address, None)  # it is the client's ``address``
+            if lease.preferred_s and ia.kind == self._main_ia_type:
+                self._further.pop(address, None)  # this lease is the main ``address``, not a further one
             elif lease.valid_s:
                 until = self._further[address] = asked_at + lease.valid_s
                 self.world.addresses.bound(self.number, address, until, *source, "further")

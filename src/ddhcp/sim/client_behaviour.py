@@ -1,4 +1,4 @@
-"""Parameters for the random behaviour of clients."""
+"""Parameters for simulated clients: how often they roam, sleep or leave, and how they deviate from RFC 2131."""
 
 from __future__ import annotations
 
@@ -11,28 +11,21 @@ from ..dhcp.constants import OPT_REQUESTED_ADDRESS, OPT_SERVER_ID
 
 @dataclass(frozen=True, slots=True)
 class Behaviour:
-    """The behaviour of one client. Times are means of exponential distributions; infinity means never.
+    """The behaviour of one client. Times are means of exponential distributions; infinity means never."""
 
-    ``roam_s``, ``sleep_s``, ``leave_s``, ``release_s``, ``forget_s``: the intervals between those actions.
-    ``asleep_s``, ``away_s``: how long it then stays offline. ``restart_share``: how often it sends DISCOVER instead of
-    INIT-REBOOT. ``requests_old_address``: that DISCOVER has option 50. ``decline_share``: how often it declines an ACK.
-    ``sends_two_discovers``: it sends two DISCOVERs at once. ``new_mac``: it changes its hardware address when it
-    forgets. ``counts_from_request``: its lease starts with the REQUEST rather than the ACK.
-    """
-
-    roam_s: float = math.inf
-    sleep_s: float = math.inf
-    asleep_s: float = 60.0
-    leave_s: float = math.inf
-    away_s: float = 60.0
-    release_s: float = math.inf
-    forget_s: float = math.inf
-    restart_share: float = 0.0
-    requests_old_address: bool = True
-    decline_share: float = 0.0
-    sends_two_discovers: bool = False
-    new_mac: bool = False
-    counts_from_request: bool = True
+    roam_s: float = math.inf  # between moves to another node
+    sleep_s: float = math.inf  # between sleeps, after which the client returns to the same node
+    asleep_s: float = 60.0  # the length of a sleep
+    leave_s: float = math.inf  # between departures without a RELEASE, after which the client returns elsewhere
+    away_s: float = 60.0  # the length of the absence after a departure
+    release_s: float = math.inf  # between departures with a RELEASE
+    forget_s: float = math.inf  # between restarts in which the client forgets its lease
+    restart_share: float = 0.0  # how often the client connects with a DISCOVER instead of INIT-REBOOT
+    requests_old_address: bool = True  # whether that DISCOVER has option 50
+    decline_share: float = 0.0  # how often the client declines an ACK
+    sends_two_discovers: bool = False  # at once, with different xids
+    new_mac: bool = False  # whether the client changes its hardware address when it forgets its lease
+    counts_from_request: bool = True  # whether the lease starts with the REQUEST rather than the ACK
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,6 +65,7 @@ def draw_behaviour(rng: random.Random, lease_s: float) -> Behaviour:
     """Draw a random client behaviour whose actions each occur within a few lease times."""
 
     def mean(share: float, leases: float) -> float:
+        """Draw an interval of about ``leases`` lease times for this ``share`` of clients, and else infinity."""
         return lease_s * leases * (0.5 + rng.random()) if rng.random() < share else math.inf
 
     return Behaviour(
@@ -95,7 +89,7 @@ def draw_oddities(rng: random.Random, addresses: range) -> Oddities:
     """Draw the oddities of a client whose network leases ``addresses``."""
     nearby = range(addresses.start - len(addresses) // 2, addresses.stop + len(addresses) // 2)
     network = addresses.start & ~255
-    routers = range(network + 1, network + 3)  # and servers
+    routers = range(network + 1, network + 3)  # the addresses that routers and servers commonly have
     return Oddities(
         client_id=rng.choice((0, 1, 1, 255)),
         wants_broadcasts=rng.random() < 0.3,

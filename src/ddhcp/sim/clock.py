@@ -4,7 +4,11 @@ from __future__ import annotations
 
 
 class HostClock:
-    """Clocks that run at ``rate`` times virtual time. ``offset_s`` differs per host, so nothing can rely on it."""
+    """Clocks that run at ``rate`` times virtual time.
+
+    ``offset_s`` is the boot time at virtual time 0. It differs per host, so that nodes cannot rely on equal clocks.
+    ``step_s`` is how far the wall clock is ahead of the boot-time clock.
+    """
 
     __slots__ = ("offset_s", "rate", "step_s", "was_set_back")
 

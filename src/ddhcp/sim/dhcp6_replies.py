@@ -1,4 +1,7 @@
-"""Translate DHCPv6 replies into DHCPv4 messages, so that the clients and the checks need only handle DHCPv4."""
+"""Translate DHCPv6 replies into DHCPv4 messages, so that the clients and the checks need only handle DHCPv4.
+
+An IA (identity association) is the part of a DHCPv6 message that holds a client's addresses or prefixes.
+"""
 
 from __future__ import annotations
 
@@ -11,8 +14,8 @@ from ..primitives.identifiers import Address
 from .addresses import leasable
 from .topology import duid_of
 
-OPT_ORIGINAL = 224  # site-specific (RFC 3942); holds the DHCPv6 message
-IAID = 1  # of every IA
+OPT_ORIGINAL = 224  # a site-specific option (RFC 3942), in which the translation carries the DHCPv6 message
+IAID = 1  # the identifier of every IA of a simulated client
 
 
 def stored_chaddr(kind: int, chaddr: bytes) -> bytes:
@@ -22,8 +25,10 @@ def stored_chaddr(kind: int, chaddr: bytes) -> bytes:
 
 def restated(reply: dhcp6.Message, kind: int, address: int = 0, seconds: dict[int, int] | None = None) -> Message:
     """Return a DHCPv4 message of type ``kind`` to the same client. ``seconds``: options that hold times."""
-    options = {c.OPT_MESSAGE_TYPE: bytes((kind,))} | {x: s.to_bytes(4, "big") for x, s in (seconds or {}).items()}
-    chaddr = reply.client_id[-6:].ljust(16, b"\0")
+    options = {c.OPT_MESSAGE_TYPE: bytes((kind,))}
+    for code, time_s in (seconds or {}).items():
+        options[code] = time_s.to_bytes(4, "big")
+    chaddr = reply.client_id[-6:].ljust(16, b"\0")  # a simulated client's DUID ends with its MAC
     return Message(xid=reply.xid, yiaddr=Address(address), chaddr=chaddr, options=options)
 
 

@@ -1,4 +1,4 @@
-"""Model a node's persistent store."""
+"""Model a node's lease database in memory: the rows that survive a crash of a simulated machine."""
 
 from __future__ import annotations
 
@@ -12,11 +12,12 @@ from .topology import duid_of
 class Disk:
     """The committed rows of a simulated lease store.
 
-    The boot-time clock continues across reboots, as the daemon's store makes it appear.
+    Stored times need no conversion, since the simulated boot-time clock continues across reboots. The daemon's store
+    gives the core the same impression.
     """
 
     def __init__(self, *, is_damaged: bool = False) -> None:
-        self.is_damaged = is_damaged  # until a start has set the store aside
+        self.is_damaged = is_damaged  # the store is unreadable; the next start replaces it with an empty one
         self.blocks: dict[int, StoredBlock] = {}
         self.leases: dict[int, StoredLease] = {}
         self.claims: dict[int, StoredClaim] = {}

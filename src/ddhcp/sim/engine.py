@@ -40,7 +40,10 @@ class Engine:
 
 
 class Timer:
-    """A resettable timer. Postponing it is free: the heap entry is checked when it fires."""
+    """A resettable timer. Postponing it adds no heap entry: when the old entry fires, it sets the timer again.
+
+    ``due_at`` is when the action is to run. ``_armed_at`` is the time of the earliest entry in the engine's heap.
+    """
 
     __slots__ = ("_action", "_armed_at", "_engine", "due_at")
 

@@ -21,7 +21,7 @@ FULL_SIZES = (10, 40, 100, 1000)
 
 
 def _load(path: Path) -> list[Measurement]:
-    """Read the results of earlier runs. Versions before 0.8 measured something else, and named no scenario."""
+    """Read the results of earlier runs. Rows without a scenario, which versions before 0.8 wrote, are skipped."""
     if not path.exists():
         return []
     rows = [json.loads(line) for line in path.read_text().splitlines()]
@@ -56,8 +56,8 @@ def main(arguments: Sequence[str] | None = None) -> int:
     options.results.parent.mkdir(parents=True, exist_ok=True)
     results = _load(options.results)
     if not options.write_only:
-        results += _run_grid(options, {(each.scenario, each.run) for each in results})
-    results = [each for each in results if _belongs(each, options)]
+        results += _run_grid(options, {(result.scenario, result.run) for result in results})
+    results = [result for result in results if _belongs(result, options)]
     if not select(results, "lived-in"):
         print("evaluation: there are no results yet for these --nodes and --clients", file=sys.stderr)
         return 1
@@ -102,6 +102,7 @@ def _kinds(text: str) -> tuple[str, ...]:
 
 
 def _run_grid(options: argparse.Namespace, done: set[tuple[str, Run]]) -> list[Measurement]:
+    """Simulate the runs that are not yet ``done``, and append each result to the results file at once."""
     seeds = range(options.seed, options.seed + options.seeds)
     grid = Grid(options.nodes, options.sizes, options.losses, options.kinds, seeds, options.clients)
     cells = [cell for cell in grid.cells() if cell not in done]

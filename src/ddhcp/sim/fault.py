@@ -1,4 +1,8 @@
-"""The kinds of simulated faults, and the record that describes one."""
+"""The kinds of simulated faults, and the record that describes one.
+
+``random_faults.py`` and the scripts in ``families/`` create faults, and ``fault_injector.py`` applies them. Anything
+that a script makes happen is a "fault" here, even the arrival of a client.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +18,7 @@ FAULT_KINDS = (
 
 # Kinds that only scripts use.
 RUSH = "rush"  # new clients replace existing ones
-MOVE = "move"  # clients appear in the realms of the nodes
+MOVE = "move"  # clients connect to the client networks of the named nodes
 LEAVE = "leave"  # clients go offline without releasing their leases
 FREEZE = "freeze"  # a virtual machine is saved and restored; only its wall clock advances
 SNAPSHOT = "snapshot"  # a machine's disk is copied
@@ -27,7 +31,7 @@ VISITS = "visits"  # each client is a series of devices that stay briefly, one i
 RELEASE = "release"  # clients release their leases and go offline
 NEW_MAC = "new-mac"  # a machine's interfaces get other MACs and link-local addresses, whether it runs or not
 CLONE = "clone"  # the first machine, which is off, is replaced by a copy of the second with MACs of its own
-RETIRE = "retire"  # the operator retires a machine's node: the one that it ran before it was replaced, if it was
+RETIRE = "retire"  # the operator retires a machine's node; after a CLONE, the node that the machine ran before
 UNPLUG = "unplug"  # a machine runs, but reaches neither servers nor clients
 
 # Kinds that occur in normal operation. The checks do not count them as disturbances.
@@ -41,12 +45,20 @@ ISOLATING = frozenset(
 STOPPING = frozenset(("crash", "stop", "wipe", "reboot-all"))  # a machine is down
 STOP_S = 6.0  # the longest that a clean stop takes
 
-PERMANENT = 1.0  # the value of a crash, stop or wipe after which the machine stays down
+# Special values of a crash. With any other value, the machine crashes at once and returns.
+BEFORE_COMMIT = 0.25  # the crash comes just before the node's next commit to disk
+AFTER_COMMIT = 0.5  # the crash comes just after that commit
+PERMANENT = 1.0  # the machine stays down; also for a stop or wipe
+CRASH_TIMINGS = (0.0, BEFORE_COMMIT, AFTER_COMMIT)
 
 
 @dataclass(frozen=True, slots=True)
 class Fault:
-    """A fault of ``nodes`` or ``clients`` between two virtual times. The meaning of ``value`` depends on the kind."""
+    """A fault of ``nodes`` or ``clients`` between two virtual times.
+
+    ``value`` depends on the kind. It is a probability for loss, bursts, duplication and "link-by-link", and seconds for
+    a delay, a clock step or each phase of flapping. The other uses are described where the kind is defined or applied.
+    """
 
     kind: str
     at: float

@@ -1,4 +1,8 @@
-"""Inject faults into a simulation."""
+"""Apply the faults of a simulation run (``fault.py``) to its network, machines and clients.
+
+Each kind of fault has a method, which takes the fault and a number that identifies the fault while it is active. The
+method makes the change, and schedules its undoing.
+"""
 
 from __future__ import annotations
 
@@ -8,6 +12,8 @@ from collections.abc import Callable
 from .client import Client
 from .disk import Disk
 from .fault import (
+    AFTER_COMMIT,
+    BEFORE_COMMIT,
     CLONE,
     EDIT,
     FREEZE,
@@ -62,7 +68,7 @@ class FaultInjector:
 
     def schedule(self, faults: list[Fault]) -> None:
         """Schedule the start of each simulated fault."""
-        self._combine()
+        self._apply_impairments()
         for fault in faults:
             self._number += 1
             self._simulation.engine.at(fault.at, self._begin, fault, self._number)
@@ -89,14 +95,14 @@ class FaultInjector:
 
     def _impair(self, fault: Fault, number: int) -> None:
         self._impairments[number] = fault
-        self._combine()
+        self._apply_impairments()
         self._simulation.engine.at(fault.until, self._unimpair, number)
 
     def _unimpair(self, number: int) -> None:
         self._impairments.pop(number, None)
-        self._combine()
+        self._apply_impairments()
 
-    def _combine(self) -> None:
+    def _apply_impairments(self) -> None:
         """Apply the worst active network impairment of each kind, such as loss or delay."""
         network = self._simulation.network
         setup = self._simulation.setup
@@ -112,6 +118,7 @@ class FaultInjector:
         network.burst = (worst("burst"), setup.refresh_s)
 
     def _cut(self, fault: Fault, number: int) -> None:
+        """Block packets between the fault's nodes and the others, or on some of all links for "link-by-link"."""
         inside = frozenset(fault.nodes)
         engine = self._simulation.engine
         if fault.kind == "one-way":
@@ -125,6 +132,7 @@ class FaultInjector:
 
             def cut(sender: int, receiver: int) -> bool:
                 first, second = min(sender, receiver), max(sender, receiver)
+                # A hash of the pair selects the share ``value`` of the links, the same in both directions.
                 return (first * 7919 + second * 104729 + salt) * 2654435761 % 2**32 % 1000 < threshold
 
         elif fault.kind == "flapping":
@@ -155,10 +163,10 @@ class FaultInjector:
     # --- machines -------------------------------------------------------------------------------
 
     def _crash(self, fault: Fault, number: int) -> None:
-        """Crash a simulated node. ``value``: 0 at once, 0.25 before its next commit, 0.5 after it, 1 permanently."""
+        """Crash a node at once or at its next commit, as ``value`` says. A wipe also erases its disk."""
         (node,) = fault.nodes
         simulation = self._simulation
-        how = {0.25: "before", 0.5: "after"}.get(fault.value)
+        how = {BEFORE_COMMIT: "before", AFTER_COMMIT: "after"}.get(fault.value)
         if fault.kind == "crash" and how is not None:
             simulation.kill_at_commit(node, how)
         else:
@@ -227,6 +235,7 @@ class FaultInjector:
             simulation.engine.at(fault.until + self._rng.random() * fault.value, simulation.restart, node)
 
     def _pause(self, fault: Fault, number: int) -> None:
+        """Pause processes. In a "pause" their sockets keep receiving; in a "suspend" the datagrams are lost."""
         for node in fault.nodes:
             host = self._simulation.hosts[node]
             host.pause(keeps_receiving=fault.kind == "pause")
@@ -270,7 +279,7 @@ class FaultInjector:
         if not fault.clients:
             clients = rng.sample(clients, math.ceil(fault.value * len(clients)))
         for client in clients:
-            host = self._realm(fault)
+            host = self._destination(fault)
             simulation.engine.after(rng.random() * (fault.until - fault.at), self._replace, client, host)
 
     def _replace(self, client: Client, host: Host) -> None:
@@ -297,7 +306,7 @@ class FaultInjector:
         """Move each simulated client to one of the named nodes, or else to any."""
         for client in self._clients(fault):
             delay_s = self._rng.random() * (fault.until - fault.at)
-            self._simulation.engine.after(delay_s, self._join, client, self._realm(fault))
+            self._simulation.engine.after(delay_s, self._join, client, self._destination(fault))
 
     def _join(self, client: Client, host: Host) -> None:
         client.join(self._simulation.surviving(host, self._rng))
@@ -309,13 +318,15 @@ class FaultInjector:
     def _clients(self, fault: Fault) -> list[Client]:
         """Return the clients that a fault affects and that take part in this simulation run."""
         clients = self._simulation.clients
-        return [clients[number] for number in fault.clients or clients if number in clients]
+        affected = fault.clients or clients  # a fault that names no client affects all
+        return [clients[number] for number in affected if number in clients]
 
-    def _realm(self, fault: Fault) -> Host:
+    def _destination(self, fault: Fault) -> Host:
+        """Choose the host at which a client arrives: one of the fault's nodes, or any if the fault names none."""
         simulation = self._simulation
-        return (
-            simulation.hosts[self._rng.choice(fault.nodes)] if fault.nodes else simulation.random_host(self._rng, None)
-        )
+        if fault.nodes:
+            return simulation.hosts[self._rng.choice(fault.nodes)]
+        return simulation.random_host(self._rng, None)
 
     def _garbage(self, fault: Fault, number: int) -> None:
         """Send up to ``value`` malformed datagrams per second to each node."""

@@ -1,4 +1,9 @@
-"""Drive the core on a simulated machine, as the daemon does on a real one."""
+"""Drive the core on a simulated machine, as the daemon does on a real one.
+
+The core (``core.Node``) does no input or output. It takes events, such as a datagram or a wake-up, and returns effects,
+such as packets to send and rows to store. This module feeds it the events, and performs the effects on the simulated
+network and disk. The invariants I10, I20 and I22 are listed in ``docs/development/simulator.md``.
+"""
 
 from __future__ import annotations
 
@@ -45,7 +50,7 @@ class Core(Protocol):
 
 
 class DdhcpHost(Host):
-    """A machine that runs a ddhcp node. Store effects are committed in batches before durable messages are sent."""
+    """A machine that runs a ddhcp node. Rows are committed in batches, before the messages that depend on them."""
 
     def __init__(
         self,
@@ -67,8 +72,8 @@ class DdhcpHost(Host):
         self.disk = Disk()
         self.is_stopping = False
         self.has_exited = False  # by a clean stop whose last commit succeeded
-        self.mac_in_id = self.mac
-        self.registry: Registry | None = None
+        self.mac_in_id = self.mac  # the MAC from which the node derives its id; a run may give all nodes the same
+        self.registry: Registry | None = None  # the simulated etcd, if blocks are claimed there
         self._rng = rng
         self._timer = Timer(engine, self._wake)
         self._armed_for = -math.inf  # the deadline that the timer was set for
@@ -77,13 +82,13 @@ class DdhcpHost(Host):
         self._unwritten: list[f.StoreEffect] = []  # rows of failed commits
         self._is_writable = True  # as last reported to the node
         self._is_monotonic = MONOTONIC_TIME not in setup.without
-        self._latest = -math.inf
+        self._latest = -math.inf  # the latest time that the node was given, so that its clock never runs backwards
         self._step_s = 0.0  # the wall clock's offset at the last event
         self._events = 0
         self._macs = 0  # how often the MACs were changed
         self._wakes = 0
         self._wakes_since = 0.0
-        self.kill_at_commit: str | None = None
+        self.kill_at_commit: str | None = None  # a pending crash "before" or "after" the next commit
 
     # --- life cycle -------------------------------------------------------------------------------
 
@@ -103,7 +108,7 @@ class DdhcpHost(Host):
         self.disk.is_damaged = False
         if self.link_is_up:
             self.feed(e.ServerLinkUp(self.mac_in_id, self.address))
-        if self.routed_address:  # naming one member is enough
+        if self.routed_address:  # a routed node is given one peer's address, and learns the others from that peer
             self.feed(e.PeersNamed((routed_address_of(0 if self.number else 1),)))
 
     def _run(self, node: Core) -> None:
@@ -175,10 +180,10 @@ class DdhcpHost(Host):
                 self.crash()
                 return
             self.is_stopping = True
-            self.engine.after(5.0, self._stop_anyway, self.incarnation)
+            self.engine.after(5.0, self._kill_if_not_stopped, self.incarnation)
             self.feed(e.Stop())
 
-    def _stop_anyway(self, incarnation: int) -> None:
+    def _kill_if_not_stopped(self, incarnation: int) -> None:
         if incarnation == self.incarnation and self.is_up:
             self.crash()
 
@@ -326,6 +331,7 @@ class DdhcpHost(Host):
             self.observer.violation("I22", f"n{self.number}: {error}")
 
     def _when(self, deadline: float) -> float:
+        """Convert a time on the node's clock to virtual time."""
         clock = self.clock
         return clock.when(deadline if self._is_monotonic else deadline - clock.step_s)
 
@@ -403,6 +409,7 @@ class DdhcpHost(Host):
         self._write(*batch)
 
     def _write(self, rows: list[f.StoreEffect], waiting: list[f.Effect]) -> None:
+        """Begin to commit ``rows`` and those of failed commits. The ``waiting`` effects are performed afterwards."""
         self._unwritten += rows
         rows, self._unwritten = self._unwritten, []
         self._is_committing = True
@@ -421,6 +428,7 @@ class DdhcpHost(Host):
             self._write([], [])
 
     def _committed(self, incarnation: int, rows: list[f.StoreEffect], waiting: list[f.Effect]) -> None:
+        """End a commit: store the rows and perform the waiting effects. If the disk fails, keep the rows instead."""
         if incarnation != self.incarnation or self._outbox is None:
             return
         if self.disk_fails and rows:
@@ -441,7 +449,8 @@ class DdhcpHost(Host):
             self._is_committing = False
             self._outbox.saved(rows)
             self._outbox.written(waiting, self.engine.now)
-        if self._is_writable == self.disk_fails and rows:
+        has_health_changed = self._is_writable == self.disk_fails
+        if has_health_changed and rows:
             self._is_writable = not self.disk_fails
             self.feed(e.StoreHealth(self._is_writable))
         self._commit(incarnation)

@@ -1,4 +1,8 @@
-"""The base class of simulated machines: clock, server link and failure state."""
+"""The base class of simulated machines: their clock, their link to the other nodes, and their failure state.
+
+``host.py`` derives the machine that runs ddhcp, and ``classic.py`` the machine that runs a model of the C daemon. The
+*server link* is the network between the nodes, and *swarm* datagrams are those that travel on it.
+"""
 
 from __future__ import annotations
 
@@ -73,7 +77,7 @@ class Host:
         self.address = address_of(number)
         self.routed_address = routed_address_of(number) if setup.lan is not None and setup.lan.is_routed else b""
         self.clock = HostClock()
-        self.joins_ddhcp_group = False
+        self.joins_ddhcp_group = False  # whether it also listens to the multicast group that only ddhcp nodes use
         self.is_up = False
         self.is_paused = False
         self.link_is_up = True
@@ -173,7 +177,7 @@ class Host:
     def multicast(self, data: bytes, *, for_ddhcp: bool = False) -> None:
         """Multicast a datagram to all simulated nodes, or only to the ddhcp nodes of this version."""
         self.observer.swarm_sent(self.number, data, None, self.clock.rate)
-        if not self.routed_address:  # otherwise it is alone on its link
+        if not self.routed_address:  # a routed host shares no link with its peers, so nobody hears its multicasts
             self.network.multicast(self.number, data, self.address, for_ddhcp=for_ddhcp)
 
     def unicast_to_all(self, data: bytes, destinations: Iterable[bytes]) -> None:
@@ -194,7 +198,10 @@ class Host:
         self.realm.answer(self, message, granter)
 
     def reply6(self, payload: bytes) -> None:
-        """Send a DHCPv6 datagram to a simulated client."""
+        """Send a DHCPv6 datagram to a simulated client, wrapped in a DHCPv4 message so that the same code delivers it.
+
+        The observer sees each granted address or prefix as a separate OFFER or ACK.
+        """
         reply = dhcp6.Message.decode(payload)
         granter = self.number
         message = restated(reply, 0)

@@ -1,4 +1,4 @@
-"""The ``ddhcp-sim`` command."""
+"""The ``ddhcp-sim`` command: run simulations for a range of seeds, and print the invariants that they violate."""
 
 from __future__ import annotations
 
@@ -35,6 +35,7 @@ from .trace import AddressFilter
 
 __all__ = ["build_parser", "main"]
 
+# The exit status for violations of these invariants; the first match counts. Any other violation gives EXIT_SERVICE.
 _EXITS = (
     (("I10", "I22"), EXIT_EXCEPTION),
     (("I1", "I2"), EXIT_SAFETY),
@@ -70,14 +71,14 @@ def _run(arguments: Sequence[str] | None) -> int:
         try:
             comparison = Comparison(options.compare) if options.compare is not None else None
             trace = _open(stack, options.trace)
-            lines = _open(stack, options.json)
+            json_file = _open(stack, options.json)
         except ValueError as error:
             print(f"{parser.prog}: {error}", file=sys.stderr)
             return EXIT_USAGE
         except OSError as error:
             print(f"{parser.prog}: cannot open {error.filename}: {error.strerror}", file=sys.stderr)
             return EXIT_USAGE
-        return _Runner(options, campaign, trace, lines, comparison).run()
+        return _Runner(options, campaign, trace, json_file, comparison).run()
 
 
 def _open(stack: contextlib.ExitStack, path: str | None) -> TextIO | None:
@@ -95,9 +96,11 @@ def _run_scenarios(name: str) -> int:
         return EXIT_USAGE
     is_good = True
     for scenario in chosen:
-        results = [scenario.fails(has_remedy=has_remedy) for has_remedy in (True, False)]
-        is_good = is_good and results == [False, True]
-        outcomes = ["fails" if failed else "holds" for failed in results]
+        fails_with_remedy = scenario.fails(has_remedy=True)
+        fails_without_remedy = scenario.fails(has_remedy=False)
+        if fails_with_remedy or not fails_without_remedy:
+            is_good = False
+        outcomes = ["fails" if failed else "holds" for failed in (fails_with_remedy, fails_without_remedy)]
         also_without = (
             f" (without {', '.join(remedy.value for remedy in scenario.also_without)})" if scenario.also_without else ""
         )
@@ -113,34 +116,34 @@ class _Runner:
         options: argparse.Namespace,
         campaign: Campaign,
         trace: TextIO | None,
-        lines: TextIO | None,
+        json_file: TextIO | None,
         comparison: Comparison | None,
     ) -> None:
         self._options = options
         self._campaign = campaign
         self._trace = AddressFilter(trace, options.address) if trace and options.address else trace
-        self._lines = lines
+        self._json_file = json_file
         self._comparison = comparison
         self._progress = output.Progress(is_quiet=options.quiet)
         self._totals = Totals()
         self._began_at = time.monotonic()
-        self._out = sys.stderr if sys.stdout in (trace, lines) else sys.stdout
+        self._out = sys.stderr if sys.stdout in (trace, json_file) else sys.stdout
 
     def run(self) -> int:
         """Run the simulation of every seed and return the exit status."""
         options = self._options
         totals = self._totals
-        is_same = True
-        for report, same in self._results():
+        are_all_repeatable = True
+        for report, is_repeatable in self._results():
             row = report.as_dict()
             totals.add(row)
             if self._comparison is not None:
                 self._comparison.add(row)
-            if self._lines is not None:
-                self._lines.write(json.dumps(row) + "\n")
-                self._lines.flush()
-            if not same:
-                is_same = False
+            if self._json_file is not None:
+                self._json_file.write(json.dumps(row) + "\n")
+                self._json_file.flush()
+            if not is_repeatable:
+                are_all_repeatable = False
                 self._print(f"seed {report.seed}: two runs gave different traces (I11)")
             if not report.is_good:
                 self._describe(report)
@@ -148,9 +151,12 @@ class _Runner:
             failed = totals.violations.total()
             self._progress.update(f"{totals.runs} of {options.seeds} seeds, {rate:.1f} a second, {failed} violations")
         self._print_summary()
+        for invariants, status in _EXITS:
+            if totals.violations.keys() & set(invariants):
+                return status
         if totals.violations:
-            return next((status for names, status in _EXITS if totals.violations.keys() & set(names)), EXIT_SERVICE)
-        return EXIT_GOOD if is_same else EXIT_TRACE
+            return EXIT_SERVICE
+        return EXIT_GOOD if are_all_repeatable else EXIT_TRACE
 
     def _results(self) -> Iterator[tuple[Report, bool]]:
         options = self._options

@@ -26,7 +26,7 @@ def use_large_pages() -> None:
 
 @contextlib.contextmanager
 def uncollected() -> Iterator[None]:
-    """Disable the garbage collector during a run, which creates no garbage cycles, after collecting the last run."""
+    """Collect the previous run's garbage, then disable the collector for this run, which creates no garbage cycles."""
     gc.collect()
     gc.disable()
     try:

@@ -1,4 +1,4 @@
-"""Model the server link, with loss, delay, duplication and partitions.
+"""Model the server link, the network between the nodes, with loss, delay, duplication and partitions.
 
 Multicast and unicast are impaired separately, and each receiver of a multicast independently.
 """
@@ -39,7 +39,7 @@ class Impairment:
     delay_s: float = 0.0
 
 
-Cut = Callable[[int, int], bool]
+Cut = Callable[[int, int], bool]  # takes the numbers of a sender and a receiver; true if their packets are blocked
 
 
 class Network:
@@ -54,12 +54,12 @@ class Network:
         self._rng = rng
         self._receivers: dict[int, Receiver] = {}
         self._by_address: dict[bytes, Receiver] = {}
-        self._others: dict[tuple[int, bool], list[Receiver]] = {}
+        self._listeners: dict[tuple[int, bool], list[Receiver]] = {}  # a cache, by sender and ``for_ddhcp``
         self.multicast_faults = Impairment()
         self.unicast_faults = Impairment()
         self.burst: tuple[float, float] = (0.0, 0.0)
         self.cuts: dict[object, Cut] = {}
-        self.without_neighbours: set[int] = set()  # the nodes that resolve no address, and so can only multicast
+        self.without_neighbours: set[int] = set()  # nodes whose neighbour discovery fails, so their unicasts are lost
         self.burst_until: dict[int, float] = {}
         self.multicasts = 0
         self.unicasts = 0
@@ -69,7 +69,7 @@ class Network:
         """Add an interface to the simulated network, or update its address and multicast group membership."""
         self._receivers[receiver.number] = receiver
         self._by_address[receiver.routed_address or receiver.address] = receiver
-        self._others.clear()
+        self._listeners.clear()
 
     def is_cut(self, sender: int, receiver: int) -> bool:
         """Return whether a partition blocks this direction between two simulated nodes."""
@@ -79,7 +79,7 @@ class Network:
         """Send to every interface on the link but the sender's. ``for_ddhcp``: to those in the group of ddhcp nodes."""
         self.multicasts += 1
         event = SwarmReceived(data, source, True)
-        receivers = self._survivors(sender, for_ddhcp)
+        receivers = self._reached_receivers(sender, for_ddhcp)
         faults = self.multicast_faults
         if faults.delay_s or faults.duplication:
             for receiver in receivers:
@@ -104,12 +104,12 @@ class Network:
         """Deliver, on the simulated network, a datagram that no node sent."""
         self._engine.at(self._engine.now + LINK_DELAY_S, self._deliver, self._receivers[receiver], event)
 
-    def _survivors(self, sender: int, for_ddhcp: bool) -> list[Receiver]:
+    def _reached_receivers(self, sender: int, for_ddhcp: bool) -> list[Receiver]:
         """Return the receivers that a multicast reaches."""
-        receivers = self._others.get((sender, for_ddhcp))
+        receivers = self._listeners.get((sender, for_ddhcp))
         if receivers is None:
             members = (r for r in self._receivers.values() if r.joins_ddhcp_group or not for_ddhcp)
-            receivers = self._others[sender, for_ddhcp] = [r for r in members if r.number != sender]
+            receivers = self._listeners[sender, for_ddhcp] = [r for r in members if r.number != sender]
         if self.cuts:
             receivers = [r for r in receivers if not self.is_cut(sender, r.number)]
         if self.burst[0]:
@@ -133,6 +133,7 @@ class Network:
                 return kept
 
     def _outside_bursts(self, receivers: list[Receiver]) -> list[Receiver]:
+        """Return the receivers that are not in a loss burst. This multicast may start a burst at each of them."""
         probability, mean_s = self.burst
         now = self._engine.now
         rng = self._rng
@@ -148,6 +149,7 @@ class Network:
         return kept
 
     def _carry(self, receiver: Receiver, event: SwarmReceived, faults: Impairment) -> None:
+        """Schedule the delivery of a datagram to one receiver, possibly delayed or duplicated."""
         engine = self._engine
         rng = self._rng
         copies = 2 if faults.duplication and rng.random() < faults.duplication else 1

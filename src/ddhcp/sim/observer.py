@@ -73,10 +73,11 @@ class Violation:
 
 
 class BlockHistory:
-    """The claims announced for one address block.
+    """The claims on one address block: the announcements by which nodes say that they own it, and for how long.
 
-    ``claims``: (announced at, expires at) per node, in virtual time. ``last_until``: the latest expiry ever announced;
-    peers may have missed a release.
+    ``claims``: (announced at, expires at) per node, in virtual time. ``last_until``: the latest expiry ever announced.
+    It is not lowered by a release, which peers may have missed. ``history``: (time, node, lifetime) of the last
+    announcements.
     """
 
     __slots__ = ("claims", "history", "last_until")
@@ -118,7 +119,9 @@ class Observer:
         self.disturbed_until = -math.inf  # the end of the faults of machines and links that have begun
         self._swarm = struct.pack("!IBB", setup.pool.prefix, setup.pool.prefix_len, setup.pool.block_size)
         self._slots = policy_of(setup.ipv6).slots
+        # By xid and hardware address: the node that approved a forwarded renewal, for which another node sends the ACK.
         self._granters: dict[tuple[int, bytes], int] = {}
+        # By address: the time, sender, hardware address and lease time of the last ACKs, for violation reports.
         self._acks: dict[int, deque[tuple[float, int, bytes, int | None]]] = {}
 
     def violation(
@@ -182,7 +185,7 @@ class Observer:
 
     def _claims(self, number: int, claims: list[tuple[int, int]], rate: float, *, was_sent: bool = True) -> None:
         now = self.engine.now
-        for index, timeout_s in claims:
+        for index, timeout_s in claims:  # a lifetime of 0 releases the block
             record = self.block(index)
             record.history.append((now, number, timeout_s))
             if timeout_s == 0:
@@ -197,6 +200,7 @@ class Observer:
             callback(number, claims)
 
     def _lease_ack(self, number: int, data: bytes) -> None:
+        """Record a LEASEACK, by which a node approves a renewal that another node has forwarded."""
         xid, lease_s, chaddr = _LEASE_TAIL.unpack_from(data, HEADER_SIZE + 4)
         self._granters[xid, chaddr] = number
         # Classic nodes write the address in host byte order, so both orders are tried, and the reading that is a slot
@@ -255,9 +259,9 @@ class Observer:
     def dhcp6_sent(self, number: int, chaddr: bytes, reply: dhcp6.Message) -> None:
         """Trace a DHCPv6 reply with its status codes. Its leases are recorded by :meth:`dhcp_sent`."""
         if self.trace.is_text:
-            codes = [each for each in (reply.status, *(ia.status for ia in reply.ias)) if each]
+            codes = [code for code in (reply.status, *(ia.status for ia in reply.ias)) if code]
             ended = [lease_text(x.address, x.length) for ia in reply.ias for x in ia.leases if not x.valid_s]
-            details = "".join([*(f" status {code}" for code in codes), *(f" ends {each}" for each in ended)])
+            details = "".join([*(f" status {code}" for code in codes), *(f" ends {lease}" for lease in ended)])
             self.trace.log(f"n{number} > c{client_number(chaddr)} {MESSAGE_TYPE_NAMES[reply.kind]}{details}")
 
     def client_sent(self, client: int, hosts: list[int], message: Message) -> None:

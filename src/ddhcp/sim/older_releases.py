@@ -21,7 +21,8 @@ from ..core.effects import Effect
 from ..core.events import Event
 
 _PUBLIC_MODULES = ("config", "effects", "events", "node", "policy", "pool", "records")
-# Fields that a hand-written constructor does not take, and an index that a policy builds for itself.
+# Dataclass fields that are not passed when an object is converted. A hand-written constructor does not take the first
+# three, and a ``Policy`` builds its index ``hosts`` itself.
 _NO_ARGUMENTS = frozenset(("is_astray", "is_overloaded", "repeater", "hosts"))
 
 
@@ -71,7 +72,8 @@ class OlderRelease:
             raise ValueError(f"the older ddhcp cannot be loaded: {error}") from None
         self._current = _Api("ddhcp")
         self.detects_frozen_clock = "ClockStoodStill" in self._api.classes
-        self.replicates = "StoredReplicaSet" in self._api.classes  # with the current release: since version 0.3
+        # Releases since 0.3 can exchange leases with the current release.
+        self.replicates = "StoredReplicaSet" in self._api.classes
         self.joins_ddhcp_group = hasattr(self._api.classes["SendMulticast"](b""), "for_ddhcp")
 
     def node(self, config: NodeConfig, rng: random.Random) -> Any:
@@ -80,6 +82,8 @@ class OlderRelease:
 
 
 class _OlderNode:
+    """Wraps an older release's node, and converts the events that go in and the effects that come out."""
+
     def __init__(self, node: Any, older: _Api, current: _Api) -> None:
         self._node = node
         self._older = older

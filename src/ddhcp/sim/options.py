@@ -1,4 +1,7 @@
-"""The command-line options of ``ddhcp-sim``."""
+"""The command-line options of ``ddhcp-sim``.
+
+The invariants I1 to I22 and the remedies (safety mechanisms) are explained in ``docs/development/simulator.md``.
+"""
 
 from __future__ import annotations
 
@@ -126,7 +129,7 @@ def fixed_by(options: argparse.Namespace) -> dict[str, object]:
     """Return the simulation setup fields that the options override. Raises ValueError."""
     fixed: dict[str, Any] = {"classic": options.classic, "without": frozenset(options.without)}
     if options.older is not None:
-        older_release(options.older)
+        older_release(options.older)  # raises now if the directory holds no release
         fixed["older"] = options.older
     for name in ("nodes", "clients", "fault_length", "older_share"):
         if getattr(options, name) is not None:

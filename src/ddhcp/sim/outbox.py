@@ -1,4 +1,7 @@
-"""Order the effects of a simulated node.
+"""Connect the core's ``Outbox`` to a simulated machine.
+
+A node returns effects: packets to send, rows to store, log events. The ``Outbox`` delays those packets that depend on
+rows until the rows are committed. The subclass here passes the effects that are due to the simulated host.
 
 This module is always compiled with the core, because an interpreted class cannot derive from a compiled one.
 """
@@ -14,7 +17,7 @@ from ..core.outbox import Outbox
 class EffectTarget(Protocol):
     """The simulated host's methods through which a node's effects are performed."""
 
-    incarnation: int
+    incarnation: int  # changes with every start and crash of the host
 
     @property
     def is_all_written(self) -> bool:
@@ -47,10 +50,10 @@ class HostOutbox(Outbox):
             self._host.tell(effect)
 
     def call(self, effect: f.RunHook) -> None:
-        pass
+        """Ignore a hook; the simulator runs no scripts."""
 
     def withheld(self) -> None:
-        pass
+        """Ignore a dropped reply; the simulator does not count these."""
 
     def is_all_written(self) -> bool:
         return self._host.is_all_written

@@ -1,6 +1,7 @@
-"""Draw random faults within the protocol's assumptions.
+"""Draw the random faults of a mesh simulation, leaving out those that no protocol could survive.
 
-Partitions end before claims expire, and a disk is lost only while another node has its data.
+A node's claim on an address block expires unless it is announced again, so partitions must end before claims expire. A
+disk is lost only while another node has its data. All faults lie in the first ``Setup.safety_s`` seconds of the run.
 """
 
 from __future__ import annotations
@@ -8,7 +9,7 @@ from __future__ import annotations
 import random
 from dataclasses import replace
 
-from .fault import ISOLATING, PERMANENT, RUSH, STOPPING, Fault, back_at
+from .fault import CRASH_TIMINGS, ISOLATING, PERMANENT, RUSH, STOPPING, Fault, back_at
 from .setup import Setup
 
 
@@ -72,26 +73,27 @@ def _with_recoverable_disks(faults: list[Fault], setup: Setup, classic: frozense
     """Drop disk losses after which no running ddhcp node could restore the data in time."""
     kept = list(faults)
     for wipe in filter(_is_disk_loss, faults):
-        away = {*wipe.nodes, *classic}
+        unable_to_help = {*wipe.nodes, *classic}
         is_recovery_delayed = False
         for fault in kept:
             if fault.at >= wipe.until + pause_s or back_at(fault) + pause_s <= wipe.at:
                 continue
             if fault.kind in STOPPING:
-                away.update(fault.nodes)
+                unable_to_help.update(fault.nodes)
             is_recovery_delayed |= fault.kind == "delay" and fault.value >= setup.tentative_timeout_s
-        if (is_recovery_delayed or len(away) == setup.nodes) and not classic.issuperset(wipe.nodes):
+        if (is_recovery_delayed or len(unable_to_help) == setup.nodes) and not classic.issuperset(wipe.nodes):
             kept.remove(wipe)
     return kept
 
 
 def _draw(setup: Setup, rng: random.Random, at: float) -> Fault:
+    """Draw one fault that begins at ``at``. The kinds and their values are described in ``fault.py``."""
     kind = rng.choice(setup.faults)
     longest_s = setup.longest_fault_s
     duration_s = rng.choice((longest_s * rng.random(), longest_s * 0.1 * rng.random(), longest_s))
     all_nodes = range(setup.nodes)
-    some = tuple(sorted(rng.sample(all_nodes, rng.randint(1, max(1, setup.nodes // 2)))))
-    one = (rng.randrange(setup.nodes),)
+    some_nodes = tuple(sorted(rng.sample(all_nodes, rng.randint(1, max(1, setup.nodes // 2)))))
+    one_node = (rng.randrange(setup.nodes),)
     until = min(setup.safety_s, at + duration_s)
     if kind in ("loss", "unicast-loss"):
         return Fault(kind, at, until, value=rng.choice((0.05, 0.1, 0.2, 0.3, 0.4)))
@@ -102,22 +104,18 @@ def _draw(setup: Setup, rng: random.Random, at: float) -> Fault:
     if kind == "delay":
         return Fault(kind, at, until, value=rng.choice((0.01, 0.2, 1.0, 3.0, 10.0)))
     if kind in ("partition", "one-way", "flapping"):
-        return Fault(kind, at, until, some, rng.choice((5.0, 20.0)) if kind == "flapping" else 0.0)
+        return Fault(kind, at, until, some_nodes, rng.choice((5.0, 20.0)) if kind == "flapping" else 0.0)
     if kind == "link-by-link":
         return Fault(kind, at, until, value=rng.choice((0.2, 0.5)))
     if kind in ("crash", "stop", "wipe"):
         is_permanent = rng.random() < 0.25
-        return Fault(
-            kind,
-            at,
-            setup.safety_s if is_permanent else until,
-            one,
-            PERMANENT if is_permanent else rng.randrange(0, 3) / 4,
-        )
+        if is_permanent:
+            return Fault(kind, at, setup.safety_s, one_node, PERMANENT)
+        return Fault(kind, at, until, one_node, rng.choice(CRASH_TIMINGS))
     if kind == "reboot-all":
         return Fault(kind, at, min(setup.safety_s, at + rng.uniform(1, 30)), tuple(all_nodes), rng.choice((0.0, 20.0)))
     if kind == "clock-step":
-        return Fault(kind, at, at, one, rng.choice((-86400.0, -600.0, 600.0, 86400.0)))
+        return Fault(kind, at, at, one_node, rng.choice((-86400.0, -600.0, 600.0, 86400.0)))
     if kind == "garbage":
-        return Fault(kind, at, until, some, rng.choice((0.5, 5.0)))
-    return Fault(kind, at, until, one)
+        return Fault(kind, at, until, some_nodes, rng.choice((0.5, 5.0)))
+    return Fault(kind, at, until, one_node)

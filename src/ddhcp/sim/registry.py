@@ -1,4 +1,4 @@
-"""Model etcd as the address block registry.
+"""Model etcd as the registry in which nodes without a common link record who owns each address block.
 
 The registry is always consistent. Requests and responses suffer the network's loss, delay and partitions.
 """
@@ -58,7 +58,7 @@ class Registry:
         self._sessions: dict[tuple[int, int], _Session] = {}  # by host and incarnation
 
     def submit(self, host: Requester, request: AskRegistry) -> None:
-        """Send a node's request to the etcd registry."""
+        """Send a node's request to the registry. The timeout is always delivered, even after an answer."""
         incarnation = host.incarnation
         failure = RegistryAnswered(request.number, "no answer in time")
         self._engine.after(TIMEOUT_S, self._answer, host, incarnation, failure)
@@ -72,27 +72,31 @@ class Registry:
         return self._rng.uniform(MIN_DELAY_S, MAX_DELAY_S) + self._rng.random() * self._network.unicast_faults.delay_s
 
     def _serve(self, host: Requester, incarnation: int, request: AskRegistry) -> None:
+        """Renew the node's etcd lease, register the blocks that it wants, remove those that it gives up, and answer.
+
+        A block goes to the node if it is free, or if the request names its present owner as the previous one.
+        """
         now = self._engine.now
         self._sessions = {run: session for run, session in self._sessions.items() if session.ends_at > now}
         self._entries = {index: session for index, session in self._entries.items() if session.ends_at > now}
-        own = self._sessions.setdefault(
+        own_session = self._sessions.setdefault(
             (host.number, incarnation), _Session(host.mac_in_id + b"\0\0", NodeIdentity(host.address))
         )
-        own.ends_at = now + request.ttl_s
+        own_session.ends_at = now + request.ttl_s
         refused = []
         for index, previous_owner in request.wanted:
-            session = self._entries.get(index, own)
-            if session is own or session.address == previous_owner:
-                self._entries[index] = own
+            session = self._entries.get(index, own_session)
+            if session is own_session or session.address == previous_owner:
+                self._entries[index] = own_session
             else:
                 refused.append((index, session.node_id, session.address))
         for index in request.unwanted:
-            if self._entries.get(index) is own:
+            if self._entries.get(index) is own_session:
                 del self._entries[index]
         if self._arrives(NUMBER, host.number):
-            standing = tuple(index for index, session in self._entries.items() if session is own)
+            owned_blocks = tuple(index for index, session in self._entries.items() if session is own_session)
             nodes = tuple(session.address for session in self._sessions.values())
-            answer = RegistryAnswered(request.number, "", request.ttl_s, standing, tuple(refused), nodes)
+            answer = RegistryAnswered(request.number, "", request.ttl_s, owned_blocks, tuple(refused), nodes)
             self._engine.after(self._delay_s(), self._answer, host, incarnation, answer)
 
     @staticmethod

@@ -18,23 +18,23 @@ class Report:
 
     seed: int
     setup: Setup
-    older: list[int] = field(default_factory=list)
+    older: list[int] = field(default_factory=list)  # the nodes that began with an older release
     ended_at: float = 0.0
-    digest: str = ""
+    digest: str = ""  # the hash of all packets, which is equal for identical runs
     violations: list[Violation] = field(default_factory=list)
     duplicates: list[dict[str, object]] = field(default_factory=list)
-    duplicate_seconds: float = 0.0
-    duplicate_seconds_by_classic: float = 0.0
-    refusals: int = 0
-    allocations: int = 0
-    unserved: int = 0
-    latencies_s: list[float] = field(default_factory=list)
-    sent: dict[str, int] = field(default_factory=dict)
+    duplicate_seconds: float = 0.0  # for which an address had two clients, summed over the addresses
+    duplicate_seconds_by_classic: float = 0.0  # the same, counted apart, where a ddhcpd node granted one of the leases
+    refusals: int = 0  # NAKs for unexpired leases
+    allocations: int = 0  # ACKs to clients that were waiting for an address
+    unserved: int = 0  # clients without an address after the recovery
+    latencies_s: list[float] = field(default_factory=list)  # of the allocations
+    sent: dict[str, int] = field(default_factory=dict)  # messages between nodes, by type
     multicasts: int = 0
     unicasts: int = 0
     deliveries: int = 0
-    steps: int = 0
-    converged_s: float | None = None
+    steps: int = 0  # actions that the scheduler ran
+    converged_s: float | None = None  # from the end of the faults until all clients are served and no block is disputed
     idle: IdleTraffic | None = None
     faults: list[Fault] = field(default_factory=list)
     figures: Figures = field(default_factory=Figures)

@@ -1,16 +1,20 @@
-"""A scripting interface to a mesh simulation."""
+"""The steps from which ``scenarios.py`` scripts failures in a mesh: start nodes, add clients, cut links.
+
+Each node of a mesh has its own client network, and *claims* blocks of addresses by announcing that it owns them.
+"""
 
 from __future__ import annotations
 
+from ..core.state.blocks import BlockState
 from .client import Client
 from .client_behaviour import ORDERLY, Behaviour
 from .host import DdhcpHost
 from .setup import Setup
-from .simulation import NODE_STATE_OURS, Simulation
+from .simulation import Simulation
 
 
 class ScenarioRunner:
-    """Starts nodes, adds clients and partitions links for a scenario."""
+    """Drives one simulation step by step. ``without`` names the safety mechanisms that are disabled."""
 
     def __init__(self, setup: Setup, seed: int, without: frozenset[str]) -> None:
         self.simulation = Simulation(setup.replaced(without=without), seed)
@@ -28,7 +32,7 @@ class ScenarioRunner:
         self.simulation.run_for(seconds)
 
     def join(self, host: int, count: int = 1, *, old_address: int = 0, behaviour: Behaviour = ORDERLY) -> list[Client]:
-        """Add clients to a node's realm (client network). ``old_address`` is the address that they request."""
+        """Add clients to a node's client network. ``old_address`` is the address that they request."""
         simulation = self.simulation
         clients = []
         for _ in range(count):
@@ -59,8 +63,8 @@ class ScenarioRunner:
         cuts = self.simulation.network.cuts
         cuts.clear()
         if pairs:
-            gone = frozenset(pairs)
-            cuts["scenario"] = lambda sender, receiver: (sender, receiver) in gone
+            blocked = frozenset(pairs)
+            cuts["scenario"] = lambda sender, receiver: (sender, receiver) in blocked
 
     def split(self, node: int, *others: int) -> None:
         """Partition a node from these others."""
@@ -71,7 +75,8 @@ class ScenarioRunner:
         host = self.simulation.hosts[number]
         if not isinstance(host, DdhcpHost) or host.node is None:
             return set()
-        return {view.index for view in host.node.block_views(host.now()) if view.state in (2, NODE_STATE_OURS)}
+        views = host.node.block_views(host.now())
+        return {view.index for view in views if view.state in (BlockState.CLAIMED, BlockState.OURS)}
 
     def has_two_owners(self) -> bool:
         """Return whether two nodes have unexpired claims for one address block."""

@@ -1,6 +1,12 @@
-"""Scripted failures of the classic (ddhcpd) protocol, each with the safety mechanism that prevents it.
+"""Scripted failures of the classic (ddhcpd) protocol, each with the *remedy*: the safety mechanism that prevents it.
 
-Remedies overlap, so a scenario disables the redundant ones (``also_without``) and runs with and without its own.
+``ddhcp-sim --scenario`` runs each script twice. It must pass with its remedy and fail without, which shows that the
+remedy is needed. Remedies overlap, so a scenario disables the redundant ones (``also_without``) in both runs.
+``core/safeguards.py`` describes each remedy.
+
+A node takes a *block* of addresses by sending *inquiries*, which ask for objections. It then *owns* the block while it
+keeps announcing its *claim*. In the scripts, ``runner.join(0, 2)`` adds two clients at node 0, ``runner.run(5)`` lets
+five seconds pass, and ``runner.cut()`` without arguments ends a partition.
 """
 
 from __future__ import annotations
@@ -16,7 +22,7 @@ from .scenario_runner import ScenarioRunner
 from .setup import DURABLE_STORE, MONOTONIC_TIME, Setup
 
 LEASE_S = 300
-# A pool of four blocks of four addresses; of those in the first and the last some are reserved.
+# A pool of four blocks of four addresses; some addresses of the first and the last block are never leased.
 TINY = Setup(
     nodes=2, clients=0, pool_prefix_len=28, block_bits=2, block_timeout_s=20, tentative_timeout_s=3, spare_leases=1,
     lease_s=LEASE_S, learning=False, staggered=False, faults=(), acts_randomly=False, commit_s=0.0,
@@ -25,7 +31,7 @@ TINY = Setup(
 ONE_BLOCK = TINY.replaced(pool_prefix_len=29, block_bits=3)
 ROOMY = TINY.replaced(pool_prefix_len=24, block_bits=2)
 # Other remedies that protect an unreachable node's blocks and clients.
-SURVIVORS = (Safeguard.QUARANTINE, Safeguard.GUARDIAN, Safeguard.MISSING_PEERS, Safeguard.REPLICATION)
+FOR_UNREACHABLE_OWNERS = (Safeguard.QUARANTINE, Safeguard.GUARDIAN, Safeguard.MISSING_PEERS, Safeguard.REPLICATION)
 
 
 @dataclass(frozen=True)
@@ -52,6 +58,8 @@ SCENARIOS: list[Scenario] = []
 def _scenario(
     name: str, remedy: Safeguard | str, setup: Setup = TINY, also_without: tuple[Safeguard, ...] = ()
 ) -> Callable[[Callable[[ScenarioRunner], bool]], Callable[[ScenarioRunner], bool]]:
+    """Return a decorator that adds a script to ``SCENARIOS``. Several scripts may have the same name."""
+
     def add(script: Callable[[ScenarioRunner], bool]) -> Callable[[ScenarioRunner], bool]:
         value = remedy.value if isinstance(remedy, Safeguard) else remedy
         SCENARIOS.append(Scenario(name, value, setup, also_without, script))
@@ -60,7 +68,7 @@ def _scenario(
     return add
 
 
-@_scenario("S1", Safeguard.PROMISE, also_without=SURVIVORS)
+@_scenario("S1", Safeguard.PROMISE, also_without=FOR_UNREACHABLE_OWNERS)
 def owner_dies(runner: ScenarioRunner) -> bool:
     """An owner dies; others take its address block while its clients' leases run."""
     runner.start(0, 1)
@@ -101,7 +109,7 @@ def owner_reboots_without_store(runner: ScenarioRunner) -> bool:
     return runner.duplicate_seconds() > 0
 
 
-@_scenario("S3", Safeguard.PROMISE, also_without=SURVIVORS)
+@_scenario("S3", Safeguard.PROMISE, also_without=FOR_UNREACHABLE_OWNERS)
 def partition(runner: ScenarioRunner) -> bool:
     """A partition outlasts the block timeout, and the far side takes the address block."""
     runner.start(0, 1)
@@ -134,7 +142,7 @@ def partition_under_pressure(runner: ScenarioRunner) -> bool:
 
 @_scenario("rush in a partition", Safeguard.ARBITERS, TINY.replaced(nodes=4, pool_prefix_len=26))
 def rush_in_a_partition(runner: ScenarioRunner) -> bool:
-    """Both sides of a partition get more clients than their shares hold."""
+    """Both sides of a partition get more clients than fit in their shares of the free blocks."""
     runner.start(0, 1, 2, 3)
     runner.cut(*((one, other) for one in range(4) for other in range(4) if (one < 2) != (other < 2)))
     for node in range(4):
@@ -172,7 +180,7 @@ def restart_in_a_partition(runner: ScenarioRunner) -> bool:
     return runner.duplicate_seconds() > 0
 
 
-@_scenario("S4", Safeguard.DISPUTES, ONE_BLOCK, also_without=(Safeguard.PROMISE, *SURVIVORS))
+@_scenario("S4", Safeguard.DISPUTES, ONE_BLOCK, also_without=(Safeguard.PROMISE, *FOR_UNREACHABLE_OWNERS))
 def dispute_after_a_heal(runner: ScenarioRunner) -> bool:
     """A partition between two owners of a block heals, and the winner reassigns the loser's leased addresses."""
     runner.start(0)
@@ -215,7 +223,7 @@ def simultaneous_claimants(runner: ScenarioRunner) -> bool:
     return runner.duplicate_seconds() > 0
 
 
-@_scenario("S7", Safeguard.STICKY_CLAIMS, TINY.replaced(nodes=4), also_without=SURVIVORS)
+@_scenario("S7", Safeguard.STICKY_CLAIMS, TINY.replaced(nodes=4), also_without=FOR_UNREACHABLE_OWNERS)
 def inquiry_weakens_a_claim(runner: ScenarioRunner) -> bool:
     """A newcomer's intent to claim an address block makes a third node forget the claim of an unreachable owner."""
     simulation = runner.simulation
@@ -236,7 +244,7 @@ def inquiry_weakens_a_claim(runner: ScenarioRunner) -> bool:
     return runner.duplicate_seconds() > 0
 
 
-@_scenario("S8", Safeguard.FENCING, also_without=SURVIVORS)
+@_scenario("S8", Safeguard.FENCING, also_without=FOR_UNREACHABLE_OWNERS)
 def owner_without_link(runner: ScenarioRunner) -> bool:
     """An owner's link is down beyond claim expiry, and it keeps serving address blocks that others have taken."""
     runner.start(0, 1)
@@ -264,7 +272,7 @@ def clock_step(runner: ScenarioRunner) -> bool:
     return runner.duplicate_seconds() > 0
 
 
-@_scenario("S10", Safeguard.PROMISE, also_without=SURVIVORS)
+@_scenario("S10", Safeguard.PROMISE, also_without=FOR_UNREACHABLE_OWNERS)
 def one_way_link(runner: ScenarioRunner) -> bool:
     """A node receives but cannot send, and its peer takes its address block."""
     runner.start(0, 1)
@@ -306,7 +314,7 @@ def newcomer_after_a_death(runner: ScenarioRunner) -> bool:
     return runner.duplicate_seconds() > 0
 
 
-@_scenario("S13", Safeguard.FENCING, also_without=SURVIVORS)
+@_scenario("S13", Safeguard.FENCING, also_without=FOR_UNREACHABLE_OWNERS)
 def paused_owner(runner: ScenarioRunner) -> bool:
     """An owner is suspended beyond block claim expiry, and serves before it receives any message."""
     runner.start(0, 1)
@@ -317,7 +325,7 @@ def paused_owner(runner: ScenarioRunner) -> bool:
     runner.run(runner.simulation.setup.claim_lifetime_s + 60)
     runner.join(1, 12)
     runner.run(60)
-    runner.split(0, 1)  # the first messages after that get lost
+    runner.split(0, 1)  # the first messages after the resumption are lost
     host.resume()
     runner.join(0, 12)
     runner.run(1)

@@ -1,4 +1,4 @@
-"""Measure client latency, address retention and message cost."""
+"""Measure what a simulation's clients notice (how long they wait, whether they keep their address), and its cost."""
 
 from __future__ import annotations
 
@@ -13,18 +13,14 @@ from .network import Network
 
 @dataclass(slots=True)
 class Figures:
-    """The service metrics of one simulation run.
+    """The service metrics of one simulation run."""
 
-    ``waits_s``: the latency of each served client. ``waiting``: clients left unserved. ``moved``, ``kept``: clients
-    that roamed with a lease, and those that kept it. ``messages``: packets between nodes, sent for ``leases``.
-    """
-
-    waits_s: list[float] = field(default_factory=list)
-    waiting: int = 0
-    moved: int = 0
-    kept: int = 0
-    messages: int = 0
-    leases: int = 0
+    waits_s: list[float] = field(default_factory=list)  # the latency of each served client
+    waiting: int = 0  # clients that were left unserved
+    moved: int = 0  # clients that roamed with a lease, and were then served
+    kept: int = 0  # how many of those kept their address
+    messages: int = 0  # packets between nodes
+    leases: int = 0  # ACKs to waiting clients in the same period
 
     def as_dict(self) -> dict[str, object]:
         """Return the JSON representation of the simulation run's service metrics."""
@@ -43,7 +39,7 @@ class Recorder:
         self._from, self._until = window
         self._figures = Figures()
         self._final: Figures | None = None
-        self._held: dict[int, int] = {}  # by client: its address before it roamed
+        self._address_before_roaming: dict[int, int] = {}  # by client: its address before it roamed
         self._messages_before = 0
         if self._from > 0:
             engine.at(self._from, self._begin)
@@ -59,7 +55,7 @@ class Recorder:
     def roamed(self, client: int, address: int) -> None:
         """Record that a simulated client roamed with a lease."""
         if self._final is None and self._from <= self._engine.now <= self._until:
-            self._held[client] = address
+            self._address_before_roaming[client] = address
 
     def served(self, client: Client, waiting_since: float) -> None:
         """Record that a waiting client got an ACK."""
@@ -70,10 +66,10 @@ class Recorder:
         figures.leases += self._from <= now <= self._until
         if self._from <= waiting_since <= self._until:
             figures.waits_s.append(now - waiting_since)
-        held = self._held.pop(client.number, None)
-        if held is not None:
+        former_address = self._address_before_roaming.pop(client.number, None)
+        if former_address is not None:
             figures.moved += 1
-            figures.kept += client.address == held
+            figures.kept += client.address == former_address
 
     def figures(self, clients: Iterable[Client]) -> Figures:
         """Return the simulation's service metrics so far, or the final ones."""

@@ -1,4 +1,9 @@
-"""The parameters that, with a seed, determine a simulation run."""
+"""The parameters that, with a seed, determine a simulation run.
+
+A run has a *safety phase* with faults, followed by a recovery without. Its topology is a mesh, in which each node has
+its own clients, or a LAN, on which all servers share them. Nodes own *blocks* of addresses, and must keep announcing
+their *claims* on them. A *segment* is a client network, and a *remedy* a safety mechanism that can be disabled.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +25,7 @@ from .topology import Lan, Segment, policy_of
 _KEY = Key.derive(b"a simulated swarm's key")  # routed peers need one
 STARTUP_S = 30.0  # for a server to resume service, and for two connected servers to synchronise
 
-# Remedies that the driver implements.
+# Remedies that the simulated machine implements, as the daemon does. The others are the core's ``Safeguard``.
 MONOTONIC_TIME = "monotonic-time"  # the node runs on boot time, which never steps
 DURABLE_STORE = "durable-store"  # a lease is committed before its ACK is sent
 DRIVER_REMEDIES = (MONOTONIC_TIME, DURABLE_STORE)
@@ -29,64 +34,48 @@ REMEDY_NAMES = (*(remedy.value for remedy in Safeguard), *DRIVER_REMEDIES)
 
 @dataclass(frozen=True, slots=True)
 class Setup:
-    """The nodes, clients, timers and faults of one simulation run.
-
-    Nodes. ``classic``: the share of classic nodes. ``older``: a checkout whose release ``older_share`` of the others
-    run. ``foreign_nodes``: nodes of another swarm on the link. ``same_ids``: all have the same node id. ``drift``: the
-    maximum relative clock error. ``commit_s``: disk latency. ``without``: disabled remedies. ``has_registry``: blocks
-    are claimed in etcd, without multicast. ``lan``: shared client networks; None for a mesh. ``ipv6``: the segments
-    of a mesh's last clients, which use DHCPv6.
-
-    Clients. ``join_s``: the period over which they arrive; infinite if scripted. ``acts_randomly``: whether they act at
-    random or only renew. ``behaviour``: one for all; otherwise drawn per client. ``window``: the measured period.
-    ``has_oddities``: whether each deviates from RFC 2131 as some real client does.
-
-    Faults. ``safety_s``: the length of the phase with faults. ``script``: fixed faults; otherwise ``fault_rate`` per
-    hour are drawn from the kinds in ``faults``. ``fault_length``: the longest partition, as a share of what a claim
-    survives. ``rushes``: the share of partitions with a client burst. ``looks_for_leaks``: whether the run continues
-    until unused blocks must have been released. ``edits``: the segments in versions 1, 2, ... of the configuration.
-    """
+    """The nodes, clients, timers and faults of one simulation run."""
 
     nodes: int = 10
     clients: int = 30
-    classic: float = 0.0
-    safety_s: float = 3600.0
+    classic: float = 0.0  # the share of the nodes that are models of the C daemon ddhcpd
+    safety_s: float = 3600.0  # the length of the phase with faults
     pool_prefix_len: int = 20
-    block_bits: int = 5
-    block_timeout_s: int = 60
-    tentative_timeout_s: int = 12
-    needless_timeout_s: int = 300
-    spare_leases: int = 2
+    block_bits: int = 5  # a block has 2 ** block_bits addresses
+    block_timeout_s: int = 60  # the shortest lifetime of a claim
+    tentative_timeout_s: int = 12  # how long a node's request for objections to a new claim stays valid
+    needless_timeout_s: int = 300  # after which a node releases a block that it does not need
+    spare_leases: int = 2  # the free addresses that each node keeps ready
     lease_s: int = 300
-    learning: bool = True
-    lone_start_s: float = 0.0
-    staggered: bool = True
-    faults: tuple[str, ...] = FAULT_KINDS
-    fault_length: float = 0.75
-    fault_rate: float = 12.0
-    rushes: float = 0.0
-    drift: float = 0.0
-    commit_s: float = 0.005
-    join_s: float = 120.0
-    acts_randomly: bool = True
-    behaviour: Behaviour | None = None
-    loss: float = 0.0
-    foreign_nodes: int = 0
-    same_ids: bool = False
-    looks_for_leaks: bool = True
-    without: frozenset[str] = field(default_factory=frozenset)
-    older: str | None = None
-    older_share: float = 0.5
-    family: str = "ordinary"
-    window: tuple[float, float] = (0.0, math.inf)
-    script: tuple[Fault, ...] | None = None
-    has_registry: bool = False
-    lan: Lan | None = None
+    learning: bool = True  # whether a starting node collects its peers' claims before it makes its own
+    lone_start_s: float = 0.0  # as in ``NodeConfig``
+    staggered: bool = True  # whether the machines boot at different times
+    faults: tuple[str, ...] = FAULT_KINDS  # the kinds from which random faults are drawn
+    fault_length: float = 0.75  # the longest partition, as a share of what a claim survives
+    fault_rate: float = 12.0  # random faults per hour
+    rushes: float = 0.0  # the share of the partitions that come with a burst of new clients
+    drift: float = 0.0  # the largest relative error of a clock
+    commit_s: float = 0.005  # the latency of a disk
+    join_s: float = 120.0  # the period over which the clients arrive; infinite if the script brings them
+    acts_randomly: bool = True  # whether clients roam, sleep and leave, or only renew
+    behaviour: Behaviour | None = None  # of all clients; if None, each client's is drawn
+    loss: float = 0.0  # the share of multicasts that are lost throughout the run
+    foreign_nodes: int = 0  # further nodes on the same link that belong to another swarm
+    same_ids: bool = False  # whether all nodes have the same node id
+    looks_for_leaks: bool = True  # whether the run continues until unused blocks must have been released
+    without: frozenset[str] = field(default_factory=frozenset)  # the disabled remedies
+    older: str | None = None  # the directory of a checkout of an older release
+    older_share: float = 0.5  # the share of the ddhcp nodes that run the older release
+    family: str = "ordinary"  # the name of the generator that drew this setup
+    window: tuple[float, float] = (0.0, math.inf)  # the period in which service metrics are measured
+    script: tuple[Fault, ...] | None = None  # fixed faults, instead of random ones
+    has_registry: bool = False  # whether blocks are claimed in etcd, without multicast
+    lan: Lan | None = None  # the shared client networks; None for a mesh
     heartbeat_s: float = DEFAULT_HEARTBEAT_S
-    lead_time_s: int = DEFAULT_LEAD_TIME_S
-    has_oddities: bool = False
-    edits: tuple[tuple[Segment, ...], ...] = ()
-    ipv6: tuple[Segment, ...] = ()
+    lead_time_s: int = DEFAULT_LEAD_TIME_S  # the longest lease that no replica has stored yet (MCLT)
+    has_oddities: bool = False  # whether each client deviates from RFC 2131 as some real client does
+    edits: tuple[tuple[Segment, ...], ...] = ()  # the segments in versions 1, 2, ... of the configuration
+    ipv6: tuple[Segment, ...] = ()  # the segments of a mesh's last clients, which use DHCPv6
 
     def __post_init__(self) -> None:
         if unknown := sorted(self.without.difference(REMEDY_NAMES)):
@@ -124,8 +113,8 @@ class Setup:
 
     def blocks_for(self, client: int) -> list[range]:
         """Return the blocks of a client's range in a mesh."""
-        own = tuple(segment for segment in self.segments if client in segment.clients)
-        return self.pool.blocks_in(policy_of(own).slot_spans() or self.pool.spans)
+        client_segments = tuple(segment for segment in self.segments if client in segment.clients)
+        return self.pool.blocks_in(policy_of(client_segments).slot_spans() or self.pool.spans)
 
     @property
     def longest_lease_s(self) -> int:

@@ -1,4 +1,7 @@
-"""Minimise a failing simulation run by removing faults and clients."""
+"""Minimise a failing simulation run for ``ddhcp-sim --shrink``.
+
+The run is repeated with ever fewer faults and clients, for as long as it still violates the same invariant.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""Simulate a mesh, and run any topology through a phase with faults and a recovery phase."""
+"""Simulate a mesh, and run any topology through a phase with faults and a recovery phase.
+
+In a mesh, each node has its own clients, and serves them from *blocks* of addresses that it *claims* by multicast. The
+phase with faults is called the safety phase, and the recovery the liveness phase. The checkers are in ``checks/``.
+"""
 
 from __future__ import annotations
 
@@ -6,6 +10,7 @@ import math
 import random
 from collections.abc import Callable, Sequence
 
+from ..core.state.blocks import BlockState
 from ..dhcp import Message
 from ..dhcp.constants import DISCOVER
 from ..dhcp_client import ClientState
@@ -27,9 +32,10 @@ from .world import Advance, World
 
 __all__ = ["Progress", "Report", "Simulation", "run", "world_for"]
 
-NODE_STATE_OURS = 4  # BlockView.state, as in docs/explanation/protocol.md
-# Block states that a dead owner cannot leave behind: free, tentative, claiming, ours and blocked.
-NODE_STATES_WITHOUT_OWNER = frozenset((0, 1, 3, NODE_STATE_OURS, 5))
+# The states in which a node does not attribute a block to another node, so that a dead owner cannot have left them.
+STATES_WITHOUT_OTHER_OWNER = frozenset(
+    (BlockState.FREE, BlockState.TENTATIVE, BlockState.CLAIMING, BlockState.OURS, BlockState.BLOCKED)
+)
 
 Progress = Callable[[str, float, float], None]
 
@@ -59,9 +65,10 @@ class Simulation(World):
     def schedule(self) -> None:
         self.start_all(self.setup.boot_spread_s)
         rng = self.stream("arrivals")
-        for client in self.clients.values() if self.setup.join_s < math.inf else ():
-            host = self.random_host(rng, None)
-            self.engine.at(rng.random() * self.setup.join_s, self._arrive, client, host, rng)
+        if self.setup.join_s < math.inf:  # otherwise the script brings the clients
+            for client in self.clients.values():
+                host = self.random_host(rng, None)
+                self.engine.at(rng.random() * self.setup.join_s, self._arrive, client, host, rng)
         FaultInjector(self).schedule(self.faults)
 
     def _arrive(self, client: Client, host: Host, rng: random.Random) -> None:
@@ -119,8 +126,9 @@ def run(simulation: World, *, progress: Progress | None = None, stop_at_violatio
         step_s = max(10.0, (end - simulation.now) / 20)
         while simulation.now < end:
             simulation.engine.run_until(min(end, simulation.now + step_s))
-            for host in simulation.ddhcp_hosts() if simulation.now >= end else ():
-                host.check_invariants()
+            if simulation.now >= end:
+                for host in simulation.ddhcp_hosts():
+                    host.check_invariants()
             if progress is not None:
                 progress(phase, simulation.now, end)
             if simulation.engine.is_halted or (stop_at_violation and simulation.observer.violations):
@@ -170,17 +178,20 @@ class Liveness:
             self._check_leases(began_at)
 
     def _check_leases(self, healed_at: float) -> None:
+        """Check that leases are replicated and, if a client still waits, that no free address is left for it."""
         simulation = self._simulation
         setup = simulation.setup
         clients = simulation.clients.values()
         simulation.leases.check_replicas(clients, [host for host in simulation.ddhcp_hosts() if host.is_up])
         if all(client.is_served or client.state is ClientState.OFF for client in clients):
             return
-        # A node that failed as the faults ended is noticed, declared down and waited for (Down and Takeover rules).
+        # If a node failed just as the faults ended, its addresses become usable only after the others have declared it
+        # down and its leases have run out.
         if self._advance("supply", healed_at + 2 * setup.claim_lifetime_s + 2 * setup.lease_s + MAX_WAIT_S):
             simulation.leases.check_supply(clients)
 
     def _heal(self) -> None:
+        """End all faults, restart the machines that are not lost for good, and move all clients to running nodes."""
         simulation = self._simulation
         setup = simulation.setup
         simulation.observer.trace.log("### liveness phase")
@@ -200,7 +211,7 @@ class Liveness:
             for host in simulation.hosts.values()
             if host.is_up
             and host.number < setup.nodes
-            and host.number not in simulation.gone  # it may still be stopping
+            and host.number not in simulation.gone  # a node that stops for good may not have exited yet
         ]
         rng = simulation.stream("healing")
         for client in simulation.clients.values():
@@ -241,16 +252,18 @@ class Liveness:
                 simulation.offers.still_waiting(client)
 
     def _check_leaks(self) -> None:
+        """Check that no node counts a dead owner's block as taken for too long, or keeps too many empty blocks."""
         simulation = self._simulation
         alive = frozenset(number for number, host in simulation.hosts.items() if host.is_up)
         for host in simulation.ddhcp_hosts():
             if host.node is None:
                 continue
             views = host.node.block_views(host.now())
-            held = [view.index for view in views if view.state not in NODE_STATES_WITHOUT_OWNER]
-            simulation.leaks.known(host.number, held, alive)
-            ours = [view for view in views if view.state == NODE_STATE_OURS]
+            taken = [view.index for view in views if view.state not in STATES_WITHOUT_OTHER_OWNER]
+            simulation.leaks.check_taken(host.number, taken, alive)
+            ours = [view for view in views if view.state == BlockState.OURS]
             empty = {view.index for view in ours if not view.leased and not view.offered}
             block_size = simulation.setup.pool.block_size
-            allowed = 1 + -(-simulation.setup.spare_leases // max(1, block_size - 2))
-            simulation.leaks.empty(host.number, empty, allowed * len(simulation.setup.segments))
+            blocks_for_spares = math.ceil(simulation.setup.spare_leases / max(1, block_size - 2))
+            allowed = (1 + blocks_for_spares) * len(simulation.setup.segments)
+            simulation.leaks.check_empty(host.number, empty, allowed)

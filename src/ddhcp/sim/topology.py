@@ -1,4 +1,8 @@
-"""Describe client networks, and the configuration with which servers serve them."""
+"""Describe simulated client networks (*segments*), and derive the servers' configuration and interfaces from them.
+
+In a mesh, each node has one client link of its own. On a ``Lan``, all servers serve all segments, directly or through
+relays. IPv6 addresses and prefixes are the integers of ``addresses.py``, so that a ``range`` can hold them too.
+"""
 
 from __future__ import annotations
 
@@ -74,31 +78,25 @@ def usable_prefixes(inside: int, length: int = DELEGATED_LENGTH) -> range:
 class Segment:
     """One network with its dynamic range and clients.
 
-    ``reservations``: (client number, address) pairs. ``class_addresses``: only for the clients of ``VENDOR_CLASS``.
-    ``has_subnet``: it is a /24 with a ``[[subnet]]``; otherwise the pool's prefix, configured as by ``--range``.
-    ``static_address``: that of a device which does not use DHCP, or 0. ``is_remote``: its relay forwards to
-    servers in different networks.
-
-    The ``addresses`` may be IPv6 addresses or prefixes (:mod:`.addresses`); ``prefix`` then only names the link.
-    ``numbering``: which of its /64s the link has. ``deprecated``: a former one that is still valid. ``is_followed``:
-    the subnet is ``::/64``. ``preferred_s``: the preferred lifetime.
+    A segment leases one kind of thing: IPv4 addresses, IPv6 addresses or delegated prefixes. A dual-stack link
+    therefore consists of several segments with the same ``prefix``.
     """
 
-    prefix: int
-    addresses: range
+    prefix: int  # the IPv4 network address; in an IPv6 segment it only names the link
+    addresses: range  # the dynamic range
     lease_s: int
-    clients: range
-    reservations: tuple[tuple[int, int], ...] = ()
+    clients: range  # their numbers
+    reservations: tuple[tuple[int, int], ...] = ()  # (client number, address) pairs
     is_relayed: bool = False
-    class_addresses: range = range(0)
-    has_subnet: bool = True
-    static_address: int = 0
-    is_remote: bool = False
+    class_addresses: range = range(0)  # only for the clients that send ``VENDOR_CLASS``
+    has_subnet: bool = True  # a /24 with a ``[[subnet]]``; otherwise the pool's prefix, configured as by ``--range``
+    static_address: int = 0  # of a device that does not use DHCP, or 0
+    is_remote: bool = False  # the relay forwards to servers that are in different networks
     is_in_mesh: bool = False
-    numbering: int = 0
-    deprecated: int | None = None
-    is_followed: bool = False
-    preferred_s: int | None = None
+    numbering: int = 0  # which of several /64s the link has; a renumbering changes this
+    deprecated: int | None = None  # the ``numbering`` of a former /64 that is still valid
+    is_followed: bool = False  # the subnet is configured as ``::/64``, so servers take the prefix from their interface
+    preferred_s: int | None = None  # the preferred lifetime in IPv6
     permanent: tuple[int, ...] = ()  # the clients whose reservations have an infinite lease time
     relay: int = 0  # the giaddr, if that is in another subnet of the link
 
@@ -148,9 +146,9 @@ class Segment:
 
     def open_addresses(self) -> frozenset[int]:
         """Return the addresses that any client may get. Those that end in .0 or .255 are never leased."""
-        closed = {self.static_address, *self.class_addresses, *(address for _, address in self.reservations)}
+        excluded = {self.static_address, *self.class_addresses, *(address for _, address in self.reservations)}
         counted = self.addresses[:MAX_COUNTED] if self.is_ipv6 else self.addresses
-        return frozenset(x for x in counted if x not in closed and x & 255 not in (0, 255))
+        return frozenset(address for address in counted if address not in excluded and address & 255 not in (0, 255))
 
     def allows(self, client: int, address: int) -> bool:
         """Return whether a simulated client may have an address."""
@@ -200,10 +198,10 @@ def _as_range(addresses: range) -> AddressRange:
 
 
 def _as_range6(segment: Segment, addresses: range) -> Range6:
-    return Range6(_written(segment, addresses[0]), _written(segment, addresses[-1]))
+    return Range6(_as_configured(segment, addresses[0]), _as_configured(segment, addresses[-1]))
 
 
-def _written(segment: Segment, address: int) -> int:
+def _as_configured(segment: Segment, address: int) -> int:
     """Return an IPv6 address as the configuration has it: its suffix, if the subnet is ``::/64``."""
     return as_prefix(address).first - (segment.network6 if segment.is_followed else 0)
 
@@ -220,12 +218,16 @@ def _subnet6(link: list[Segment]) -> Subnet6:
     return Subnet6(
         ANY_LINK if first.is_followed else Prefix(first.network6, 64),
         name=first.interface if first.is_followed else "",
-        ranges=tuple(_as_range6(x, x.addresses) for x in link if not x.has_prefixes and not x.is_whole),
-        prefix_pools=tuple(_as_pool(x.addresses) for x in link if x.has_prefixes),
+        ranges=tuple(
+            _as_range6(segment, segment.addresses)
+            for segment in link
+            if not segment.has_prefixes and not segment.is_whole
+        ),
+        prefix_pools=tuple(_as_pool(segment.addresses) for segment in link if segment.has_prefixes),
         relays=(Prefix(first.relay6, 128),) if first.is_relayed and first.numbering else (),
         profile=Profile(lease_time_s=first.lease_s, preferred_lifetime_s=first.preferred_s),
         interface=first.interface if first.is_followed else "",
-        is_dynamic=not all(x.has_prefixes for x in link),
+        is_dynamic=not all(segment.has_prefixes for segment in link),
     )
 
 
@@ -234,7 +236,7 @@ def _reservation(segment: Segment, number: int, address: int) -> Reservation:
     host = partial(Reservation, (client_chaddr(number)[:6],), profile=profile)
     if segment.has_prefixes:
         return host(prefix6=as_prefix(address))
-    return host(address6=_written(segment, address)) if segment.is_ipv6 else host(address=Address(address))
+    return host(address6=_as_configured(segment, address)) if segment.is_ipv6 else host(address=Address(address))
 
 
 def _classes(ipv4: list[Segment], ipv6: list[Segment]) -> tuple[ClientClass, ...]:
@@ -246,15 +248,17 @@ def _classes(ipv4: list[Segment], ipv6: list[Segment]) -> tuple[ClientClass, ...
 
 def policy_of(segments: tuple[Segment, ...]) -> Policy:
     """Return the ranges, reservations and classes with which servers serve these segments."""
-    ipv4 = [x for x in segments if not x.is_ipv6]
-    ipv6 = [x for x in segments if x.is_ipv6]
-    links6 = {segment.prefix: [x for x in ipv6 if x.prefix == segment.prefix] for segment in ipv6}
+    ipv4 = [segment for segment in segments if not segment.is_ipv6]
+    ipv6 = [segment for segment in segments if segment.is_ipv6]
+    links6 = {segment.prefix: [other for other in ipv6 if other.prefix == segment.prefix] for segment in ipv6}
     return Policy(
         subnets=tuple(segment.subnet() for segment in ipv4 if segment.has_subnet),
         subnets6=tuple(_subnet6(link) for link in links6.values() if not link[0].is_followed),
         followed6=tuple(_subnet6(link) for link in links6.values() if link[0].is_followed),
         ranges=tuple(_as_range(segment.addresses) for segment in ipv4 if not segment.has_subnet),
-        reservations=tuple(_reservation(segment, *each) for segment in segments for each in segment.reservations),
+        reservations=tuple(
+            _reservation(segment, *reservation) for segment in segments for reservation in segment.reservations
+        ),
         classes=_classes(ipv4, ipv6),
         rapid_commit=bool(ipv6),
     )
@@ -262,11 +266,12 @@ def policy_of(segments: tuple[Segment, ...]) -> Policy:
 
 def client_link6(segment: Segment, host_number: int, mac: bytes, link_local: bytes) -> ClientLink6:
     """Return a server's IPv6 interface for a segment."""
-    own = (network6_of(UPLINK_PREFIX) if segment.is_relayed else segment.network6) + host_number
+    own_address = (network6_of(UPLINK_PREFIX) if segment.is_relayed else segment.network6) + host_number
     former = [] if segment.deprecated is None else [network6_of(segment.prefix + segment.deprecated) + host_number]
+    addresses = tuple((address, 64) for address in (own_address, *former))
     return ClientLink6(
-        segment.interface, mac, int.from_bytes(link_local, "big"), tuple((x, 64) for x in (own, *former)),
-        lifetimes=tuple((x, 0.0, math.inf) for x in former),
+        segment.interface, mac, int.from_bytes(link_local, "big"), addresses,
+        lifetimes=tuple((address, 0.0, math.inf) for address in former),
     )  # fmt: skip
 
 
@@ -297,12 +302,14 @@ class Lan:
         self, segments: tuple[Segment, ...], number: int, server_link_mac: bytes, link_local: bytes
     ) -> list[ClientLink6]:
         """Return the IPv6 client interfaces of one server, which has this version of the ``segments``."""
+        by_interface = {segment.interface: segment for segment in segments if segment.is_ipv6}
         return [
-            client_link6(x, FIRST_SERVER + number, self._mac(name, server_link_mac), link_local)
-            for name, x in {x.interface: x for x in segments if x.is_ipv6}.items()
+            client_link6(segment, FIRST_SERVER + number, self._mac(name, server_link_mac), link_local)
+            for name, segment in by_interface.items()
         ]
 
     def _mac(self, interface: str, server_link_mac: bytes) -> bytes:
+        """Return the MAC of a server's client interface. Without a cable, the first one is the server link too."""
         position = list(dict.fromkeys(segment.interface for segment in self.segments)).index(interface)
         is_server_link = position == 0 and not self.has_sync_cable
         return server_link_mac if is_server_link else bytes((6, position)) + server_link_mac[2:]

@@ -1,4 +1,4 @@
-"""Summarise simulation runs, and compare them with earlier runs of the same seeds."""
+"""Summarise the runs of ``ddhcp-sim``, and compare them with earlier runs of the same seeds (``--compare``)."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ _SAME = ("family", "seed", "nodes", "clients", "classic", "lease_s")  # must mat
 
 @dataclass
 class Totals:
-    """The violations and service metrics of several simulation runs, summed."""
+    """The violations and service metrics (``service_metrics.Figures``) of several simulation runs, summed."""
 
     runs: int = 0
     violations: Counter[str] = field(default_factory=Counter)  # failing runs per invariant
@@ -89,7 +89,7 @@ class Comparison:
         for number, line in enumerate(Path(path).read_text().splitlines(), 1):
             try:
                 row = json.loads(line)
-                Totals().add(row)
+                Totals().add(row)  # raises if the row lacks a field
                 self._earlier[_key(row)] = row
             except (ValueError, TypeError, KeyError, AttributeError):
                 raise ValueError(f"{path}, line {number}, is not output of ddhcp-sim --json") from None

@@ -1,4 +1,8 @@
-"""Record a simulation run: always as a hash, and on request as text."""
+"""Record a simulation run: always as a hash, and on request as text.
+
+Equal hashes show that two runs were identical. In the text, ``n3`` is node 3 and ``c5`` client 5, and lines with
+``###`` mark faults and starts.
+"""
 
 from __future__ import annotations
 
@@ -12,10 +16,11 @@ from typing import Protocol
 from ..core.pool import dotted
 from .engine import Engine
 
-_STAMP = struct.Struct("!dH")
+_TIME_AND_SENDER = struct.Struct("!dH")
 _ADDRESS_FIELDS = frozenset(("address", "addresses", "first", "last"))
 _OMITTED = frozenset(("incarnation", "addressee", "identity", "fqdn_flags"))
-_NODE_PREFIX = b"\xfe\x80" + bytes(9)  # followed by the number of changes of the MAC, and the node's number plus one
+# A node's link-local address is this prefix, a byte that counts the changes of its MAC, and its number plus one.
+_NODE_PREFIX = b"\xfe\x80" + bytes(9)
 
 
 class Sink(Protocol):
@@ -36,7 +41,7 @@ class Trace:
 
     def add(self, number: int, data: bytes) -> None:
         """Add a packet that a node or client sent to the simulation's trace hash."""
-        self._hash.update(_STAMP.pack(self._engine.now, number & 0xFFFF) + data)
+        self._hash.update(_TIME_AND_SENDER.pack(self._engine.now, number & 0xFFFF) + data)
 
     def log(self, text: str) -> None:
         """Write one simulation trace line with the virtual time."""
@@ -58,14 +63,18 @@ class AddressFilter:
     def write(self, line: str, /) -> None:
         """Write the simulation trace line if it matches, without the records of other addresses."""
         if self._address.search(line) or " ### " in line or " . peer-" in line:
-            self._sink.write(re.sub(r"\w+\(address=\d[^()]*\) ?", self._own_record, line))
+            self._sink.write(re.sub(r"\w+\(address=\d[^()]*\) ?", self._record_if_relevant, line))
 
-    def _own_record(self, match: re.Match[str]) -> str:
+    def _record_if_relevant(self, match: re.Match[str]) -> str:
         return match[0] if self._address.search(match[0]) else ""
 
 
 def describe(value: object, name: str = "", clock_offset_s: float = 0.0) -> str:
-    """Format a message or stored record compactly. Empty fields are omitted, instants shown in virtual time."""
+    """Format a message or stored record compactly, without its empty fields.
+
+    ``name`` is the field that holds ``value``. ``clock_offset_s`` converts instants from the node's clock to virtual
+    time. A node's address is shown as ``n3``, with an apostrophe for each change of its MAC.
+    """
     if dataclasses.is_dataclass(value):
         fields = ((field.name, getattr(value, field.name)) for field in dataclasses.fields(value))
         text = " ".join(
@@ -81,7 +90,8 @@ def describe(value: object, name: str = "", clock_offset_s: float = 0.0) -> str:
             return f"n{int.from_bytes(value[-4:], 'big') - 1}" + "'" * value[len(_NODE_PREFIX)]
         return value.removesuffix(bytes(10)).hex()
     if isinstance(value, float):
-        return f"{value - clock_offset_s if name.endswith(('_at', '_until')) else value:.1f}"
+        is_instant = name.endswith(("_at", "_until"))
+        return f"{value - clock_offset_s if is_instant else value:.1f}"
     if value == 0xFFFFFFFF:
         return "-"
     return dotted(value) if isinstance(value, int) and name in _ADDRESS_FIELDS else str(value)

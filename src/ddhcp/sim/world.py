@@ -1,4 +1,9 @@
-"""The machines, clients and server link of a simulation run, whatever its topology."""
+"""The machines, clients and network of a simulation run, whatever its topology.
+
+Clients and machines call the ``World`` to deliver their packets and to report what happens to them. The fault injector
+calls it to crash, restart or reconfigure machines. ``simulation.py`` derives the mesh from it, and ``lan/site.py`` the
+LAN. A *classic* node is a model of the C daemon ddhcpd.
+"""
 
 from __future__ import annotations
 
@@ -37,7 +42,9 @@ from .service_metrics import Recorder
 from .setup import Setup
 from .trace import Sink
 
-FOREIGN_BLOCK_BITS = 3  # of the foreign swarm on the link; one more if the simulated swarm has the same
+# Foreign nodes share the link, but form another swarm because their block size differs. They use one bit more than this
+# if the simulated swarm happens to have the same size.
+FOREIGN_BLOCK_BITS = 3
 
 
 Advance = Callable[[str, float], bool]  # runs a named phase up to an instant; false if the run is to stop
@@ -65,7 +72,7 @@ class World:
         self.network = Network(self.engine, self.stream("network"))
         self.network.multicast_faults.loss = setup.loss
         self.hosts: dict[int, Host] = {}
-        self.gone: set[int] = set()
+        self.gone: set[int] = set()  # the nodes that have failed permanently
         self.clients: dict[int, Client] = {}
         self.latencies_s: list[float] = []
         self.allocations = 0
@@ -163,8 +170,8 @@ class World:
 
     def add_client(self, number: int, rng: random.Random, behaviour: Behaviour) -> Client:
         """Create a simulated client that is not yet connected."""
-        segment = next((x for x in self.setup.segments if x.is_ipv6 and number in x.clients), None)
-        client = Client6(self, number, rng, behaviour, segment) if segment else Client(self, number, rng, behaviour)
+        segment6 = next((x for x in self.setup.segments if x.is_ipv6 and number in x.clients), None)
+        client = Client6(self, number, rng, behaviour, segment6) if segment6 else Client(self, number, rng, behaviour)
         self.clients[number] = client
         self._by_chaddr[client.chaddr] = client
         return client
@@ -335,6 +342,7 @@ class World:
             host.feed(RetirePeer(NodeIdentity(identity)))
 
     def _running_beside(self, number: int) -> list[DdhcpHost]:
+        """Return the ddhcp hosts, other than host ``number``, that run and are not paused."""
         return [host for host in self.ddhcp_hosts() if host.number != number and host.is_up and not host.is_paused]
 
     def kill_at_commit(self, number: int, how: str) -> None:
@@ -364,13 +372,13 @@ class World:
         for number in numbers:
             source = b"\xfe\x80" + bytes(6) + rng.randbytes(8)
             codec = SwarmCodec(rng.randbytes(8), pool.prefix, pool.prefix_len, pool.block_size)
-            whole = rng.choice((
+            valid_message = rng.choice((
                 codec.update_claim([(rng.randrange(pool.block_count), 60)]),
                 codec.inquire([rng.randrange(pool.block_count)] * 3),
                 codec.lease_message(16, rng.randbytes(4), rng.getrandbits(32), 0, rng.randbytes(16)),
                 codec.extension(rng.randrange(32, 48), b""),
             ))  # fmt: skip
-            data = rng.choice((rng.randbytes(rng.randrange(1501)), whole[: rng.randrange(len(whole))]))
+            data = rng.choice((rng.randbytes(rng.randrange(1501)), valid_message[: rng.randrange(len(valid_message))]))
             self.network.inject(number, SwarmReceived(data, source, rng.random() < 0.5))
 
     # --- time -----------------------------------------------------------------------------------

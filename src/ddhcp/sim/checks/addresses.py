@@ -1,4 +1,9 @@
-"""Check that no address is leased to two clients at once (invariant I1)."""
+"""Check that no address is leased to two clients at once (invariant I1).
+
+The check takes the clients' view: a client has an address from the ACK that it accepts until the lease expires or the
+client gives it up. Overlapping delegated prefixes count as duplicates too. A duplicate that involves a classic node
+(the model of the C daemon) is recorded with its cause, but is no violation.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +31,7 @@ class Binding:
     host: int
     granter: int
     is_by_classic: bool
-    client_state: str
+    client_state: str  # before the ACK, such as "requesting" or "renewing"
 
     def text(self) -> str:
         """Format the lease for a violation report."""
@@ -81,15 +86,15 @@ class AddressChecker:
 
     def __init__(self, observer: Observer) -> None:
         self._observer = observer
-        self._holders: dict[int, dict[int, Binding]] = {}
-        self._open: dict[int, list[Duplicate]] = {}
+        self._holders: dict[int, dict[int, Binding]] = {}  # by address and client
+        self._open: dict[int, list[Duplicate]] = {}  # by address: the duplicates that may still last
         self.duplicates: list[Duplicate] = []
 
     @property
     def duplicate_seconds(self) -> float:
         """The total duration of all duplicate leases so far."""
         for address in list(self._open):
-            self._settle(address)
+            self._update_durations(address)
         return sum(duplicate.seconds for duplicate in self.duplicates)
 
     def holders(self, address: int) -> list[Binding]:
@@ -102,7 +107,7 @@ class AddressChecker:
         observer = self._observer
         now = observer.engine.now
         if address in self._open:
-            self._settle(address)
+            self._update_durations(address)
         holders = self._holders.setdefault(address, {})
         is_by_classic = host.realm.is_classic(granter)
         binding = holders.get(client)
@@ -122,13 +127,16 @@ class AddressChecker:
 
     def _overlapping(self, address: int) -> list[Binding]:
         """Return the unexpired leases of the other prefixes that contain a prefix, or lie in it."""
-        others = [x for x in self._holders if x != address and is_delegated(x)] if is_delegated(address) else []
-        return [lease for x in others if as_prefix(x).overlaps(as_prefix(address)) for lease in self.holders(x)]
+        if not is_delegated(address):
+            return []
+        others = [other for other in self._holders if other != address and is_delegated(other)]
+        overlapping = [other for other in others if as_prefix(other).overlaps(as_prefix(address))]
+        return [lease for other in overlapping for lease in self.holders(other)]
 
     def unbound(self, client: int, address: int) -> None:
         """Record that a simulated client stopped using an address."""
         if address in self._open:
-            self._settle(address)
+            self._update_durations(address)
             others = [
                 duplicate
                 for duplicate in self._open.pop(address, [])
@@ -153,7 +161,7 @@ class AddressChecker:
         else:
             observer.violation("I1", text, duplicate.context, address=duplicate.address)
 
-    def _settle(self, address: int) -> None:
+    def _update_durations(self, address: int) -> None:
         """Update the durations of an address's duplicate leases and close those that have ended."""
         now = self._observer.engine.now
         still_open = []

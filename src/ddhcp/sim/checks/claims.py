@@ -1,4 +1,8 @@
-"""Check that no lease outlasts the claim of its address block (invariant I2)."""
+"""Check that no lease outlasts the claim of its address block (invariant I2).
+
+A claim is a node's announcement that it owns a block for a stated time. Once the claim has expired, another node may
+take the block. A lease that is still running then could be given to a second client.
+"""
 
 from __future__ import annotations
 
@@ -7,13 +11,13 @@ from ..addresses import as_text
 from ..observer import Observer
 from .configurations import Configurations
 
-MARGIN_S = 1.0  # at the moment of granting; the nodes keep a wider one for transit and drift
+MARGIN_S = 1.0  # by which the claim must outlast the lease; the nodes keep a wider margin for transit and drift
 
 
 class ClaimChecker:
     """Compares every lease that a ddhcp node grants with the claims announced for its address block.
 
-    A reserved address needs no claim, since no node gives it to another client (the Reservations rule).
+    A reserved address needs no claim, since no node gives it to another client.
     """
 
     def __init__(self, observer: Observer, classic: frozenset[int], configurations: Configurations) -> None:
@@ -24,11 +28,13 @@ class ClaimChecker:
         observer.on_lease_ack.append(self._on_lease_ack)
 
     def _on_ack(self, number: int, message: Message, granter: int) -> None:
+        """Check an ACK that node ``number`` has granted itself. Forwarded renewals are checked at their LEASEACK."""
         lease_s = message.lease_time_s
         if message.yiaddr and lease_s is not None and granter == number:
             self._check(number, message.yiaddr, lease_s)
 
     def _on_lease_ack(self, number: int, address: int, lease_s: int) -> None:
+        """Check a LEASEACK, by which node ``number`` approves a renewal that another node has forwarded."""
         self._check(number, address, lease_s or self._observer.setup.lease_s)
 
     def _check(self, number: int, address: int, lease_s: int) -> None:

@@ -1,4 +1,9 @@
-"""Track the operator's edits, and check that clients get only addresses that are meant for them (invariant I13)."""
+"""Track the operator's edits, and check that clients get only addresses that are meant for them (invariant I13).
+
+An edit reaches the nodes one by one, so they may have different versions of the configuration. Version 0 is the initial
+one. A version is *in force* while some node has it, and for ``IN_FLIGHT_S`` afterwards. An ACK is correct if any
+version in force allows it. A *segment* is a client network with its range and reservations.
+"""
 
 from __future__ import annotations
 
@@ -22,9 +27,10 @@ class Configurations:
         self._observer = observer
         self._gone = gone
         versions = (setup.segments, *setup.edits)
+        # For each version: the segment of each client, and all reserved addresses.
         self._versions = [{number: x for x in segments for number in x.clients} for segments in versions]
         self._reserved = [{address for x in segments for _, address in x.reservations} for segments in versions]
-        self._of_node = dict.fromkeys(range(setup.nodes), 0)
+        self._version_of_node = dict.fromkeys(range(setup.nodes), 0)
         self._replaced_at: dict[tuple[int, int], float] = {}  # by node and version: when it was last replaced
         self._range_edited_at: dict[int, float] = {}  # by client
         self._reservation_edited_at: dict[int, float] = {}  # by client
@@ -32,8 +38,8 @@ class Configurations:
 
     def edit(self, node: int, version: int) -> None:
         """Record that a node has got another version."""
-        former = self._of_node[node]
-        self._of_node[node] = version
+        former = self._version_of_node[node]
+        self._version_of_node[node] = version
         self.edited_at = self._replaced_at[node, former] = self._observer.engine.now
         for client, new in self._versions[version].items():
             old = self._versions[former][client]
@@ -46,8 +52,10 @@ class Configurations:
         """Record that a client has become another device. Reservations go on naming the former one."""
         for segments in self._versions:
             if (segment := segments.get(client)) is not None:
-                kept = tuple((ABSENT if number == client else number, x) for number, x in segment.reservations)
-                segments[client] = replace(segment, reservations=kept)
+                reservations = tuple(
+                    (ABSENT if number == client else number, address) for number, address in segment.reservations
+                )
+                segments[client] = replace(segment, reservations=reservations)
 
     def range_edited_at(self, client: int) -> float:
         """Return when an edit last changed the addresses that are open to all in a client's segment."""
@@ -60,11 +68,11 @@ class Configurations:
     @property
     def is_uniform(self) -> bool:
         """Whether all nodes that remain have the same version."""
-        return len({version for node, version in self._of_node.items() if node not in self._gone}) <= 1
+        return len({version for node, version in self._version_of_node.items() if node not in self._gone}) <= 1
 
     def on_node(self, node: int, client: int) -> Segment:
         """Return a client's segment as one node has it."""
-        return self._versions[self._of_node[node]][client]
+        return self._versions[self._version_of_node[node]][client]
 
     def in_force(self, client: int) -> list[Segment]:
         """Return a client's segment in each version that a node has or has just had, oldest first."""
@@ -75,11 +83,13 @@ class Configurations:
         return any(address in self._reserved[version] for version in self._in_force(only=node))
 
     def _in_force(self, only: int | None = None) -> list[int]:
+        """Return the numbers of the versions in force, on any node or on node ``only``."""
         if not self._replaced_at:
             return [0]
         since = self._observer.engine.now - IN_FLIGHT_S
-        held = [*self._of_node.items(), *(key for key, at in self._replaced_at.items() if at >= since)]
-        return sorted({version for node, version in held if only in (None, node)})
+        just_replaced = [node_and_version for node_and_version, at in self._replaced_at.items() if at >= since]
+        candidates = [*self._version_of_node.items(), *just_replaced]
+        return sorted({version for node, version in candidates if only in (None, node)})
 
     def may_be_moved(self, client: int, address: int) -> bool:
         """Return whether an edit is a reason for some node to take an address from its client."""

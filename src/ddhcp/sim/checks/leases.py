@@ -19,13 +19,13 @@ REPLICATION_S = 30.0  # for a new lease to reach its replicas
 
 
 class LeaseChecker:
-    """Judges a mesh of current nodes after its faults have ended."""
+    """Checks a mesh in which all nodes run the current release, after its faults have ended."""
 
     def __init__(self, observer: Observer, addresses: AddressChecker, configurations: Configurations) -> None:
         self._observer = observer
         self._addresses = addresses
         self._configurations = configurations
-        self._used_until: dict[int, float] = {}
+        self._used_until: dict[int, float] = {}  # by address: the end of its last lease or quarantine
         observer.on_ack.append(self._on_ack)
 
     def _on_ack(self, number: int, message: Message, granter: int) -> None:
@@ -39,10 +39,14 @@ class LeaseChecker:
         self._used_until[address] = max(self._used_until.get(address, 0.0), self._observer.engine.now + seconds)
 
     def check_supply(self, clients: Iterable[Client]) -> None:
-        """Check that no client waits while an address is free. Call once the waits after every fault are over."""
+        """Check that no client waits while an address is free.
+
+        Call only once the nodes have no reason left to withhold the addresses of failed peers.
+        """
         setup = self._observer.setup
         now = self._observer.engine.now
-        free_by = now - MAX_WAIT_S - setup.lease_s  # a restarted node restores a lease for up to twice its time
+        # A restarted node may regard a lease as lasting up to one lease time longer than it does.
+        free_by = now - MAX_WAIT_S - setup.lease_s
         for client in clients:
             if client.is_served or client.state is ClientState.OFF or client.waiting_since is None:
                 continue

@@ -10,7 +10,7 @@ from ..client import Client
 from ..observer import Observer
 from .configurations import Configurations
 
-LOOP = 3  # refused offers in a row; no fault excuses that many
+NEVER_EXCUSED_COUNT = 3  # refused offers in a row; no fault excuses that many
 JUST_NOW_S = 5.0  # from an OFFER to the NAK of its first REQUEST
 
 
@@ -33,8 +33,11 @@ class RefusedOfferChecker:
         observer = self._observer
         self._in_a_row[client.number] += 1
         count = self._in_a_row[client.number]
-        is_overtaken = self._configurations.edited_at >= observer.engine.now - JUST_NOW_S or observer.is_disturbed()
-        if count == LOOP or not is_overtaken:
+        was_just_edited = self._configurations.edited_at >= observer.engine.now - JUST_NOW_S
+        has_excuse = was_just_edited or observer.is_disturbed()
+        if count == NEVER_EXCUSED_COUNT or not has_excuse:
             offered = as_text(client.offered_address)
             text = f"n{sender} refuses c{client.number} the address {offered} that it just offered"
-            observer.violation("I19", text + f", {count} times in a row" * (count > 1), address=client.offered_address)
+            if count > 1:
+                text += f", {count} times in a row"
+            observer.violation("I19", text, address=client.offered_address)

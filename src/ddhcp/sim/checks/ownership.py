@@ -1,4 +1,9 @@
-"""Check address block ownership (I3, I7) and multicast rates (I4, I8) once the network is stable."""
+"""Check address block ownership (I3, I7) and multicast rates (I4, I8) once the network is stable.
+
+A node of a mesh owns a block of addresses while it keeps multicasting its *claim*, which states a lifetime; the
+lifetime 0 releases the block. Before a new claim, the node asks for objections with three *inquiries*. A block is
+*disputed* if two nodes claim it. When an owner dies, another node *adopts* its blocks.
+"""
 
 from __future__ import annotations
 
@@ -9,8 +14,8 @@ from ..observer import Observer
 
 MESSAGES_PER_DISPUTE = 12  # three inquiries and a claim from each of two nodes, with room for losses
 MESSAGES_PER_CLAIM = 6  # three inquiries, the claim, and two more announcements in case that is lost
-MAX_CLAIM_S = 65535
-IDLE_TOLERANCE = 1.25
+MAX_CLAIM_S = 65535  # the longest lifetime that a claim can state
+IDLE_TOLERANCE = 1.25  # the factor by which idle nodes may exceed the expected number of multicasts
 ADOPTION_TURNS = 10  # tentative timeouts until every survivor has had its turn to adopt a block
 
 
@@ -21,7 +26,7 @@ class OwnerChecker:
         self._observer = observer
         self._classic = classic
         self.settled_at: float | None = None
-        self._owners: dict[int, list[int]] = {}
+        self._owners: dict[int, list[int]] = {}  # by block: its successive claimants; A, B, A is a violation
         self._reported: set[int] = set()
         observer.on_claims.append(self._on_claims)
 
@@ -57,9 +62,9 @@ class OwnerChecker:
 class Healing:
     """The multicasts sent and allowed just after a simulation's faults end."""
 
-    disputed: int
-    waiting: int
-    began_with: int
+    disputed: int  # blocks with two claims when the faults ended
+    waiting: int  # clients without an address at that time
+    began_with: int  # the multicasts sent before that time
     multicasts: int = 0
     allowed: int = 0
 
@@ -113,18 +118,18 @@ class IdleTraffic:
 class IdleChecker:
     """Checks that idle nodes only refresh their block claims (invariant I8).
 
-    A node announces all its blocks in one packet, as rarely as its shortest claim allows; those outside the home prefix
-    take a second. One without blocks sends three packets per claim lifetime. Extra packets are allowed for adopted
-    blocks, new claims and client lookups.
+    A node announces all its blocks in one packet, as rarely as its shortest claim allows. Blocks outside the home
+    prefix, which is the part of the pool that classic nodes share, take a second packet. A node without blocks sends
+    three packets per claim lifetime. Extra packets are allowed for adopted blocks, new claims and client lookups.
     """
 
     def __init__(self, observer: Observer) -> None:
         self._observer = observer
-        self._shortest: dict[int, int] | None = None
+        self._shortest: dict[int, int] | None = None  # by node: its shortest claim lifetime; None unless counting
         self._prefixes: dict[int, set[bool]] = {}  # by node: whether its announced blocks are in the home prefix
-        self._began = (0.0, 0, 0)
-        self._held: set[tuple[int, int]] = set()  # (node, block) claims at the start
-        self._begun: set[tuple[int, int]] = set()  # claims made since
+        self._began = (0.0, 0, 0)  # the time, and the counts of multicasts and DISCOVERs, at the start
+        self._claims_at_start: set[tuple[int, int]] = set()  # (node, block) claims at the start
+        self._new_claims: set[tuple[int, int]] = set()  # claims made since
         observer.on_claims.append(self._on_claims)
 
     def begin(self) -> None:
@@ -132,13 +137,13 @@ class IdleChecker:
         self._shortest = {}
         self._prefixes = {}
         now = self._observer.engine.now
-        self._held = {
+        self._claims_at_start = {
             (number, index)
             for index, record in self._observer.blocks.items()
             for number, (_, until) in record.claims.items()
             if until > now
         }
-        self._begun.clear()
+        self._new_claims.clear()
         self._began = (now, self._observer.multicasts, self._observer.discovers)
 
     def _on_claims(self, number: int, claims: list[tuple[int, int]]) -> None:
@@ -147,7 +152,7 @@ class IdleChecker:
             self._shortest[number] = min(timeout_s, self._shortest.get(number, timeout_s))
             block_count = self._observer.setup.pool.block_count
             self._prefixes.setdefault(number, set()).update(index < block_count for index, _ in claims)
-            self._begun.update({(number, index) for index, _ in claims} - self._held)
+            self._new_claims.update({(number, index) for index, _ in claims} - self._claims_at_start)
 
     def end(self, *, check: bool) -> IdleTraffic:
         """End the simulation's idle period and return its multicast counts."""
@@ -156,13 +161,16 @@ class IdleChecker:
         seconds = self._observer.engine.now - began_at
         allowed = 0.0
         for number, timeout_s in (self._shortest or {}).items():
+            # These lines mirror ``core/state/claim_lifetime.py``: a long, even lifetime signals a block with leases. A
+            # claim is refreshed three times in the part of its lifetime that no lease needs, less a margin of 5 s.
+            # Jitter shortens that period to 70 % at most.
             has_leases = timeout_s == MAX_CLAIM_S or (timeout_s > setup.block_timeout_s and timeout_s % 2 == 0)
             period_s = ((timeout_s - setup.lease_s if has_leases else timeout_s * 0.9) - 5) / 3
             allowed += len(self._prefixes[number]) * (2 + seconds / (0.7 * max(1.0, period_s)))
         owning_nothing = setup.nodes - len(self._shortest or {})
         allowed += owning_nothing * (1 + seconds / (0.7 * setup.claim_lifetime_s / 3))
         self._shortest = None
-        allowed += MESSAGES_PER_CLAIM * len(self._begun)
+        allowed += MESSAGES_PER_CLAIM * len(self._new_claims)
         allowed += self._observer.discovers - discovers_before
         allowed += MESSAGES_PER_DISPUTE * self._orphaned(began_at - ADOPTION_TURNS * setup.tentative_timeout_s)
         idle = IdleTraffic(seconds, self._observer.multicasts - began_with, allowed * IDLE_TOLERANCE)
@@ -189,10 +197,10 @@ class LeakChecker:
     bound_s: float
     _empty: dict[int, set[BlockIndex]] = field(default_factory=dict)
 
-    def known(self, number: int, held: list[BlockIndex], alive: frozenset[int]) -> None:
+    def check_taken(self, number: int, taken: list[BlockIndex], alive: frozenset[int]) -> None:
         """Check that each address block that a node regards as taken has a live or recently expired claim."""
         now = self.observer.engine.now
-        for index in held:
+        for index in taken:
             record = self.observer.block(index)
             if any(owner in alive and until > now for owner, (_, until) in record.claims.items()):
                 continue
@@ -203,10 +211,10 @@ class LeakChecker:
                     self.observer.claim_history(index),
                 )  # fmt: skip
 
-    def empty(self, number: int, empty: set[BlockIndex], allowed: int) -> None:
+    def check_empty(self, number: int, empty: set[BlockIndex], allowed: int) -> None:
         """Check that a node keeps at most ``allowed`` empty address blocks.
 
-        Call twice, more than the needless timeout apart.
+        Call twice, far enough apart that the node must have released the blocks that it does not need.
         """
         before = self._empty.get(number)
         self._empty[number] = empty

@@ -1,4 +1,8 @@
-"""Check that clients get timely offers (invariant I5) and no NAK for a valid lease (I6)."""
+"""Check that clients get timely offers (invariant I5) and no NAK for a valid lease (I6).
+
+These checks apply to meshes. There, each node serves from blocks of addresses that it owns, and announces a *claim* on
+each. A *classic* node is a model of the C daemon, whose mistakes are not violations.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +15,7 @@ from ..network import Network
 from ..observer import Observer
 from .addresses import AddressChecker
 
-MIN_FREE_BLOCKS = 8  # free blocks per node, so that no node's share is empty
+MIN_FREE_BLOCKS = 8  # per node; the free blocks are divided among the nodes, and no node's share may be empty
 
 
 class OfferChecker:
@@ -24,13 +28,13 @@ class OfferChecker:
         self._observer = observer
         self._nodes = nodes
         self.bound_s = bound_s
-        self.stable_at: float | None = None
+        self.stable_at: float | None = None  # from when nodes must serve again; None while faults occur
         self.latencies: list[float] = []
 
     def has_enough_free_blocks(self, client: int) -> bool:
         """Return whether enough blocks of a client's range are free that it should not wait."""
         now = self._observer.engine.now
-        closed_s = self._observer.setup.claim_lifetime_s  # the quarantine of an orphaned block
+        closed_s = self._observer.setup.claim_lifetime_s  # for so long after its claim expires, a block is not free
         extents = self._observer.setup.blocks_for(client)
         taken = sum(
             any(until + closed_s > now for _, until in record.claims.values())
@@ -89,10 +93,11 @@ class NakChecker:
         holders = self._addresses.holders(address)
         if len(holders) != 1 or holders[0].is_by_classic:
             return  # a duplicate is resolved by NAKs
-        if self._declined_at.get(address, math.inf) <= holders[0].since:
+        lease = holders[0]
+        if self._declined_at.get(address, math.inf) <= lease.since:
             return  # granted by a node that missed the DECLINE
         record = self._observer.block(index)
-        if any(self._hosts[n].is_classic and at > holders[0].since for n, (at, _) in record.claims.items()):
+        if any(self._hosts[n].is_classic and at > lease.since for n, (at, _) in record.claims.items()):
             return  # a classic node has claimed the block since, and does not know the lease
         claimants = record.claimants(now)
         if len(claimants) != 1:
@@ -100,8 +105,8 @@ class NakChecker:
         owner = self._hosts[claimants[0]]
         if owner.is_classic or not owner.is_up or owner.is_paused or not owner.link_is_up:
             return
-        if self.wiped_at.get(owner.number, -1.0) > holders[0].since:
-            return  # it lost its disk
+        if self.wiped_at.get(owner.number, -1.0) > lease.since:
+            return  # the owner has lost its disk since the lease was granted
         is_reachable = owner is host or not (
             self._network.is_cut(host.number, owner.number) or self._network.is_cut(owner.number, host.number)
         )
@@ -109,5 +114,5 @@ class NakChecker:
             self._observer.violation(
                 "I6", f"n{host.number} refuses c{client.number} the address {as_text(address)}, whose lease is valid "
                 f"and whose owner n{owner.number} is there",
-                [f"lease: {holders[0].text()}", *self._observer.claim_history(index)], address=address,
+                [f"lease: {lease.text()}", *self._observer.claim_history(index)], address=address,
             )  # fmt: skip

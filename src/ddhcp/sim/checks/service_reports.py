@@ -1,4 +1,8 @@
-"""Check that a node whose clients go unserved does not report that it is well (invariant I21)."""
+"""Check that a node whose clients go unserved does not report that it is well (invariant I21).
+
+Monitoring relies on a node's health report. If a client has sent four DISCOVERs over about a minute without getting a
+lease, the nodes that received them must not report "ok".
+"""
 
 from __future__ import annotations
 
@@ -14,8 +18,9 @@ from ..host import DdhcpHost
 from ..machine import Host
 from ..observer import Observer
 
+# The health is checked once a client has sent this many DISCOVERs in vain, over at least this time.
 DISCOVERS = 4
-PATIENCE_S = 55.0  # for so many DISCOVERs
+PATIENCE_S = 55.0
 LONGEST_PAUSE_S = 66.0  # between the messages of a client that keeps trying
 
 
@@ -23,11 +28,16 @@ LONGEST_PAUSE_S = 66.0  # between the messages of a client that keeps trying
 class _Series:
     """One device's consecutive DISCOVERs to the same running servers. ``is_offered``: an offer came, but no lease."""
 
-    receivers: tuple[object, ...]
+    device: tuple[bytes, bool]  # the hardware address, and whether the device asks for a delegated prefix
+    receivers: list[tuple[int, int]]  # the number and incarnation of each host, so that a restart ends the series
     began_at: float
     last_at: float
     count: int = 0
     is_offered: bool = False
+
+    def is_continued_by(self, device: tuple[bytes, bool], receivers: list[tuple[int, int]], now: float) -> bool:
+        """Return whether another DISCOVER belongs to this series."""
+        return self.device == device and self.receivers == receivers and now - self.last_at <= LONGEST_PAUSE_S
 
 
 class ServiceReportChecker:
@@ -45,7 +55,7 @@ class ServiceReportChecker:
         """
         if message.yiaddr:
             served = (message.chaddr, is_delegated(message.yiaddr))
-            self._series = {client: x for client, x in self._series.items() if x.receivers[:2] != served}
+            self._series = {client: series for client, series in self._series.items() if series.device != served}
 
     def discovered(self, client: Client, hosts: Sequence[Host]) -> None:
         """Count a DISCOVER. If the client has long been asking in vain, check the health that the ``hosts`` report.
@@ -55,16 +65,18 @@ class ServiceReportChecker:
         now = self._observer.engine.now
         running = [host for host in hosts if host.is_up and not host.is_paused and not host.disk_fails]
         is_router = isinstance(client, Client6) and client.is_router
-        receivers = (client.chaddr, is_router, *((host.number, host.incarnation) for host in running))
+        device = (client.chaddr, is_router)
+        receivers = [(host.number, host.incarnation) for host in running]
         series = self._series.get(client.number)
-        if series is None or series.receivers != receivers or now - series.last_at > LONGEST_PAUSE_S:
-            series = self._series[client.number] = _Series(receivers, now, now)
+        if series is None or not series.is_continued_by(device, receivers, now):
+            series = self._series[client.number] = _Series(device, receivers, began_at=now, last_at=now)
         if series.count >= DISCOVERS and now - series.began_at >= PATIENCE_S:
-            well = [f"n{host.number}" for host in running if _reports_ok(host, client)]
-            if well and (not series.is_offered or len(well) == len(hosts)):
+            reporting_ok = [f"n{host.number}" for host in running if _reports_ok(host, client)]
+            if reporting_ok and (not series.is_offered or len(reporting_ok) == len(hosts)):
                 text = f"c{client.number} has asked in vain for {now - series.began_at:.0f} s"
-                self._observer.violation("I21", f"{text}, but the health of {', '.join(well)} is ok")
-        series.count += now > series.last_at or not series.count
+                self._observer.violation("I21", f"{text}, but the health of {', '.join(reporting_ok)} is ok")
+        if now > series.last_at or not series.count:  # DISCOVERs that are sent together count once
+            series.count += 1
         series.last_at = now
 
     def offered(self, client: Client) -> None:

@@ -31,7 +31,7 @@ def campaign_lines(paths: Sequence[Path]) -> list[str]:
         seconds = sum(run["duplicate_address_seconds"] for run in runs)
         faults = sum(len(run["faults"]) for run in runs)
         failed = {run["seed"]: sorted({v["invariant"] for v in run["violations"]}) for run in runs if run["violations"]}
-        failures = ", ".join(f"{seed} ({' '.join(found)})" for seed, found in sorted(failed.items())) or "none"
+        failures = ", ".join(f"{seed} ({' '.join(names)})" for seed, names in sorted(failed.items())) or "none"
         lines.append(f"| {family} | {len(runs)} | {hours:.0f} | {faults} | {seconds:.0f} | {failures} |")
     return [*lines, ""]
 
@@ -45,13 +45,13 @@ def mixed_lines(paths: Sequence[Path]) -> list[str]:
     for run in runs:
         for duplicate in run["duplicates"]:
             causes.setdefault(duplicate["cause"], []).append(duplicate["seconds"])
-    ours = sum(run["duplicate_address_seconds"] for run in runs)
+    without_classic_s = sum(run["duplicate_address_seconds"] for run in runs)
     lines = [
         "## Random faults with classic nodes", "",
         "The [simulator](simulator.md) draws the timers and faults of each swarm from a seed.",
         f"{len(runs)} seeds, {sum(run['nodes'] for run in runs)} nodes, of them "
         f"{sum(run['classic'] for run in runs)} classic. Address-seconds with two clients in which no classic node had",
-        f"a part: {ours:.0f}. The others:", "",
+        f"a part: {without_classic_s:.0f}. The others:", "",
         "| a classic node ... | addresses | address-seconds |",
         "| --- | --- | --- |",
     ]  # fmt: skip

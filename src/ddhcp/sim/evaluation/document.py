@@ -1,4 +1,8 @@
-"""Format the evaluation's page, and its section of the README."""
+"""Format the measurements as docs/development/evaluation.md, and as the summary in the README.
+
+The *lived-in* mesh is the long scenario with all kinds of faults (``lived_in.py``). A *figure* is one named number of a
+measurement. A *kind* of swarm is "ours" (ddhcp), "classic" (the C daemon) or "mixed".
+"""
 
 from __future__ import annotations
 
@@ -19,7 +23,7 @@ LEASE_AIM_BYTES = 1200
 _WIDTH = 120
 _Results = Sequence[Measurement]
 
-_LIVED_IN = {
+_LIVED_IN = {  # the row title of each figure
     "duplicates": "addresses given to two devices",
     **{cause: f"... {cause}" for cause in CAUSES},
     "duplicate seconds": "address-seconds with two devices",
@@ -52,7 +56,7 @@ _EVENTS = (  # scenario, figure, title
     ("common-boot", "median wait", "median wait when all nodes boot at once, s"),
     ("common-boot", "longest wait", "... longest wait, s"),
 )
-_BY_TYPE = {
+_BY_TYPE = {  # the column title of each scenario in the table of bytes by message type
     "lived-in": "lived-in, a second",
     "renewals": "renewals, a second",
     "lease": "a lease",
@@ -190,6 +194,7 @@ def _losses(results: _Results) -> list[float]:
 
 
 def _extent(results: _Results) -> str:
+    """Return the sentence that states the size of the lived-in mesh."""
     runs = [each.run for each in select(results, "lived-in")]
     setup = runs[0].setup()
     seeds = _range([run.seed for run in runs])
@@ -220,18 +225,20 @@ def _events_table(results: _Results) -> str:
 
 
 def _bytes_by_type(results: _Results, scenario: str) -> defaultdict[str, float]:
+    """Return the mean bytes of each message type, for the smallest mesh of ddhcp nodes and the lowest loss."""
     runs = select(results, scenario, kind="ours")
-    nodes, loss = min(((each.run.nodes, each.run.loss) for each in runs), default=(0, 0.0))
+    nodes, loss = min(((result.run.nodes, result.run.loss) for result in runs), default=(0, 0.0))
     runs = select(runs, scenario, nodes=nodes, loss=loss)
     means = defaultdict[str, float](float)
-    for each in runs:
-        for figure, value in each.figures.items():
+    for result in runs:
+        for figure, value in result.figures.items():
             if figure.startswith("bytes of "):
                 means[figure.removeprefix("bytes of ")] += value / len(runs)
     return means
 
 
 def _types_table(results: _Results) -> str:
+    """Format the bytes by message type. Types below ``LISTED_SHARE`` in every column are summed as "others"."""
     columns = [_bytes_by_type(results, scenario) for scenario in _BY_TYPE]
     listed = [name for column in columns for name in column if column[name] > LISTED_SHARE * sum(column.values())]
     rows = [[name, *(_number(column[name]) for column in columns)] for name in dict.fromkeys(listed)]

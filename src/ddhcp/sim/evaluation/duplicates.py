@@ -1,6 +1,8 @@
-"""Tell the duplicates that nodes could have avoided from those that they could not.
+"""Classify the addresses that two devices had at once, to show which duplicates the nodes could have avoided.
 
-A timer excuses nothing: a node that has been silent for hours may be an island that still serves.
+In a *split*, some nodes (the *island*) are cut off from the others, and both sides may lease from the same block of
+addresses. That is unavoidable if the block was unused before. It is avoidable if the block was known to have an owner,
+however long the split lasts: a node that has been silent for hours may still serve.
 """
 
 from __future__ import annotations
@@ -22,9 +24,10 @@ CAUSES = (UNUSED_BLOCK, FORGOTTEN_BLOCK, OWNED_BLOCK, NO_SPLIT)
 
 @dataclass(eq=False)
 class Split:
-    """A period in which some nodes are cut off. ``owned``: the blocks that had an owner at its beginning.
+    """A period in which the nodes in ``island`` are cut off from the others.
 
-    ``booted``: the nodes that have started since, with an empty store. ``forgotten``: when one first inquired a block.
+    ``owned``: the blocks that had an owner when the split began. ``booted``: the nodes that have started since, with an
+    empty store. ``forgotten``: by block, when one of those nodes first tried to take it, not knowing of any owner.
     """
 
     island: frozenset[int]

@@ -1,6 +1,7 @@
-"""The lived-in mesh: devices come, roam and go, while nodes reboot, die, lose power and are cut off.
+"""The evaluation's main scenario: a *lived-in* mesh, which goes through hours of everyday events.
 
-The seed alone decides what happens and when, so each kind of swarm meets the same events.
+Devices come, roam and go, while nodes reboot, die, lose power and are cut off as *islands*. The seed alone decides what
+happens and when, so that swarms of ddhcp nodes and of classic nodes meet the same events.
 """
 
 from __future__ import annotations
@@ -17,8 +18,8 @@ from .mesh import LONG_WAIT_S, Mesh, Run
 
 REBOOT_S = 60.0
 CLEAN_SHARE = 0.75  # of the reboots; the others are crashes
-DEAD_SHARE = 0.1
-DISTRICT_SHARE = 0.25
+DEAD_SHARE = 0.1  # of the nodes, which fail for good
+DISTRICT_SHARE = 0.25  # of the nodes, which lose power together
 ONE_WAY_SHARE = 0.25  # of the nodes, each of which one other node does not hear
 RECONNECT_S = 10.0  # within which a device notices that its node has gone or returned
 AFTERMATH_S = 600.0  # without new faults, at the end
@@ -54,24 +55,25 @@ class LivedIn:
         plan = self._plan
         after = self._mesh.engine.after
         for seconds, share in plan.islands:
-            after(self._beginning(seconds), self._mesh.split, self._some(share), seconds)
+            after(self._draw_start(seconds), self._mesh.split, self._draw_nodes(share), seconds)
         for node in self._nodes:
-            after(self._beginning(REBOOT_S), self._switch_off, node, REBOOT_S, self._rng.random() < CLEAN_SHARE)
-        for node in self._some(DEAD_SHARE):
-            after(self._beginning(0), self._die, node)
-        for node in self._some(ONE_WAY_SHARE):
-            after(self._beginning(plan.one_way_s), self._cut_one_way, node)
-        power_cut_at = self._beginning(plan.power_cut_s)
-        for node in self._some(DISTRICT_SHARE):
+            after(self._draw_start(REBOOT_S), self._switch_off, node, REBOOT_S, self._rng.random() < CLEAN_SHARE)
+        for node in self._draw_nodes(DEAD_SHARE):
+            after(self._draw_start(0), self._die, node)
+        for node in self._draw_nodes(ONE_WAY_SHARE):
+            after(self._draw_start(plan.one_way_s), self._cut_one_way, node)
+        power_cut_at = self._draw_start(plan.power_cut_s)
+        for node in self._draw_nodes(DISTRICT_SHARE):
             after(power_cut_at, self._switch_off, node, plan.power_cut_s + self._rng.uniform(0, 5), False)
         for client in filter(self._is_visitor, self._mesh.clients.values()):
             self._plan_move(client)
         self._mesh.run_for(plan.faults_s + AFTERMATH_S)
 
-    def _beginning(self, seconds: float) -> float:
+    def _draw_start(self, seconds: float) -> float:
+        """Draw the delay before a fault of this length, so that the fault ends within the phase with faults."""
         return self._rng.uniform(0, self._plan.faults_s - seconds)
 
-    def _some(self, share: float) -> list[int]:
+    def _draw_nodes(self, share: float) -> list[int]:
         return self._rng.sample(self._nodes, math.ceil(share * len(self._nodes)))
 
     def _is_visitor(self, client: Client) -> bool:

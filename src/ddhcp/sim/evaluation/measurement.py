@@ -1,4 +1,8 @@
-"""Which runs the evaluation consists of, and their results."""
+"""Which runs the evaluation consists of, and their results.
+
+Each run simulates one scenario (``scenarios.py``) with one *kind* of swarm: ddhcp nodes ("ours"), models of the C
+daemon ("classic"), or half of each. The scenario "lived-in" has all kinds of faults; the others measure single events.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +14,7 @@ from ..memory import uncollected
 from .mesh import Run
 from .scenarios import SCENARIOS
 
-COMPARED = ("ours", "classic")
+COMPARED = ("ours", "classic")  # the kinds that run every scenario
 TITLES = {"ours": "ddhcp", "classic": "classic", "mixed": "mixed"}
 MEDIUM_NODES = 40
 
@@ -47,7 +51,10 @@ class Grid:
                 yield from self._single_events(kind)
 
     def _single_events(self, kind: str) -> Iterator[tuple[str, Run]]:
-        """A run's cost grows with the square of its size, so larger meshes get fewer scenarios and one seed."""
+        """Yield the runs of the scenarios that measure a single event.
+
+        A run's cost grows with the square of its size, so larger meshes get fewer scenarios and one seed.
+        """
         smallest = min(self.sizes)
         medium = max((nodes for nodes in self.sizes if nodes <= MEDIUM_NODES), default=smallest)
         for nodes in self.sizes:
@@ -74,9 +81,9 @@ def measure(cell: tuple[str, Run]) -> Measurement:
 
 def select(results: Iterable[Measurement], scenario: str, **fields: object) -> list[Measurement]:
     """Return the results of a scenario whose runs have these fields."""
-    return [each for each in results if each.scenario == scenario and fields.items() <= vars(each.run).items()]
+    return [result for result in results if result.scenario == scenario and fields.items() <= vars(result.run).items()]
 
 
 def values(results: Iterable[Measurement], figure: str) -> list[float]:
     """Return one figure of each result."""
-    return [each.figures[figure] for each in results]
+    return [result.figures[figure] for result in results]

@@ -1,4 +1,8 @@
-"""A simulated mesh of diskless nodes with the mesh guide's flags, which records what devices and radios notice."""
+"""The simulated mesh on which the evaluation's scenarios play.
+
+Its nodes are configured as ``docs/how-to/mesh.md`` recommends, and lose their store at every boot, as routers without a
+disk do. The mesh records the traffic between the nodes, and what devices notice: waits and changes of address.
+"""
 
 from __future__ import annotations
 
@@ -20,13 +24,13 @@ from .traffic import Traffic
 
 KINDS = {"ours": 0.0, "classic": 1.0, "mixed": 0.5}  # the share of classic nodes
 CLIENTS_PER_NODE = 4
-POOL_FACTOR = 4
+POOL_FACTOR = 4  # the pool is about this many times as large as needed
 BOOT_S = 60.0  # within which the nodes start
 START_S = 180.0  # after which even a classic node has a block
 ARRIVAL_S = 120.0
 SETTLE_S = 60.0
 LONG_WAIT_S = 10.0
-_BROKEN_CORE = ("I10", "I20", "I22")  # it raised, spun, or broke its tables
+_BROKEN_CORE = ("I10", "I20", "I22")  # invariants: a node raised, woke endlessly, or has inconsistent tables
 
 
 @dataclass(frozen=True)
@@ -76,7 +80,7 @@ class Mesh(Simulation):
         self.renumbered = 0
         self.unicasts_to_dead = 0
         self._waits_s: list[float] = []
-        self._waiting_since: dict[int, float] = {}  # by client; unlike the client's own, a NAK does not reset it
+        self._waiting_since: dict[int, float] = {}  # by client; unlike ``Client.waiting_since``, not reset by a NAK
         self._last_address: dict[bytes, int] = {}  # by hardware address
         self._sent: defaultdict[int, Traffic] = defaultdict(Traffic)
         self.observer.on_sent.append(self._count)
@@ -126,6 +130,7 @@ class Mesh(Simulation):
         self.restart(node)
 
     def _on_inquire(self, node: int, blocks: list[int]) -> None:
+        """Record which blocks a node tries to take after it has rebooted during a split, and forgotten their owners."""
         for split in self.splits:
             if node in split.booted:
                 for block in blocks:
@@ -158,7 +163,7 @@ class Mesh(Simulation):
         """Write a marked line to the trace."""
         self.observer.trace.log(f"### {text}")
 
-    # --- what the radios notice -------------------------------------------------------------------
+    # --- traffic between the nodes ----------------------------------------------------------------
 
     def take_traffic(self, *, without: int | None = None) -> Traffic:
         """Return what the nodes have sent since the last call, optionally leaving out one node."""

@@ -39,24 +39,24 @@ def _plot(
     *,
     is_log: bool = False,
 ) -> None:
-    """Medians as a line for each kind of swarm, the spread of the seeds as a bar."""
+    """Plot the medians as a line for each kind of swarm, and the spread of the seeds as a bar."""
     from matplotlib import pyplot
 
     figure, axes = pyplot.subplots(figsize=(4.6, 3.0))
     plotter: Any = axes
     for kind, colour in _COLOURS.items():
         points: dict[float, list[float]] = {}
-        for m in results:
-            if m.run.kind == kind:
-                points.setdefault(x(m), []).append(y(m))
-        at = sorted(points)
-        if not at:
+        for result in results:
+            if result.run.kind == kind:
+                points.setdefault(x(result), []).append(y(result))
+        xs = sorted(points)
+        if not xs:
             continue
-        middle = [statistics.median(points[p]) for p in at]
-        below = [m - min(points[p]) for m, p in zip(middle, at, strict=True)]
-        above = [max(points[p]) - m for m, p in zip(middle, at, strict=True)]
+        medians = [statistics.median(points[at]) for at in xs]
+        below = [median - min(points[at]) for median, at in zip(medians, xs, strict=True)]
+        above = [max(points[at]) - median for median, at in zip(medians, xs, strict=True)]
         plotter.errorbar(
-            at, middle, yerr=[below, above], label=TITLES[kind], color=colour, marker="o", ms=3, lw=1.2, capsize=2
+            xs, medians, yerr=[below, above], label=TITLES[kind], color=colour, marker="o", ms=3, lw=1.2, capsize=2
         )
     if is_log:
         plotter.set_xscale("log")

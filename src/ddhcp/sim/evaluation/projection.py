@@ -1,4 +1,7 @@
-"""Project the measured traffic to a large mesh in which each node reboots daily."""
+"""Project the measured traffic to a large mesh in which each node reboots daily.
+
+``kind`` selects ddhcp nodes ("ours") or classic nodes, and ``figure`` what is counted, such as "bytes".
+"""
 
 from __future__ import annotations
 
@@ -12,6 +15,7 @@ DAY_S = 86400
 
 
 def _by_size(results: Sequence[Measurement], scenario: str, kind: str, figure: str) -> dict[int, float]:
+    """Return the mean of a figure for each measured number of nodes."""
     runs = select(results, scenario, kind=kind)
     sizes = {each.run.nodes for each in runs}
     return {nodes: fmean(values(select(runs, scenario, nodes=nodes), figure)) for nodes in sizes}
@@ -25,7 +29,11 @@ def renewals_per_s(results: Sequence[Measurement], kind: str, figure: str) -> fl
 
 
 def reboots_per_s(results: Sequence[Measurement], kind: str, figure: str) -> float:
-    """Extend the growth of a reboot's cost from the smallest to the largest mesh. A falling cost is taken to stay."""
+    """Return the traffic per second that the daily reboots cause.
+
+    The cost of one reboot is extrapolated linearly from the smallest and the largest measured mesh. If the cost falls
+    with the size, that of the largest mesh is used.
+    """
     costs = _by_size(results, "reboot", kind, figure)
     smallest = min(costs)
     largest = max(costs)

@@ -1,4 +1,7 @@
-"""The evaluation's scenarios by name. Each takes a run, and returns named figures."""
+"""The evaluation's scenarios by name. Each takes a run, and returns named figures.
+
+The suffix "-b5" stands for the flag ``-b 5``: blocks of 32 addresses, instead of the 4 that the mesh guide recommends.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""Measure one event at a time, in a mesh in which nothing else happens."""
+"""Measure one event at a time, in a mesh in which nothing else happens.
+
+Each public function is a scenario of the evaluation. It returns named figures, such as "bytes" or "longest wait".
+``changes`` replace fields of the run's setup. A *classic* node is a model of the C daemon.
+"""
 
 from __future__ import annotations
 
@@ -21,6 +25,7 @@ TOGETHER_S = 2.0  # within which all nodes boot after a power cut
 
 
 def _settled(run: Run, **changes: object) -> Mesh:
+    """Return a mesh whose nodes have booted and whose devices have arrived, with its traffic count reset."""
     mesh = Mesh(run, **changes)
     mesh.start()
     mesh.populate()
@@ -50,7 +55,7 @@ def lease(run: Run, **changes: object) -> dict[str, float]:
 
 
 def later_lease(run: Run, **changes: object) -> dict[str, float]:
-    """Return the traffic per lease when as many devices again arrive, above that of the first devices' renewals."""
+    """Double the number of devices, and return the traffic per new lease, without the first devices' renewals."""
     undisturbed = _settled(replace(run, trace=None), **changes)
     undisturbed.run_for(ARRIVAL_S + SETTLE_S)
     mesh = _settled(run, **changes)
@@ -75,7 +80,11 @@ def _reboot(mesh: Mesh, node: int) -> None:
 
 
 def _cost(run: Run, event: Callable[[Mesh, int], None], seconds: float) -> dict[str, float]:
-    """Return what one node sends after an event, and what the others send more than in the same run without it."""
+    """Return the traffic that an event at node 0 causes.
+
+    That is all that node 0 sends, plus what the other nodes send beyond their traffic in the same run without the
+    event.
+    """
     undisturbed = _settled(replace(run, trace=None))
     undisturbed.run_for(seconds)
     mesh = _settled(run)

@@ -10,6 +10,7 @@ from ...swarm.identity import is_enveloped, open_envelope
 
 FRAME_OVERHEAD = 62  # the Ethernet, IPv6 and UDP headers
 MULTICAST = " multicast"  # follows the name of a message type
+# The offset of the message type in a datagram, and in an authenticated ("sealed") datagram.
 _COMMAND_AT = 14
 _SEALED_COMMAND_AT = 54
 _COMMANDS = (
@@ -59,6 +60,7 @@ class Traffic:
 
 
 def _type_of(data: bytes) -> str:
+    """Return the name of a datagram's message type. ``docs/explanation/wire-formats.md`` describes the layouts."""
     if not data:
         return "group test"  # real daemons check with an empty datagram whether multicasts arrive
     if is_enveloped(data):

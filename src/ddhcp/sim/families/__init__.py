@@ -1,6 +1,7 @@
-"""Families of simulation scenarios, each aimed at one kind of weakness.
+"""The families of ``ddhcp-sim --family``: generators that turn a seed into the sizes, timers and faults of a run.
 
-A targeted family finds within hundreds of seeds what ordinary seeds find once in ten thousand.
+Each family aims at one kind of weakness, and so finds within hundreds of seeds what the ordinary family finds once in
+ten thousand. ``README.md`` in this directory describes them all.
 """
 
 from __future__ import annotations
@@ -18,6 +19,8 @@ from .outages import Script
 
 ORDINARY = "ordinary"
 
+# Each family with its summary for --help. The second argument lists the steps of a run. Each step is a tuple of
+# outages, of which one is drawn.
 LAN_FAMILIES = {
     LanFamily("death", (MAINTENANCE,), death_share=1.0): "LAN: after a restart, a server fails permanently",
     LanFamily("disks", (DISKS, DISKS)): "LAN: disks are lost, rolled back or full",

@@ -1,22 +1,26 @@
-"""Mesh scenario families with bursts of clients and few faults."""
+"""Families of mesh simulations with bursts of clients and few faults.
+
+Each ``draw_`` function turns a seed into the setup of a run; ``fixed`` holds the fields that the command line sets. The
+script brings the clients: ``MOVE`` connects clients to nodes, and ``RUSH`` replaces clients with new devices.
+"""
 
 from __future__ import annotations
 
 import random
 
 from ..client_behaviour import FORGETFUL
-from ..fault import MOVE, PERMANENT, RUSH, Fault
+from ..fault import CRASH_TIMINGS, MOVE, PERMANENT, RUSH, Fault
 from ..setup import Setup
 from .family import Fixed, chosen, prefix_len_for
 
-BUSY = 3  # nodes that receive the burst
+BUSY_NODES = 3  # nodes that receive the burst
 
 
 def draw_crowd(seed: int, fixed: Fixed) -> Setup:
     """Generate a burst of new clients at three nodes. In half of the runs another node fails first."""
     rng = random.Random(f"{seed}/crowd")
     nodes = chosen(fixed, "nodes", rng.choice((5, 8, 12, 20, 30)))
-    busy = tuple(range(min(BUSY, nodes)))
+    busy = tuple(range(min(BUSY_NODES, nodes)))
     clients = max(nodes, chosen(fixed, "clients", nodes + len(busy) * min(60, 4 * nodes)))
     block_bits = 3
     setup = _base_setup(fixed, nodes, clients, rng).replaced(
@@ -67,7 +71,7 @@ def draw_roam(seed: int, fixed: Fixed) -> Setup:
     at = setup.settled_s
     moving_at = at + 60.0 + 200.0
     end = moving_at + 100.0
-    busy = tuple(range(min(BUSY, nodes)))
+    busy = tuple(range(min(BUSY_NODES, nodes)))
     script = [Fault(MOVE, at, at + 60.0), Fault(MOVE, moving_at, moving_at + 10.0, busy)]
     kind = rng.choice(("nothing", "nothing", "death", "reboot", "cut")) if nodes > len(busy) else "nothing"
     if kind == "death":
@@ -94,17 +98,17 @@ def draw_lend(seed: int, fixed: Fixed) -> Setup:
     at = setup.settled_s
     busy = tuple(range(rng.randint(1, max(1, nodes // 2))))
     burst_at = at + 40.0
-    first = round(clients * rng.uniform(0.4, 0.7))
+    early_clients = round(clients * rng.uniform(0.4, 0.7))
     script = [
-        Fault(MOVE, at, at + 20.0, (node,), clients=tuple(range(node, first, nodes)))
-        for node in range(min(nodes, first))
+        Fault(MOVE, at, at + 20.0, (node,), clients=tuple(range(node, early_clients, nodes)))
+        for node in range(min(nodes, early_clients))
     ]
-    script.append(Fault(MOVE, burst_at, burst_at + 20.0, busy, clients=tuple(range(first, clients))))
+    script.append(Fault(MOVE, burst_at, burst_at + 20.0, busy, clients=tuple(range(early_clients, clients))))
     fault_at = burst_at + rng.uniform(0.0, setup.lease_s)
     until = fault_at + rng.uniform(1.0, setup.longest_fault_s)
     kind = rng.choice(("nothing", "crash", "crash", "partition", "one-way"))
     if kind == "crash":
-        script.append(Fault(kind, fault_at, until, (rng.randrange(nodes),), rng.choice((0.0, 0.25, 0.5))))
+        script.append(Fault(kind, fault_at, until, (rng.randrange(nodes),), rng.choice(CRASH_TIMINGS)))
     elif kind != "nothing":
         script.append(Fault(kind, fault_at, until, busy))
     rush_at = until + rng.uniform(0.0, setup.lease_s)

@@ -1,4 +1,8 @@
-"""Draw the edits that operators make to a configuration while clients hold leases."""
+"""Draw the edits that operators make to a configuration while clients hold leases.
+
+An edit changes a ``Segment``, which is one client network with its range, reservations and lease time. The LAN families
+apply edits through :func:`edited`, and :func:`draw_mesh_edits` is the corresponding family for meshes.
+"""
 
 from __future__ import annotations
 
@@ -53,8 +57,11 @@ def replace_pool(segment: Segment, usable: range, rng: random.Random) -> Segment
     """Halve or double a prefix pool, or move it to the neighbouring prefix."""
     size = len(segment.addresses)
     first = usable.index(segment.addresses.start)
-    first, size = rng.choice(((first, max(SMALLEST_RANGE, size // 2)), (first, 2 * size), (first ^ size, size)))
-    first &= -size
+    halved = (first, max(SMALLEST_RANGE, size // 2))
+    doubled = (first, 2 * size)
+    neighbouring = (first ^ size, size)
+    first, size = rng.choice((halved, doubled, neighbouring))
+    first &= -size  # a pool is aligned to its size, which is a power of two
     return replace(segment, addresses=usable[first : first + size] or segment.addresses)
 
 
@@ -62,8 +69,10 @@ def change_length(segment: Segment, usable: range, rng: random.Random) -> Segmen
     """Delegate halves or pairs of the present prefixes, from the same pool. Reservations get the new length too."""
     old = as_prefix(segment.addresses.start)
     count = len(segment.addresses)
-    length = old.length + (rng.choice((-1, 1)) if count > SMALLEST_RANGE and old.length > DELEGATED_LENGTH - 2 else 1)
+    can_shorten = count > SMALLEST_RANGE and old.length > DELEGATED_LENGTH - 2
+    length = old.length + (rng.choice((-1, 1)) if can_shorten else 1)
     count = count * 2 if length > old.length else count // 2
+    # If two reserved prefixes merge into one, only the later reservation remains.
     clients = {leasable(around(as_prefix(x).first, length).first, length): client for client, x in segment.reservations}
     reservations = tuple((client, address) for address, client in clients.items())
     return replace(segment, addresses=leasables(old.first, count, length), reservations=reservations)
@@ -75,7 +84,7 @@ def add_reservation(segment: Segment, usable: range, rng: random.Random) -> Segm
     address = rng.choice(rng.choice((segment.addresses, usable)))
     if address == segment.static_address:
         return add_reservation(segment, usable, rng)
-    others = tuple(each for each in segment.reservations if each[0] != client and each[1] != address)
+    others = [(host, reserved) for host, reserved in segment.reservations if host != client and reserved != address]
     return replace(segment, reservations=(*others, (client, address)))
 
 
@@ -102,9 +111,9 @@ def change_lease_time(segment: Segment, usable: range, rng: random.Random) -> Se
     return replace(segment, lease_s=rng.choice((max(1, segment.lease_s // 2), segment.lease_s * 2)))
 
 
-OF_RANGES: tuple[Edit, ...] = (narrow_range, widen_range, move_range, change_class)
-OF_ADDRESSES: tuple[Edit, ...] = (*OF_RANGES, add_reservation, remove_reservation)
-OF_ANYTHING: tuple[Edit, ...] = (*OF_ADDRESSES, change_lease_time)
+RANGE_EDITS: tuple[Edit, ...] = (narrow_range, widen_range, move_range, change_class)
+ADDRESS_EDITS: tuple[Edit, ...] = (*RANGE_EDITS, add_reservation, remove_reservation)
+ALL_EDITS: tuple[Edit, ...] = (*ADDRESS_EDITS, change_lease_time)
 
 
 def use_whole_subnet(segment: Segment, usable: range, rng: random.Random) -> Segment:
@@ -115,16 +124,17 @@ def use_whole_subnet(segment: Segment, usable: range, rng: random.Random) -> Seg
 def renumber(link: list[Segment], rng: random.Random) -> list[Segment]:
     """Give an IPv6 link another /64, which it may have had before. Its prefix pool may move to another /48 too."""
     old = link[0]
-    numbering = rng.choice([each for each in range(NUMBERINGS) if each != old.numbering])
+    numbering = rng.choice([number for number in range(NUMBERINGS) if number != old.numbering])
     deprecated = old.numbering if old.is_followed and rng.random() < 0.5 else None
     steps = numbering - old.numbering
-    of_hosts = leasable(steps << 64, 0)
-    of_routers = leasable(rng.choice((0, steps)) << SITE_BITS, 0)
-    moved = [_moved(x, of_routers if x.has_prefixes else of_hosts) for x in link]
-    return [replace(x, numbering=numbering, deprecated=deprecated) for x in moved]
+    address_shift = leasable(steps << 64, 0)
+    prefix_shift = leasable(rng.choice((0, steps)) << SITE_BITS, 0)
+    moved = [_moved(segment, prefix_shift if segment.has_prefixes else address_shift) for segment in link]
+    return [replace(segment, numbering=numbering, deprecated=deprecated) for segment in moved]
 
 
 def _moved(segment: Segment, by: int) -> Segment:
+    """Return a segment whose ranges and reservations are all shifted by the same amount."""
     addresses, of_class = (
         range(x.start + by, x.stop + by, x.step) for x in (segment.addresses, segment.class_addresses)
     )
@@ -164,10 +174,16 @@ def edited(
 
 
 def _edited6(segment: Segment, edit: Edit, usable: range, rng: random.Random) -> Segment:
+    """Apply an edit to an IPv6 segment, or the closest edit that suits a prefix pool or a subnet without a range."""
     if segment.has_prefixes:
-        return (rng.choice((replace_pool, change_length)) if edit in OF_RANGES else edit)(segment, usable, rng)
+        if edit in RANGE_EDITS:
+            edit = rng.choice((replace_pool, change_length))
+        return edit(segment, usable, rng)
     if not segment.is_whole:
-        return (rng.choice((edit, use_whole_subnet)) if edit is widen_range else edit)(segment, usable, rng)
+        if edit is widen_range:
+            edit = rng.choice((edit, use_whole_subnet))
+        return edit(segment, usable, rng)
+    # The subnet has no range. It gets one for the edit, and keeps it only if the edit changes the range.
     ranged = replace(segment, addresses=usable[: max(2 * SMALLEST_RANGE, 4 * len(segment.clients))])
     changed = edit(ranged, usable, rng)
     return use_whole_subnet(changed, usable, rng) if changed.addresses == ranged.addresses else changed
@@ -186,7 +202,7 @@ def roll_out(version: int, nodes: list[int], at: float, pause_s: float, *, by_re
 
 
 def draw_mesh_edits(seed: int, fixed: Fixed) -> Setup:
-    """Generate edits of a mesh's ranges, reservations and classes while odd clients roam."""
+    """Generate edits of a mesh's ranges, reservations and classes while clients with quirks roam."""
     rng = random.Random(f"{seed}/mesh-edits")
     nodes = chosen(fixed, "nodes", rng.choice((2, 3, 4, 6, 6)))
     clients = chosen(fixed, "clients", nodes * rng.choice((2, 4)))
@@ -203,7 +219,7 @@ def draw_mesh_edits(seed: int, fixed: Fixed) -> Setup:
     edits: list[tuple[Segment, ...]] = []
     script: list[Fault] = []
     for _ in range(MESH_EDITS):
-        segment = rng.choice(OF_ADDRESSES)(segment, usable, rng)
+        segment = rng.choice(ADDRESS_EDITS)(segment, usable, rng)
         edits.append((segment,))
         pause_s = rng.choice((0.0, 2.0, lease_s / 2))
         script += roll_out(len(edits), rng.sample(range(nodes), nodes), at, pause_s, by_restart=rng.random() < 0.3)

@@ -1,4 +1,4 @@
-"""The definition of a scenario family, and helpers for drawing simulation setups.
+"""Define a *family*: a generator that turns seeds into simulation setups of one kind.
 
 ``fixed`` holds the setup fields that the command line sets. A family draws the other fields from the seed.
 """
@@ -32,12 +32,11 @@ class Family:
 
     def setup_of(self, seed: int, fixed: Fixed) -> Setup:
         """Generate the setup of a seed. Raises ValueError if ``fixed`` overrides what the family scripts."""
-        if not self.has_drawn_faults and (
-            taken := [_OF_DRAWN_FAULTS[name] for name in fixed if name in _OF_DRAWN_FAULTS]
-        ):
-            raise ValueError(f"the family {self.name!r} scripts its own faults; omit {' and '.join(taken)}")
-        nodes = {name: fixed[name] for name in _OF_EVERY_FAMILY if name in fixed}
-        return self.draw(seed, fixed).replaced(family=self.name, **nodes)
+        fault_options = [_OF_DRAWN_FAULTS[name] for name in fixed if name in _OF_DRAWN_FAULTS]
+        if fault_options and not self.has_drawn_faults:
+            raise ValueError(f"the family {self.name!r} scripts its own faults; omit {' and '.join(fault_options)}")
+        common_fields = {name: fixed[name] for name in _OF_EVERY_FAMILY if name in fixed}
+        return self.draw(seed, fixed).replaced(family=self.name, **common_fields)
 
 
 def chosen(fixed: Fixed, name: str, drawn: T) -> T:

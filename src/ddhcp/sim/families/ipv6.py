@@ -1,4 +1,8 @@
-"""Draw the IPv6 ranges and prefix pools of LANs and meshes."""
+"""Draw the IPv6 ranges and prefix pools of LANs and meshes.
+
+A ``Segment`` is a group of clients with its range. *Hosts* ask for IPv6 addresses, and *routers* for delegated
+prefixes. Both are represented by the integers of ``sim/addresses.py``.
+"""
 
 from __future__ import annotations
 
@@ -11,6 +15,8 @@ from ..topology import DELEGATED, DELEGATED_LENGTH, Segment, default_addresses6,
 from .family import Fixed
 from .ordinary import draw_setup
 
+# The probabilities that a LAN has no IPv4, that its IPv6 subnet has no range, and that an edited, local subnet is
+# configured as ``::/64`` and so follows the prefix of the servers' interface.
 ONLY_IPV6_SHARE = 1 / 3
 WHOLE_SUBNET_SHARE = 0.3
 FOLLOWED_SHARE = 0.5
@@ -50,6 +56,7 @@ def _as_routers(segment: Segment, rng: random.Random) -> Segment:
 
 
 def _with_range(segment: Segment, addresses: range, usable: range, rng: random.Random) -> Segment:
+    """Give a segment a new range, and draw its reservations anew, from that range or from all ``usable`` addresses."""
     reserved = rng.sample(rng.choice((addresses, usable)), len(segment.reservations))
     return replace(segment, addresses=addresses, reservations=tuple(zip(segment.clients, reserved, strict=False)))
 
@@ -60,14 +67,14 @@ def draw_dual_stack_mesh(seed: int, fixed: Fixed) -> Setup:
     setup = draw_setup(seed, fixed)
     setup = setup if "clients" in fixed else setup.replaced(clients=max(6, setup.clients))
     link = replace(setup.segments[0], has_subnet=True, is_in_mesh=True)
-    hosts = setup.clients // 3
-    routers = 2 * setup.clients // 3
-    tight = 1 << (routers - hosts + (setup.nodes << setup.block_bits)).bit_length()
-    addresses = rng.choice((leasables(link.network6, 1 << 64), leasables(link.network6 + 0x100, tight)))
-    prefixes = leasables(DELEGATED, rng.choice((tight, 1 << 16)), DELEGATED_LENGTH)
+    first_host = setup.clients // 3
+    first_router = 2 * setup.clients // 3
+    tight_size = 1 << (first_router - first_host + (setup.nodes << setup.block_bits)).bit_length()
+    addresses = rng.choice((leasables(link.network6, 1 << 64), leasables(link.network6 + 0x100, tight_size)))
+    prefixes = leasables(DELEGATED, rng.choice((tight_size, 1 << 16)), DELEGATED_LENGTH)
     return setup.replaced(
         ipv6=(
-            replace(link, addresses=addresses, clients=range(hosts, routers)),
-            replace(link, addresses=prefixes, clients=range(routers, setup.clients)),
+            replace(link, addresses=addresses, clients=range(first_host, first_router)),
+            replace(link, addresses=prefixes, clients=range(first_router, setup.clients)),
         )
     )

@@ -1,4 +1,8 @@
-"""Families of two or three servers on shared networks, with long leases and well-filled ranges."""
+"""Families of two or three servers on shared networks, with long leases and well-filled ranges.
+
+``LanFamily`` draws a site from a seed, and then a sequence of outages, which are the methods of ``outages.Script``. A
+*segment* is one client network. The *lead time* is the longest lease that no partner has stored yet (MCLT).
+"""
 
 from __future__ import annotations
 
@@ -17,7 +21,7 @@ from .outages import Outage, Script
 HOUR_S = 3600
 DAY_S = 86400
 LEASES_S = (HOUR_S, HOUR_S, 2 * HOUR_S, 12 * HOUR_S, DAY_S, 7 * DAY_S)
-RANGE_SIZES = {10: 30, 16: 30, 25: 25, 50: 11, 100: 3, 250: 1}  # with weights: small ranges fail alike, and faster
+RANGE_SIZES = {10: 30, 16: 30, 25: 25, 50: 11, 100: 3, 250: 1}  # weights; small ranges find the same bugs faster
 HEARTBEATS_PER_LEASE = 40  # heartbeats at the default interval would be nearly all events of a run
 LEAD_TIMES_PER_LEASE = 12  # at the default lead time, renewals would dominate a long outage
 MAX_SERVERS = 8
@@ -25,6 +29,7 @@ README_RANGE = range(100, 200)  # host numbers
 VISITOR_SHARE = 0.2  # of the clients; a visitor is a series of devices, and holds about three leases
 PREFIXES = (0x0A000000, 0xC0A80100, 0xAC100500)  # 10.0.0.0, 192.168.1.0, 172.16.5.0
 
+# Groups of outages. Each step of a family draws one outage from a group.
 MAINTENANCE = (Script.restart, Script.power_loss, Script.blackout)
 DISKS = (Script.empty_disk, Script.rollback, Script.full_disk)
 PARTITIONS = (Script.server_link_failure, Script.split)
@@ -41,31 +46,23 @@ EDITS = (Script.edit, Script.edit, Script.edit, Script.missed_edit)
 
 @dataclass(frozen=True)
 class LanFamily:
-    """Generates LAN setups with one outage from each of ``steps``. Each ``_share`` is a probability per run.
-
-    ``death_share``: servers fail permanently at the end. ``cable_share``: the servers have a dedicated link.
-    ``never_share``: the peer-down timer is off. ``probe_share``: clients answer conflict probes. ``between``: the pause
-    before and after each outage.
-
-    ``is_untidy``: clients have oddities, and some are visitors. ``is_readme``: the README's command line runs, with its
-    range and all defaults. ``is_routed``: each server is in a location of its own, and the clients behind a relay.
-    ``has_ipv6``: of three ``segments``, the second has IPv6 addresses and the third prefixes. In a third of the runs,
-    the first has IPv6 addresses too.
-    """
+    """Generates LAN setups with one outage from each of ``steps``. Each ``_share`` is a probability per run."""
 
     name: str
     steps: tuple[tuple[Outage, ...], ...]
-    death_share: float = 0.3
-    relay_share: float = 0.0
-    cable_share: float = 0.2
-    never_share: float = 0.2
+    death_share: float = 0.3  # servers fail permanently at the end
+    relay_share: float = 0.0  # a segment's clients are behind a relay
+    cable_share: float = 0.2  # the servers have a dedicated link
+    never_share: float = 0.2  # no timer declares a silent server down
     segments: int = 1
-    between: Outage = Script.calm
-    loss_share: float = 0.0
-    probe_share: float = 0.5
-    is_untidy: bool = False
-    is_readme: bool = False
-    is_routed: bool = False
+    between: Outage = Script.calm  # the pause before and after each outage
+    loss_share: float = 0.0  # the links may lose and delay packets
+    probe_share: float = 0.5  # clients answer conflict probes
+    is_untidy: bool = False  # clients deviate from RFC 2131 as real ones do, and some are visitors
+    is_readme: bool = False  # the README's command line runs, with its range and all defaults
+    is_routed: bool = False  # each server is in a location of its own, and the clients are behind a relay
+    # Of three segments, the second has IPv6 addresses and the third prefixes. In a third of the runs, the first has
+    # IPv6 addresses too.
     has_ipv6: bool = False
 
     def __call__(self, seed: int, fixed: Fixed) -> Setup:
@@ -82,13 +79,14 @@ class LanFamily:
         return script.finish()
 
     def _draw_site(self, rng: random.Random, fixed: Fixed) -> Setup:
+        """Draw the servers, networks, clients and timers of a run, without its faults."""
         nodes = chosen(fixed, "nodes", rng.choice((2, 2, 3)))
         if not 2 <= nodes <= MAX_SERVERS or fixed.get("classic"):
             raise ValueError(f"the family {self.name!r} needs 2 to {MAX_SERVERS} nodes, none of them classic")
-        is_limited = "older" in fixed and not older_release(str(fixed["older"])).replicates
-        self._check_older_release(fixed, is_limited=is_limited)
+        predates_0_3 = "older" in fixed and not older_release(str(fixed["older"])).replicates
+        self._check_older_release(fixed, predates_0_3=predates_0_3)
         # Releases before 0.3 cap leases at 18 hours.
-        leases_s = [lease_s for lease_s in LEASES_S if lease_s < DAY_S or not is_limited]
+        leases_s = [lease_s for lease_s in LEASES_S if lease_s < DAY_S or not predates_0_3]
         if self.is_routed:  # these nodes wake every few seconds, whatever the heartbeat interval
             leases_s = [lease_s for lease_s in leases_s if lease_s <= 2 * HOUR_S]
         lease_s = chosen(fixed, "lease_s", DEFAULT_LEASE_TIME_S if self.is_readme else rng.choice(leases_s))
@@ -130,9 +128,9 @@ class LanFamily:
             has_oddities=self.is_untidy,
         )
 
-    def _check_older_release(self, fixed: Fixed, *, is_limited: bool) -> None:
-        """Raise ValueError if the release in ``--older`` cannot run this family. ``is_limited``: it predates 0.3."""
-        if self.segments > 1 and is_limited:
+    def _check_older_release(self, fixed: Fixed, *, predates_0_3: bool) -> None:
+        """Raise ValueError if the release in ``--older`` cannot run this family."""
+        if self.segments > 1 and predates_0_3:
             raise ValueError("releases before 0.3 cannot serve unrelated subnets; leave out --older")
         if self.is_routed and "older" in fixed:
             raise ValueError("older releases cannot reach peers by address; leave out --older")
@@ -142,6 +140,7 @@ class LanFamily:
     def _draw_segment(
         self, rng: random.Random, fixed: Fixed, position: int, nodes: int, first_client: int, lease_s: int
     ) -> Segment:
+        """Draw a client network: its range, how many clients fill it, and their reservations."""
         (size,) = rng.choices(list(RANGE_SIZES), list(RANGE_SIZES.values()))
         size = max(10, size // self.segments)
         fill = rng.uniform(0.3, 0.7) if self.is_untidy else rng.uniform(0.5, 0.95)

@@ -1,10 +1,15 @@
-"""Mesh families in which partitions coincide with demand, so that both sides claim blocks beyond their shares."""
+"""Families of mesh simulations in which many new clients arrive during partitions.
+
+The nodes divide the free blocks of addresses among themselves. In these runs, both sides of a partition need more than
+their shares, and so risk taking the same block. Each ``draw_`` function turns a seed into the setup of a run; ``fixed``
+holds the fields that the command line sets. The fault ``RUSH`` replaces clients with new devices.
+"""
 
 from __future__ import annotations
 
 import random
 
-from ..fault import FAULT_KINDS, RUSH, Fault
+from ..fault import CRASH_TIMINGS, FAULT_KINDS, RUSH, Fault
 from ..setup import Setup
 from .family import Fixed, chosen, prefix_len_for
 from .ordinary import draw_setup
@@ -81,9 +86,9 @@ def _partition(setup: Setup, at: float, partition_s: float, rng: random.Random) 
     """Generate one partition with client bursts and crashes during it."""
     all_nodes = range(setup.nodes)
     kind = rng.choice(("partition", "partition", "one-way", "link-by-link", "flapping"))
-    some = tuple(sorted(rng.sample(all_nodes, rng.randint(1, max(1, setup.nodes // 2)))))
+    cut_off = tuple(sorted(rng.sample(all_nodes, rng.randint(1, max(1, setup.nodes // 2)))))
     value = {"flapping": rng.choice((5.0, 20.0)), "link-by-link": rng.choice((0.2, 0.5))}.get(kind, 0.0)
-    faults = [Fault(kind, at, at + partition_s, some, value)]
+    faults = [Fault(kind, at, at + partition_s, cut_off, value)]
 
     inquiring_s = setup.tentative_timeout_s
     rush_at = max(1.0, at + inquiring_s * rng.uniform(-2, 1))
@@ -96,7 +101,7 @@ def _partition(setup: Setup, at: float, partition_s: float, rng: random.Random) 
     if rng.random() < 0.5:
         crash_at = at + partition_s * rng.random() * 0.8
         node = rng.randrange(setup.nodes)
-        faults.append(Fault("crash", crash_at, crash_at + rng.uniform(1, 30), (node,), rng.choice((0.0, 0.25, 0.5))))
+        faults.append(Fault("crash", crash_at, crash_at + rng.uniform(1, 30), (node,), rng.choice(CRASH_TIMINGS)))
     if rng.random() < 0.15:
         reboot_at = at + partition_s * rng.random() * 0.8
         spread_s = rng.choice((0.0, 5.0))

@@ -1,4 +1,9 @@
-"""Mesh scenario families in which a node has stale state after a restart, a freeze or a partition."""
+"""Families of mesh simulations in which a node has stale state after a restart, a freeze or a partition.
+
+Each ``draw_`` function turns a seed into the setup of a run; ``fixed`` holds the fields that the command line sets. A
+node owns blocks of addresses only until its *claims* expire. In the scripts, ``MOVE`` connects clients to nodes, and
+``RUSH`` replaces clients with new devices.
+"""
 
 from __future__ import annotations
 
@@ -38,10 +43,11 @@ def draw_paused(seed: int, fixed: Fixed) -> Setup:
             back_at = until + rng.choice((5.0, setup.longest_fault_s))
             script.append(Fault("partition", until - 1.0, back_at, frozen))
         at = back_at + 2 * setup.refresh_s + 10.0
-    freeze = max((fault for fault in script if fault.kind == FREEZE), key=lambda fault: fault.at)
-    awake = [number for number in range(nodes) if number not in freeze.nodes]
-    if len(awake) > len(freeze.nodes) and rng.random() < 0.5:  # enough nodes remain that know its claims
-        dies_at = rng.uniform(freeze.at, freeze.until)
+    last_freeze = max((fault for fault in script if fault.kind == FREEZE), key=lambda fault: fault.at)
+    awake = [number for number in range(nodes) if number not in last_freeze.nodes]
+    # A node dies during the last freeze only if enough others are awake to know the dead node's claims.
+    if len(awake) > len(last_freeze.nodes) and rng.random() < 0.5:
+        dies_at = rng.uniform(last_freeze.at, last_freeze.until)
         script.append(Fault("crash", dies_at, at, (rng.choice(awake),), PERMANENT))
     return setup.replaced(safety_s=at, script=tuple(sorted(script, key=lambda fault: fault.at)))
 
@@ -92,19 +98,26 @@ def draw_update(seed: int, fixed: Fixed) -> Setup:
         down_at = restarts_at + place * (pause_s + 5.0)
         kind = rng.choice(("stop", "crash"))
         script.append(Fault(UPGRADE, down_at, down_at, (node,)))
-        script.append(Fault(kind, down_at, end if node == gone else down_at + 3.0, (node,), PERMANENT * (node == gone)))
+        if node == gone:
+            script.append(Fault(kind, down_at, end, (node,), PERMANENT))
+        else:
+            script.append(Fault(kind, down_at, down_at + 3.0, (node,)))
         script.append(Fault(MOVE, down_at + 4.0, down_at + 4.0 + pause_s))
     script.sort(key=lambda fault: fault.at)
     return setup.replaced(safety_s=end, script=tuple(script), window=(restarts_at, end))
 
 
 def draw_adoption(seed: int, fixed: Fixed) -> Setup:
-    """Generate a client that requests its long-expired address while the partitioned owner leases it to another."""
+    """Generate a client that requests its long-expired address while the partitioned owner leases it to another.
+
+    Client 0 gets a lease from the node ``isolated`` and leaves. Much later that node is cut off, and gets a block's
+    worth of newcomers. Client 0 then returns at another node, which must not grant the old address.
+    """
     rng = random.Random(f"{seed}/adoption")
     nodes = max(2, chosen(fixed, "nodes", rng.choice((3, 4, 6, 6, 8))))
     block_bits = 2
     prefix_len = prefix_len_for(8 * nodes)
-    others = round(0.55 * (1 << 32 - prefix_len))  # clients: less than half of the pool stays free
+    others = round(0.55 * (1 << 32 - prefix_len))  # so many more clients that under half of the pool stays free
     newcomers = tuple(range(1, 1 + (1 << block_bits)))
     block_timeout_s = rng.choice((20, 20, 40))
     setup = Setup(

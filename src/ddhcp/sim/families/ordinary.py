@@ -1,4 +1,7 @@
-"""The default scenario family: random mesh sizes, pool sizes and timers."""
+"""The default family of simulations: a mesh with random size, pool and timers, which gets random faults.
+
+``Setup`` explains the fields. The order of the draws must stay as it is, or every seed would give another run.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +20,7 @@ SIZE_WEIGHTS = (900, 80, 17, 3)  # of swarms of 2 to 5, 6 to 10, 11 to 30, and m
 def draw_setup(seed: int, fixed: Mapping[str, object]) -> Setup:
     """Generate the simulation setup of a seed. ``fixed`` overrides fields."""
     rng = random.Random(f"{seed}/setup")
-    # Mostly small swarms: they fail in the same ways, and faster.
+    # Most swarms are small, since those show the same bugs and are simulated faster.
     sizes = (rng.randint(2, 5), rng.randint(6, 10), rng.randint(11, 30), rng.randint(31, LARGEST))
     (nodes_drawn,) = rng.choices(sizes, SIZE_WEIGHTS)
     wanted = fixed.get("nodes")

@@ -1,4 +1,8 @@
-"""Compose sequences of maintenance and failure for servers that share a LAN."""
+"""Compose sequences of maintenance and failure for servers that share a LAN.
+
+The *peer-down timer* declares a silent server down after about two lease times, so that the others take over its
+addresses. The *server link* is the network between the servers.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +32,7 @@ from ..fault import (
     Fault,
 )
 from ..setup import Setup
-from .edits import OF_ADDRESSES, OF_ANYTHING, Edit, edited, roll_out
+from .edits import ADDRESS_EDITS, ALL_EDITS, Edit, edited, roll_out
 
 LONG = (0.2, 0.6, 1.2, 3.5)  # outage lengths in lease times
 BELOW_TIMER = (0.2, 0.6, 1.2)  # too short for the peer-down timer to declare a live server down
@@ -46,10 +50,11 @@ class Script:
         self._lan = setup.lan
         self._rng = rng
         self._faults: list[Fault] = []
-        self._calm_s = 60.0 + 5 * setup.heartbeat_s
+        self._calm_s = 60.0 + 5 * setup.heartbeat_s  # long enough for the servers to notice a change and synchronise
+        # The numbers of the clients with a reservation, and of the others that are not visitors.
         self._reserved = tuple(number for segment in self._lan.segments for number, _ in segment.reservations)
         self._dynamic = tuple(number for number in range(setup.clients) if number not in self._reserved + visitors)
-        self._versions = [self._lan.segments]
+        self._versions = [self._lan.segments]  # of the configuration; each edit adds one
         self.at = setup.settled_s
         if visitors:
             self._faults.append(Fault(VISITS, self.at, math.inf, value=max(200.0, setup.lease_s / 2), clients=visitors))
@@ -78,21 +83,21 @@ class Script:
 
     def restart(self) -> None:
         """Schedule a clean stop and restart of one server."""
-        self._outage("stop", self._server(), self._length())
+        self._outage("stop", self._draw_server(), self._draw_length())
         self.at += STOP_S
 
     def power_loss(self) -> None:
         """Schedule a power loss of one server, during which another may restart."""
-        self._power_off(self._server(), self._length())
+        self._power_off(self._draw_server(), self._draw_length())
 
     def pause(self) -> None:
         """Schedule a pause of one server's process or virtual machine."""
-        self._outage(self._rng.choice(("pause", "suspend", FREEZE)), self._server(), self._length())
+        self._outage(self._rng.choice(("pause", "suspend", FREEZE)), self._draw_server(), self._draw_length())
 
     def clock_step(self) -> None:
         """Schedule a forward step of one server's wall clock, as by NTP, while another server is down."""
-        server = self._server()
-        length_s = self._length()
+        server = self._draw_server()
+        length_s = self._draw_length()
         at = self.at + length_s * self._rng.random()
         step_s = self._setup.lease_s * self._rng.choice((0.1, 1.5, 100))
         self._faults.append(Fault("clock-step", at, at, ((server + 1) % self._setup.nodes,), step_s))
@@ -100,7 +105,7 @@ class Script:
 
     def blackout(self) -> None:
         """Schedule a power loss of all servers at once."""
-        until = self.at + self._length(BELOW_TIMER)
+        until = self.at + self._draw_length(BELOW_TIMER)
         self._faults.append(Fault("reboot-all", self.at, until, tuple(range(self._setup.nodes)), 20.0))
         self.at = until + 20.0
 
@@ -113,71 +118,74 @@ class Script:
 
     def peer_down(self) -> None:
         """Schedule a power loss during which the operator declares the server down. It returns with its old disk."""
-        server = self._server()
+        server = self._draw_server()
         length_s = 2 * self._calm_s + self._setup.lease_s * self._rng.choice((0.6, 1.5, 2.5))
         self._add(PEER_DOWN, server, self.at + self._calm_s)
         self._power_off(server, length_s)
 
     def empty_disk(self) -> None:
         """Schedule an outage from which a server returns with an empty disk."""
-        self._outage("wipe", self._server(), self._length())
+        self._outage("wipe", self._draw_server(), self._draw_length())
 
     def rollback(self) -> None:
         """Schedule an outage from which a server returns with an outdated snapshot of its disk."""
-        server = self._server()
+        server = self._draw_server()
         self._add(SNAPSHOT, server, self.at)
-        self._pass(self._length(BELOW_TIMER))
-        self._outage(ROLLBACK, server, self._length(BELOW_TIMER))
+        self._advance_with_arrivals(self._draw_length(BELOW_TIMER))
+        self._outage(ROLLBACK, server, self._draw_length(BELOW_TIMER))
 
     def full_disk(self) -> None:
         """Schedule a period in which a server keeps running, but cannot write to its lease store."""
-        self._outage("disk-errors", self._server(), self._length())
+        self._outage("disk-errors", self._draw_server(), self._draw_length())
 
     def server_link_failure(self) -> None:
         """Schedule a partition of the server link, during which clients still reach all servers."""
-        server = self._server()
-        length_s = self._length()
+        server = self._draw_server()
+        length_s = self._draw_length()
         kind = self._rng.choice(("link-down", "partition") if self._lan.has_sync_cable else ("partition", "one-way"))
         if kind == "link-down":
             self._drop_peer_carrier(server, self.at + length_s)
-        self._maybe_restart(self._server(), length_s)
+        self._maybe_restart(self._draw_server(), length_s)
         self._outage(kind, server, length_s)
 
     def split(self) -> None:
         """Schedule a partition of the whole LAN, with servers and clients on both sides."""
-        length_s = self._length(BELOW_TIMER if self._lan.has_peer_down_timer else (*LONG, 5.0))
-        self._maybe_restart(self._server(), length_s)
-        self._outage(SPLIT, self._server(), length_s)
+        length_s = self._draw_length(BELOW_TIMER if self._lan.has_peer_down_timer else (*LONG, 5.0))
+        self._maybe_restart(self._draw_server(), length_s)
+        self._outage(SPLIT, self._draw_server(), length_s)
 
     def unplug(self) -> None:
         """Schedule a period in which a running server reaches nobody, often for longer than the peer-down timer."""
-        self._outage(UNPLUG, self._server(), self._length((0.6, 3.5, 5.0)))
+        self._outage(UNPLUG, self._draw_server(), self._draw_length((0.6, 3.5, 5.0)))
 
     def maintenance(self) -> None:
         """Schedule a clean stop of one server for several lease times."""
-        self._outage("stop", self._server(), self._setup.lease_s * self._rng.choice((1.5, 3.5, 6.0)))
+        self._outage("stop", self._draw_server(), self._setup.lease_s * self._rng.choice((1.5, 3.5, 6.0)))
         self.at += STOP_S
 
     def disk_stays_full(self) -> None:
         """Schedule a disk that is full for longer than the peer-down timer. The operator may declare it down."""
-        server = self._server()
+        server = self._draw_server()
         if self._rng.random() < 0.5:
             self._add(PEER_DOWN, server, self.at + self._setup.lease_s + self._calm_s)
         self._outage("disk-errors", server, self._beyond_timer_s())
 
     def death_during_cut(self) -> None:
         """Schedule a partition in which new clients get leases, and that ends as their server loses power."""
-        server = self._server()
+        server = self._draw_server()
         lead_s = min(self._setup.lead_time_s, self._setup.lease_s)
         self._outage(self._rng.choice(("partition", SPLIT)), server, lead_s * self._rng.choice((0.2, 0.9)))
         self._outage("crash", server, self._setup.lease_s * self._rng.choice((1.2, 3.5)))
 
     def restless_survivor(self) -> None:
         """Schedule a long power loss, during which another server restarts more often than the peer-down timer."""
-        server = self._server()
+        server = self._draw_server()
         length_s = self._beyond_timer_s()
         at = self.at
-        while (at := at + self._calm_s + self._setup.lease_s * self._rng.uniform(1.0, 1.9)) < self.at + length_s - 60:
+        while True:
+            at = at + self._calm_s + self._setup.lease_s * self._rng.uniform(1.0, 1.9)
+            if at >= self.at + length_s - 60:
+                break
             self._add(self._rng.choice(("stop", "crash")), self._others(server)[0], at, 5.0)
         self._outage("crash", server, length_s)
 
@@ -187,47 +195,47 @@ class Script:
             for server in self._rng.sample(range(self._setup.nodes), self._setup.nodes):
                 self._add("stop", server, self.at, 0.1)
                 self.at += STOP_S + 0.1 + self._rng.choice((0.01, 0.3, 1.0))
-            self._pass(12.0)
+            self._advance_with_arrivals(12.0)
 
     def release_while_off(self) -> None:
         """Schedule an outage in which clients release their leases, and after which they return."""
         length_s = 2 * self._calm_s + self._setup.lease_s * self._rng.choice((0.0, 0.2))
         clients = tuple(sorted(self._rng.sample(self._dynamic, math.ceil(len(self._dynamic) / 2))))
         self._faults.append(Fault(RELEASE, self.at + self._calm_s, self.at + self._calm_s, clients=clients))
-        self._add(self._rng.choice(("stop", "crash")), self._server(), self.at, length_s)
+        self._add(self._rng.choice(("stop", "crash")), self._draw_server(), self.at, length_s)
         self.at += length_s + 2 * self._calm_s
         self._faults.append(Fault(MOVE, self.at, self.at + 2.0, clients=clients))
 
     def stale_server_boots_first(self) -> None:
         """Schedule a blackout after which a server that was declared down starts up to 100 s before the others."""
-        server = self._server()
+        server = self._draw_server()
         began_at = self.at
         self._add(PEER_DOWN, server, self.at + self._calm_s)
         self.at += 2 * self._calm_s + min(self._setup.lead_time_s, self._setup.lease_s)
-        self._pass(self._setup.lease_s * self._rng.choice((0.2, 1.5)))
+        self._advance_with_arrivals(self._setup.lease_s * self._rng.choice((0.2, 1.5)))
         self.at += 10.0
         ahead_s = self._rng.choice((5.0, 45.0, 100.0))
         self._faults.append(Fault("reboot-all", self.at, self.at + 10.0 + ahead_s, self._others(server)))
         self._add("crash", server, began_at, self.at + 10.0 - began_at)
         self._faults.append(Fault(MOVE, self.at + 10.0, self.at + 10.0 + ahead_s, clients=self._dynamic[::2]))
         self.at += 12.0
-        self._pass(ahead_s)
+        self._advance_with_arrivals(ahead_s)
 
     def new_macs(self) -> None:
         """Schedule new MACs for one server or all: while they run, or across a restart."""
-        servers = self._rng.choice(((self._server(),), tuple(range(self._setup.nodes))))
+        servers = self._rng.choice(((self._draw_server(),), tuple(range(self._setup.nodes))))
         kind = self._rng.choice((None, "stop", "crash"))
-        length_s = self._length(BELOW_TIMER)
+        length_s = self._draw_length(BELOW_TIMER)
         for server in servers:
             if kind is not None:
                 self._add(kind, server, self.at, STOP_S + length_s)
             self._add(NEW_MAC, server, self.at + STOP_S)
-        self._pass(2 * STOP_S + length_s)
+        self._advance_with_arrivals(2 * STOP_S + length_s)
 
     def replacement_by_clone(self) -> None:
         """Schedule the death of a server, its replacement by a copy of another, and its retirement before or after."""
-        server = self._server()
-        length_s = 2 * self._calm_s + self._length(BELOW_TIMER)
+        server = self._draw_server()
+        length_s = 2 * self._calm_s + self._draw_length(BELOW_TIMER)
         back_at = self.at + length_s
         self._faults.append(
             Fault(CLONE, back_at - 1.0, back_at - 1.0, (server, self._rng.choice(self._others(server))))
@@ -238,32 +246,32 @@ class Script:
 
     def retirement(self) -> None:
         """Schedule the permanent stop or failure of a server, which the operator then retires. Must come last."""
-        server = self._server()
+        server = self._draw_server()
         self._faults.append(Fault(self._rng.choice(("stop", "crash")), self.at, math.inf, (server,), PERMANENT))
         self._add(RETIRE, server, self.at + self._calm_s)
-        self._pass(2 * self._calm_s + self._setup.lease_s * self._rng.choice((0.6, 2.5)))
+        self._advance_with_arrivals(2 * self._calm_s + self._setup.lease_s * self._rng.choice((0.6, 2.5)))
 
     def edit(self) -> None:
         """Schedule an edit of the configuration by reload or restart, on all servers at once or in turn."""
         rng = self._rng
         nodes = self._setup.nodes
-        pause_s = rng.choice((0.0, 2.0, 2 * self._calm_s, self._calm_s + self._length(BELOW_TIMER)))
+        pause_s = rng.choice((0.0, 2.0, 2 * self._calm_s, self._calm_s + self._draw_length(BELOW_TIMER)))
         faults = roll_out(
-            self._edited(OF_ANYTHING), rng.sample(range(nodes), nodes), self.at, pause_s, by_restart=rng.random() < 0.3
+            self._edited(ALL_EDITS), rng.sample(range(nodes), nodes), self.at, pause_s, by_restart=rng.random() < 0.3
         )
         self._faults += faults
         self._reboot_clients(faults[-1].at - 5.0)
-        self._pass(faults[-1].at + 2.0 - self.at + self._length(BELOW_TIMER))
+        self._advance_with_arrivals(faults[-1].at + 2.0 - self.at + self._draw_length(BELOW_TIMER))
 
     def missed_edit(self) -> None:
         """Schedule an edit while a server is off. It returns with the old configuration, and gets the new one later."""
-        server = self._server()
-        length_s = self._length(BELOW_TIMER)
-        version = self._edited(OF_ADDRESSES)
+        server = self._draw_server()
+        length_s = self._draw_length(BELOW_TIMER)
+        version = self._edited(ADDRESS_EDITS)
         at = self.at + length_s * self._rng.random()
         self._faults.append(Fault(EDIT, at, at, self._others(server), version))
         self._outage("crash", server, length_s)
-        self._pass(self._length(BELOW_TIMER))
+        self._advance_with_arrivals(self._draw_length(BELOW_TIMER))
         self._reboot_clients(self.at - 5.0)
         self._faults.append(Fault(EDIT, self.at, self.at, (server,), version))
 
@@ -290,7 +298,7 @@ class Script:
         self._faults.append(Fault("crash", self.at, until, (server,), PERMANENT if is_permanent else 0.0))
         self._drop_peer_carrier(server, until)
         self._maybe_restart((server + 1) % self._setup.nodes, length_s)
-        self._pass(length_s)
+        self._advance_with_arrivals(length_s)
 
     def _drop_peer_carrier(self, server: int, until: float) -> None:
         """Schedule the carrier loss at the other end of a direct cable to ``server``."""
@@ -298,15 +306,16 @@ class Script:
             self._faults.append(Fault("link-down", self.at, until, (1 - server,)))
 
     def _maybe_restart(self, server: int, within_s: float) -> None:
+        """Sometimes schedule a restart of a server within an outage, if the outage is long enough."""
         if within_s > 3 * self._calm_s and self._rng.random() < 0.4:
             at = self.at + self._rng.uniform(self._calm_s + 10.0, within_s - self._calm_s)
             self._add(self._rng.choice(("stop", "crash")), server, at, 10.0)
 
     def _outage(self, kind: str, server: int, length_s: float) -> None:
         self._add(kind, server, self.at, length_s)
-        self._pass(length_s)
+        self._advance_with_arrivals(length_s)
 
-    def _pass(self, length_s: float) -> None:
+    def _advance_with_arrivals(self, length_s: float) -> None:
         """Advance the outage script's time.
 
         New clients arrive at the start, in between or at the end, and the reserved hosts boot.
@@ -323,7 +332,7 @@ class Script:
     def _add(self, kind: str, server: int, at: float, length_s: float = 0.0) -> None:
         self._faults.append(Fault(kind, at, at + length_s, (server,)))
 
-    def _server(self) -> int:
+    def _draw_server(self) -> int:
         return self._rng.randrange(self._setup.nodes)
 
     def _others(self, server: int) -> tuple[int, ...]:
@@ -333,7 +342,8 @@ class Script:
         """Return an outage length that outlasts the peer-down timer and the waits before a takeover."""
         return self._setup.lease_s * self._rng.choice((5.0, 7.0)) + 4 * self._calm_s
 
-    def _length(self, leases: tuple[float, ...] = LONG) -> float:
+    def _draw_length(self, leases: tuple[float, ...] = LONG) -> float:
+        """Draw the length of an outage: seconds, minutes, or one of these multiples of the shortest lease time."""
         lease_s = min(segment.lease_s for segments in self._versions for segment in segments)
         return self._rng.choice((5.0, min(400.0, lease_s), *(lease_s * factor for factor in leases)))
 

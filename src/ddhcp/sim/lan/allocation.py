@@ -1,4 +1,18 @@
-"""Check that reserved hosts get their addresses (invariant I13) and that new clients are served (I14)."""
+"""Check that reserved hosts get their addresses (invariant I13) and that new clients are served (I14).
+
+A client that waits in vain is a violation only if the servers that it reaches had an address that they could safely
+give. This module computes a lower bound for the number of such addresses, from the ACKs and the outages alone:
+
+* While all servers work, every free address is usable.
+* After a failure, the survivors have only their own share of the addresses that were free at the last *checkpoint*,
+  when all servers still worked.
+* Once the missing server is *declared down*, by the operator or a timer, the survivors take over its free addresses.
+  They first wait one *lead time* (MCLT), the longest lease that it can have granted without their knowledge. Addresses
+  of expired leases follow one lease time later.
+* After a clean stop, the survivors have all free addresses but the few that the stopped server keeps.
+
+``sync_s`` is the time that servers get to notice a change and synchronise their leases.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +33,7 @@ FAIR_SHARE = 0.5  # of an even split of the free addresses, which a survivor mus
 # The share of the range that a server keeps when it stops cleanly, since it may return alone.
 KEPT_SHARE = 0.15
 KEPT_AT_LEAST = 8
-SLACK = 2  # addresses that may be tied up in offers or lost to rounding
+MIN_USABLE = 2  # for a violation; fewer addresses may be tied up in offers or lost to rounding
 
 
 class AllocationChecker:
@@ -41,34 +55,37 @@ class AllocationChecker:
         self._shortest_s = min(leases_s)
         self._longest_s = max(leases_s)
         self._lead_s = min(setup.lead_time_s, setup.longest_lease_s)
-        self._timer_s = 2 * setup.longest_lease_s + 100
+        self._timer_s = 2 * setup.longest_lease_s + 100  # the longest time until the timer declares a server down
         self._recovery_s = setup.longest_lease_s + self._lead_s + availability.sync_s
         self._ends_at: dict[int, float] = {}  # by address: when its last lease expires
         self._began_at: dict[int, float] = {}  # by address: when its last client got it
-        self._free_for: dict[int, dict[bytes, float]] = {}  # by address and client: when the lease is surely over
+        self._surely_over_at: dict[int, dict[bytes, float]] = {}  # by address and client: when the lease is surely over
         self._prolonged_to: dict[int, float] = {}  # by address: the expiry that a server assumes after a crash
         self._lost_at: dict[int, float] = {}  # by client: when the network last lost one of its packets
         self._complete_at = 0.0  # when all servers were last connected and recovered
-        self._free_then = len(segment.open_addresses())
-        self._bound_since: set[int] = set()  # the addresses that have got a new lease since that count
-        self._parted_alike = True  # whether the servers had one configuration when they were last all connected
+        self._free_at_checkpoint = len(segment.open_addresses())
+        self._bound_since: set[int] = set()  # the addresses that have got a new lease since that checkpoint
+        self._had_one_configuration = True  # when the servers were last all connected
         self._outage_since = math.inf
         self._declared_at = -math.inf  # when a server was last declared down, at the latest
         observer.on_ack.append(self._on_ack)
 
     def _on_ack(self, number: int, message: Message, granter: int) -> None:
         """Count an address as leased. The server cannot know whether the client receives the ACK."""
-        if message.lease_time_s is not None:
-            is_renewal = self._observer.engine.now < self._ends_at.get(message.yiaddr, 0.0)
-            if not is_renewal or message.chaddr not in self._free_for[message.yiaddr]:
-                self._bound_since.add(message.yiaddr)
-            if not self._is_kept(message.yiaddr):
-                self._began_at[message.yiaddr] = self._observer.engine.now
-            ends_at = max(self._ends_at.get(message.yiaddr, 0.0), self._observer.engine.now + message.lease_time_s)
-            self._ends_at[message.yiaddr] = ends_at
-            self._free_for.setdefault(message.yiaddr, {})[message.chaddr] = ends_at + self._longest_s
+        if message.lease_time_s is None:
+            return
+        now = self._observer.engine.now
+        address = message.yiaddr
+        is_leased = now < self._ends_at.get(address, 0.0)
+        if not is_leased or message.chaddr not in self._surely_over_at[address]:
+            self._bound_since.add(address)
+        if not self._may_be_on_stopped_server(address):
+            self._began_at[address] = now
+        ends_at = max(self._ends_at.get(address, 0.0), now + message.lease_time_s)
+        self._ends_at[address] = ends_at
+        self._surely_over_at.setdefault(address, {})[message.chaddr] = ends_at + self._longest_s
 
-    def _is_kept(self, address: int) -> bool:
+    def _may_be_on_stopped_server(self, address: int) -> bool:
         """Return whether a cleanly stopped server may still have a lease of this address on its disk.
 
         If that server returned alone, it would renew the lease. The others therefore need not reuse the address.
@@ -107,7 +124,7 @@ class AllocationChecker:
         other lease of the address can still be valid.
         """
         if client.chaddr != client_chaddr(client.number):
-            return None  # another device
+            return None  # the device that the reservation names has been replaced
         configurations = self._configurations
         if configurations.edited_at == -math.inf:
             return self._segment.reserved_for(client.number)
@@ -117,23 +134,23 @@ class AllocationChecker:
         if not configurations.is_uniform or configurations.edited_at > self._complete_at:
             return None
         reserved = configurations.in_force(client.number)[-1].reserved_for(client.number)
-        others = [
+        other_leases_over_at = [
             at
             for leased in self._leased_as(reserved or 0)
-            for chaddr, at in self._free_for[leased].items()
+            for chaddr, at in self._surely_over_at[leased].items()
             if chaddr != client.chaddr or leased != reserved
         ]
-        return reserved if max(others, default=0.0) <= self._complete_at else None
+        return reserved if max(other_leases_over_at, default=0.0) <= self._complete_at else None
 
     def _unchanged_reservation(self, client: Client) -> int | None:
         """Return the address that a client must get from a reservation that was never edited, or None.
 
-        The Reservations rule makes one exception: the address is in a range, and the servers were separated while their
-        configurations differed.
+        The protocol makes one exception: the address is in a range, and the servers were separated while their
+        configurations differed. The missing server might then lease the address to another client.
         """
         reserved = self._segment.reserved_for(client.number)
         segments = self._configurations.in_force(client.number)
-        if reserved is None or self._parted_alike or self._availability.is_settled:
+        if reserved is None or self._had_one_configuration or self._availability.is_settled:
             return reserved
         return None if any(reserved in x.addresses or reserved in x.class_addresses for x in segments) else reserved
 
@@ -143,12 +160,12 @@ class AllocationChecker:
         now = self._observer.engine.now
         self._note_declarations()
         if availability.is_complete:
-            is_heard = now - self._configurations.edited_at >= availability.sync_s
-            self._parted_alike = is_heard and self._configurations.is_uniform
+            has_edit_spread = now - self._configurations.edited_at >= availability.sync_s
+            self._had_one_configuration = has_edit_spread and self._configurations.is_uniform
         if availability.is_complete and availability.stable_s >= availability.sync_s + self._lead_s:
             if not self._is_recovering():
                 self._complete_at = now - availability.sync_s
-            self._free_then = self._free(self._complete_at)
+            self._free_at_checkpoint = self._count_free(self._complete_at)
             self._bound_since.clear()
 
     def _note_declarations(self) -> None:
@@ -163,18 +180,16 @@ class AllocationChecker:
             self._declared_at = max(self._declared_at, min(now, availability.changed_at + timer_s))
 
     def waiting(self, client: Client, servers: list[int]) -> None:
-        """A client has no address and can reach ``servers``. Report a violation if they should have served it."""
+        """Check a client that has no address and can reach ``servers``. Report it if they should have served it."""
         availability = self._availability
         now = self._observer.engine.now
-        if (
-            client.waiting_since is None
-            or now - max(client.waiting_since, self._lost_at.get(client.number, 0.0)) < MAX_WAIT_S
-        ):
+        if client.waiting_since is None:
             return
-        if (
-            min(availability.stable_s, now - self._configurations.range_edited_at(client.number))
-            < availability.sync_s + MAX_WAIT_S
-        ):
+        waited_without_loss_s = now - max(client.waiting_since, self._lost_at.get(client.number, 0.0))
+        if waited_without_loss_s < MAX_WAIT_S:
+            return
+        unchanged_s = min(availability.stable_s, now - self._configurations.range_edited_at(client.number))
+        if unchanged_s < availability.sync_s + MAX_WAIT_S:
             return
         recovery_s = self._lead_s + availability.sync_s + MAX_WAIT_S
         ready = [
@@ -187,9 +202,9 @@ class AllocationChecker:
         text = f"c{client.number} has waited {now - client.waiting_since:.0f} s"
         if (reserved := self._reserved_for(client)) is not None:
             self._observer.violation("I13", f"{text} for its reserved address {as_text(reserved)}", address=reserved)
-        elif (usable := max(self._usable(client, ready), self._usable_after_stops(ready))) >= SLACK:
-            example = min(sorted(self._open()), key=self._free_at)
-            text += f", although {usable:.0f} of {self._free(now)} free addresses should be usable"
+        elif (usable := max(self._usable(client, ready), self._usable_after_stops(ready))) >= MIN_USABLE:
+            example = min(sorted(self._open_addresses()), key=self._free_at)
+            text += f", although {usable:.0f} of {self._count_free(now)} free addresses should be usable"
             self._observer.violation("I14", f"{text}; {as_text(example)} is free", address=example)
 
     def _usable(self, client: Client, ready: list[int]) -> float:
@@ -197,24 +212,25 @@ class AllocationChecker:
         availability = self._availability
         now = self._observer.engine.now
         self.checkpoint()
-        free = self._free(self._complete_at)
+        free = self._count_free(self._complete_at)
         missing = [host.number for host in availability.hosts if host.number not in ready]
         if availability.are_connected(ready):
             is_intact = now - self._data_lost_at() >= self._recovery_s
             if is_intact and not missing and availability.is_all_current:
-                return self._free(now - MAX_WAIT_S)  # servers that have compared their leases need not wait
-            # A restart may begin the waiting periods again, but not the timer.
+                return self._count_free(now - MAX_WAIT_S)  # synchronised servers withhold nothing
+            # A survivor's restart may begin the waits after a takeover again, but does not reset the peer-down timer.
             down_at = max(map(self._down_at, missing), default=0.0)
             waited_s = min(availability.stable_s, now - down_at) - availability.sync_s - MAX_WAIT_S
             if waited_s > self._lead_s + 1.02 * self._observer.setup.longest_lease_s and is_intact:
-                return self._free(now - MAX_WAIT_S)
+                return self._count_free(now - MAX_WAIT_S)
             if waited_s > self._lead_s and self._were_lost_apart(missing):
                 return free
         if self._configurations.range_edited_at(client.number) > self._complete_at:
             return 0  # the servers have not divided the new range among themselves
-        # The survivors' share may have consisted of addresses that were not certain to be free, and so not counted.
-        used = max(self._free_then - free, len(self._bound_since & self._open()))
-        return FAIR_SHARE * self._free_then * len(ready) / len(availability.hosts) - used
+        # The survivors have only their share, less what they have used. New leases count as used even if their
+        # addresses were not certain to be free at the checkpoint, since the share may have consisted of those.
+        used = max(self._free_at_checkpoint - free, len(self._bound_since & self._open_addresses()))
+        return FAIR_SHARE * self._free_at_checkpoint * len(ready) / len(availability.hosts) - used
 
     def _usable_after_stops(self, ready: list[int]) -> float:
         """Return how many addresses must be usable if every missing server still counts as cleanly stopped."""
@@ -224,15 +240,20 @@ class AllocationChecker:
         is_clean = availability.stopped == missing and availability.failed_until < self._complete_at
         if not missing or not is_clean or self._is_recovering() or not availability.are_connected(ready):
             return 0
-        free = sum(self._free_at(x) <= now - MAX_WAIT_S and not self._is_kept(x) for x in self._open())
-        return free - len(missing) * max(KEPT_AT_LEAST, math.ceil(KEPT_SHARE * len(self._open())))
+        addresses = self._open_addresses()
+        expired = [address for address in addresses if self._free_at(address) <= now - MAX_WAIT_S]
+        free = sum(not self._may_be_on_stopped_server(address) for address in expired)
+        return free - len(missing) * max(KEPT_AT_LEAST, math.ceil(KEPT_SHARE * len(addresses)))
 
     def _were_lost_apart(self, missing: list[int]) -> bool:
         """Return whether the survivors had time for a takeover after each failure of a server, before the next."""
         availability = self._availability
         lost = sorted((availability.absent_since.get(number, -math.inf), number) for number in missing)
         pause_s = self._lead_s + availability.sync_s
-        return all(self._down_at(first) + pause_s < at for (_, first), (at, _) in itertools.pairwise(lost))
+        return all(
+            self._down_at(earlier_server) + pause_s < next_lost_at
+            for (_, earlier_server), (next_lost_at, _) in itertools.pairwise(lost)
+        )
 
     def _down_at(self, number: int) -> float:
         """Return when the others must have declared a missing server down; infinity if they need not."""
@@ -254,16 +275,18 @@ class AllocationChecker:
         """Return whether a loss of data or a peer-down may delay the reuse of leases."""
         return self._observer.engine.now - max(self._declared_at, self._data_lost_at()) < self._recovery_s
 
-    def _free(self, since: float) -> int:
-        return sum(self._free_at(address) <= since for address in self._open())
+    def _count_free(self, since: float) -> int:
+        """Count the addresses that have been free at least since this time."""
+        return sum(self._free_at(address) <= since for address in self._open_addresses())
 
     def _leased_as(self, address: int) -> list[int]:
         """Return ``address`` if it has been leased. For a prefix, return all leased prefixes that overlap it."""
         if is_delegated(address):
-            return [each for each in self._ends_at if overlap(each, address)]
+            return [leased for leased in self._ends_at if overlap(leased, address)]
         return [address] if address in self._ends_at else []
 
     def _free_at(self, address: int) -> float:
+        """Return from when the servers must regard an address as free; 0 if it was never leased."""
         return max(map(self._over_at, self._leased_as(address)), default=0.0)
 
     def _over_at(self, address: int) -> float:
@@ -278,7 +301,7 @@ class AllocationChecker:
         free_at = ends_at + (margin_s if is_exact else self._longest_s)
         return max(free_at, self._prolonged_to.get(address, -math.inf) + margin_s)
 
-    def _open(self) -> frozenset[int]:
+    def _open_addresses(self) -> frozenset[int]:
         """Return the addresses that every server may give to any client."""
         segments = self._configurations.in_force(self._segment.clients[0]) if self._segment.clients else [self._segment]
         return frozenset.intersection(*(segment.open_addresses() for segment in segments))

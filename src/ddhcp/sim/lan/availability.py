@@ -1,4 +1,7 @@
-"""Track which servers work and can reach each other, as seen from outside."""
+"""Track which servers of a simulated LAN really work and can reach each other.
+
+The checkers derive from this what clients may expect. They cannot ask the servers, whose own view may be the bug.
+"""
 
 from __future__ import annotations
 
@@ -12,33 +15,25 @@ from ..setup import STARTUP_S
 
 
 class Availability:
-    """The ground truth from which the checks derive what clients may expect.
-
-    ``working_since``: the servers that run and can commit. ``connected_since``: the pairs of working servers that can
-    exchange messages. ``sync_s``: the time that servers get to notice a change and synchronise.
-
-    ``absent_since``: the servers that do not work or reach nobody. ``stopped``: the servers that stopped cleanly while
-    all servers were synchronised. ``unsynchronised``: the servers that have stopped cleanly since all servers last had
-    time to synchronise.
-    """
+    """The true state of the servers and their links. Servers are identified by their numbers."""
 
     def __init__(self, engine: Engine, network: Network, hosts: list[DdhcpHost], sync_s: float) -> None:
         self._engine = engine
         self._network = network
         self.hosts = hosts
-        self.sync_s = sync_s
-        self.working_since: dict[int, float] = {}
-        self.connected_since: dict[tuple[int, int], float] = {}
-        self.absent_since: dict[int, float] = {}
-        self.stopped: set[int] = set()
-        self.unsynchronised: set[int] = set()
-        self.changed_at = 0.0
+        self.sync_s = sync_s  # the time that servers get to notice a change and synchronise
+        self.working_since: dict[int, float] = {}  # the servers that run and can write to their disks
+        self.connected_since: dict[tuple[int, int], float] = {}  # the pairs of working servers that reach each other
+        self.absent_since: dict[int, float] = {}  # the servers that do not work or reach nobody
+        self.stopped: set[int] = set()  # the absent servers that stopped cleanly while all were synchronised
+        self.unsynchronised: set[int] = set()  # the servers that have stopped cleanly since all last synchronised
+        self.changed_at = 0.0  # when a server or link last failed or returned
         self._failed_until = -math.inf
         self.has_failing_disk = False
         self.upgraded_at = -math.inf  # when the last release before 0.3 was replaced; infinite until then
         self.thawed_at = -math.inf  # when a server last resumed whose clock had stopped
         self.replaced: set[bytes] = set()  # the identities on disks that were replaced
-        self.retired: set[bytes] = set()
+        self.retired: set[bytes] = set()  # the identities that the operator has declared gone for good
         self.disk_lost_at: dict[int, float] = {}
         self.declared_down_at: dict[int, float] = {}
 

@@ -1,4 +1,9 @@
-"""Check that clients keep their leases (invariant I12), that these are replicated (I15) and renewed in full (I16)."""
+"""Check that clients keep their leases (invariant I12), that these are replicated (I15) and renewed in full (I16).
+
+These checks apply to servers on a LAN. A server is *responsible* for a lease if it has been working long enough, and
+either granted the lease or was connected to a server that knew it for long enough to synchronise. A client that reaches
+a responsible server must not lose its address.
+"""
 
 from __future__ import annotations
 
@@ -22,22 +27,17 @@ FULL_LENGTH = 0.95  # of the configured lease time
 
 @dataclass(slots=True)
 class _Grant:
-    """A client's latest ACK.
-
-    ``known_since``: the servers that sent the ACK or have had time to replicate the lease. ``knew_before``: the same
-    for earlier ACKs of that address. ``ignored``: the client's requests since then that should have been answered.
-    ``is_left``: the client has accepted an offer of another address.
-    """
+    """A client's latest ACK, which server ``granter`` approved."""
 
     address: int
     granter: int
     chaddr: bytes
     until: float
-    is_full_length: bool
-    known_since: dict[int, float]
-    knew_before: set[int]
-    ignored: int = 0
-    is_left: bool = False
+    is_full_length: bool  # whether it has the configured lease time
+    known_since: dict[int, float]  # the granter, and the servers that have had time to receive the lease
+    knew_before: set[int]  # the servers that knew earlier ACKs of this address to this client
+    ignored: int = 0  # the client's requests since the ACK that should have been answered
+    is_left: bool = False  # the client has accepted an offer of another address
 
 
 class ContinuityChecker:
@@ -63,10 +63,10 @@ class ContinuityChecker:
 
     def requested(self, client: Client, servers: list[int]) -> None:
         """Count a simulated client's request that reaches these servers."""
-        if self._responsible(client, servers) or self._must_be_believed(client, servers):
+        if self._responsible(client, servers) or self._must_rebind_without_record(client, servers):
             self._grants[client.number].ignored += 1
 
-    def _must_be_believed(self, client: Client, servers: list[int]) -> bool:
+    def _must_rebind_without_record(self, client: Client, servers: list[int]) -> bool:
         """Return whether a rebinding client must keep its address even if none of these servers has a record of it."""
         availability = self._availability
         setup = self._observer.setup
@@ -75,12 +75,12 @@ class ContinuityChecker:
             return False
         lost_at = max([availability.upgraded_at, *availability.disk_lost_at.values()])
         working = list(availability.working_since)
-        # After a clean stop, promise 2 forbids granting an address on the client's word alone: the server that granted
-        # it may run beyond a partition, and reuse the address.
-        is_back = set(working) <= availability.unsynchronised
+        # Servers that are back from a clean stop, and have not synchronised, must not grant an address on the client's
+        # word alone. The server that granted it may be running beyond a partition, and reuse the address.
+        are_back_from_stop = set(working) <= availability.unsynchronised
         return (
             bool(working)
-            and (not is_back or grant.granter in availability.declared_down_at)
+            and (not are_back_from_stop or grant.granter in availability.declared_down_at)
             and availability.is_all_current
             and set(working) <= set(servers)
             and availability.is_connected
@@ -106,7 +106,7 @@ class ContinuityChecker:
         if last is not None and last.until > now and responsible and self._availability.is_current(granter):
             if last.address != client.address:
                 if self._can_know(granter, last) and not self._configurations.may_be_moved(client.number, last.address):
-                    self._lost(client, f"is moved to {as_text(client.address)} by n{granter}", responsible)
+                    self._report_lost_lease(client, f"is moved to {as_text(client.address)} by n{granter}", responsible)
             elif last.is_full_length and share < FULL_LENGTH and granter in responsible:
                 text = f"n{granter} renews {as_text(last.address)} for only {share:.1%} of the lease time"
                 if not self._is_interim(client, granter):
@@ -134,9 +134,9 @@ class ContinuityChecker:
     def refused(self, client: Client, sender: int, servers: list[int]) -> None:
         """Check whether a NAK for an unexpired lease violates an invariant."""
         responsible = self._responsible(client, servers)
-        is_entitled = responsible or self._must_be_believed(client, servers)
+        is_entitled = responsible or self._must_rebind_without_record(client, servers)
         if is_entitled and self._availability.is_current(sender) and not self._is_edited_away(client, sender):
-            self._lost(client, f"gets a NAK from n{sender}", responsible)
+            self._report_lost_lease(client, f"gets a NAK from n{sender}", responsible)
         self.released(client)
 
     def _is_edited_away(self, client: Client, sender: int) -> bool:
@@ -149,24 +149,31 @@ class ContinuityChecker:
         configurations = self._configurations
         availability = self._availability
         last_at = grant.known_since.get(grant.granter, -math.inf)
-        if self._granted_at.get((sender, grant.chaddr), -math.inf) > last_at - SAME_REQUEST_S:
+        has_sender_granted = self._granted_at.get((sender, grant.chaddr), -math.inf) > last_at - SAME_REQUEST_S
+        if has_sender_granted:
             return configurations.may_be_moved(client.number, grant.address)
         settled_at = max(availability.connected_since.get((grant.granter, sender), math.inf), configurations.edited_at)
-        is_backed = self._observer.engine.now > settled_at + availability.sync_s and configurations.on_node(
-            grant.granter, client.number
-        ).is_first_choice(client.number, grant.address)
-        return configurations.may_be_moved(client.number, grant.address) and not is_backed
+        have_synchronised = self._observer.engine.now > settled_at + availability.sync_s
+        if have_synchronised:
+            granters_segment = configurations.on_node(grant.granter, client.number)
+            if granters_segment.is_first_choice(client.number, grant.address):
+                return False
+        return configurations.may_be_moved(client.number, grant.address)
 
     def expired(self, client: Client, servers: list[int]) -> None:
         """Check a lease that expired while its client was trying to renew it."""
         grant = self._grants.get(client.number)
         if grant is not None and grant.ignored >= IGNORED_REQUESTS:
-            self._lost(client, f"sees it expire after {grant.ignored} requests", self._responsible(client, servers))
+            self._report_lost_lease(
+                client, f"sees it expire after {grant.ignored} requests", self._responsible(client, servers)
+            )
         self.released(client)
 
     def release_sent(self, client: Client, servers: list[int]) -> None:
         """Record a RELEASE that reaches a server which knows the lease."""
-        for server in self._responsible(client, servers) if self._availability.is_all_current else ():
+        if not self._availability.is_all_current:
+            return
+        for server in self._responsible(client, servers):
             self._released[client.address] = (client.chaddr, server, self._observer.engine.now)
 
     def released(self, client: Client) -> None:
@@ -184,7 +191,8 @@ class ContinuityChecker:
         """Check that each lease is on every disk that it has had time to reach. Call before connectivity changes."""
         hosts = self._availability.hosts
         now = self._observer.engine.now
-        is_mixed = now < self._availability.upgraded_at + self._availability.sync_s  # releases do not share replicas
+        # Versions before 0.3 do not replicate to later ones, so nothing is expected until the upgrade is complete.
+        is_mixed = now < self._availability.upgraded_at + self._availability.sync_s
         for number, grant in self._grants.items():
             self._propagate(grant)
             if grant.until <= now or grant.is_left or is_mixed:
@@ -225,7 +233,7 @@ class ContinuityChecker:
         self._propagate(grant)
         return [number for number in servers if number in grant.known_since and self._availability.is_ready(number)]
 
-    def _lost(self, client: Client, how: str, responsible: list[int]) -> None:
+    def _report_lost_lease(self, client: Client, how: str, responsible: list[int]) -> None:
         address = self._grants[client.number].address
         text = f"c{client.number} holds {as_text(address)} and {how}; "
         text += (

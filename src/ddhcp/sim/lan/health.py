@@ -1,4 +1,8 @@
-"""Check that servers report their redundancy truthfully (invariant I18)."""
+"""Check that servers report their redundancy truthfully (invariant I18).
+
+A server's status says which peers are up, how many leases lack replicas, and whether it withholds addresses. This
+module compares that with what the simulation knows (``Availability``).
+"""
 
 from __future__ import annotations
 
@@ -29,26 +33,31 @@ def check_health(observer: Observer, availability: Availability, excused: int) -
 def _misreport(view: RedundancyView, number: int, availability: Availability, excused: int) -> str:
     """Describe what is wrong in a server's redundancy report; "" if nothing is."""
     connected = sorted(peer for server, peer in availability.connected_since if server == number)
-    if error := _misreported_peers(view, connected, availability) or _false_alarm(view, availability, excused):
+    error = _misreported_peers(view, connected, availability) or _false_alarm(view, availability, excused)
+    if error:
         return error
     return "" if connected else _missing_alarm(view, availability)
 
 
 def _misreported_peers(view: RedundancyView, connected: list[int], availability: Availability) -> str:
+    """Describe an error in a server's list of peers, or return "". ``connected``: the peers that it really reaches."""
     shown_up = {peer.address for peer in view.peers if peer.state == "up"}
-    # A clone has the identity of its original until it has worked for a moment.
+    # A clone has the identity of its original until it has worked for a moment. Working servers are sorted last, so
+    # that a shared identity maps to a server that works.
     working_last = sorted(availability.hosts, key=lambda host: host.number in availability.working_since)
     by_identity = {host.identity: host.number for host in working_last}
     reported = sorted(by_identity[identity] for identity in shown_up if identity in by_identity)
     if reported != connected:
         return f"reports the peers {reported} as up, but can replicate to {connected}"
     existing = availability.replaced.union(host.identity for host in availability.hosts) - availability.retired
-    if availability.is_all_current and (ghosts := [x.address for x in view.peers if x.address not in existing]):
+    ghosts = [peer.address for peer in view.peers if peer.address not in existing]
+    if ghosts and availability.is_all_current:
         return f"lists {describe(ghosts)}, which is retired or never was another server"
     return ""
 
 
 def _false_alarm(view: RedundancyView, availability: Availability, excused: int) -> str:
+    """Describe what a server reports as wrong although all servers work, or return ""."""
     if availability.is_complete and view.unreplicated > excused:
         return f"reports {view.unreplicated} leases without replicas, although all servers work"
     is_intact = availability.is_complete and availability.is_all_current and not availability.disk_lost_at
@@ -58,7 +67,10 @@ def _false_alarm(view: RedundancyView, availability: Availability, excused: int)
 
 
 def _missing_alarm(view: RedundancyView, availability: Availability) -> str:
-    """Judge the report of a server that is connected to no other."""
+    """Describe how a server that reaches no other overstates its redundancy, or return "".
+
+    A server need not warn if it rightly expects no partner, because all are retired or have been gone for very long.
+    """
     is_forgotten = availability.changed_at + availability.stable_s > FORGOTTEN_AFTER_S
     are_retired = bool(availability.retired) and len(availability.declared_down_at) == len(availability.hosts) - 1
     is_single = not view.peers and (is_forgotten or are_retired)

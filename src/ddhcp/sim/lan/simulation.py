@@ -1,4 +1,8 @@
-"""Run a LAN, and feed the client-side checks."""
+"""Run the simulation of a LAN, on which all servers serve all clients.
+
+``Site`` carries the packets. This module adds the checks: it passes every client message, every reply and every change
+of a server's state to the checkers of this package.
+"""
 
 from __future__ import annotations
 
@@ -46,9 +50,9 @@ class LanSimulation(Site):
             segment: AllocationChecker(self.observer, self._availability, self.configurations, segment)
             for segment in self._lan.segments
         }
-        self._lost_disks: set[int] = set()
-        self._crashed: set[int] = set()
-        self._asked_at: dict[int, float] = {}  # by client
+        self._lost_disks: set[int] = set()  # the servers that have lost their disk and do not work again yet
+        self._crashed: set[int] = set()  # the servers that are off without a clean stop
+        self._asked_at: dict[int, float] = {}  # by client: the time of its last message
 
     def schedule(self) -> None:
         self.start_all(self.setup.boot_spread_s)
@@ -107,12 +111,14 @@ class LanSimulation(Site):
     def retire(self, number: int, identity: bytes) -> None:
         host = self.hosts[number]
         if host.is_up and host.identity == identity:
-            return  # the command refuses that
+            return  # the real command refuses to retire a running server
         super().retire(number, identity)
         self._availability.retired.add(identity)
         self._availability.changed_at = self.now
         if host.is_up:
-            self._availability.disk_lost_at[number] = self.now  # the waits for the former node begin
+            # The machine runs a replacement. The servers now withhold the retired node's addresses, as after a lost
+            # disk.
+            self._availability.disk_lost_at[number] = self.now
         else:
             self._availability.declared_down_at[number] = self.now
 
@@ -148,9 +154,9 @@ class LanSimulation(Site):
             self._carry6(client, message, [number for number in self._reachable(client) if number not in lost])
         else:
             self._carry(client, message, destination, servers)
-        self._tell_checkers(client, message, servers)
+        self._pass_to_checkers(client, message, servers)
 
-    def _tell_checkers(self, client: Client, message: Message, servers: list[int]) -> None:
+    def _pass_to_checkers(self, client: Client, message: Message, servers: list[int]) -> None:
         """Pass a client's message to the checkers. ``servers``: the servers that the message reaches."""
         segment = self._segments[client.number]
         if message.message_type == c.DISCOVER:
@@ -194,7 +200,8 @@ class LanSimulation(Site):
 
     def confirmed(self, client: Client) -> None:
         super().confirmed(client)
-        self._continuity.packet_lost(client)  # the server did not have to renew
+        # A Confirm asks for no renewal, so it must not count as an ignored request.
+        self._continuity.packet_lost(client)
 
     def refused(self, client: Client, address: int, host: Host, is_valid: bool) -> None:
         super().refused(client, address, host, is_valid)

@@ -1,4 +1,8 @@
-"""Connect every client to every server, directly or through a relay."""
+"""Carry the packets on the client networks of a simulated LAN, where every client reaches every server.
+
+Clients are on the servers' link or behind a relay. Servers also send each other *beacons* on these networks, so that
+they can tell a failed server link from a dead partner.
+"""
 
 from __future__ import annotations
 
@@ -66,12 +70,15 @@ class Site(World):
     def send_to_servers6(self, host: Host, datagram: SendDhcp6) -> None:
         source = int.from_bytes(host.address, "big")
         event = Dhcp6Received(datagram.link, datagram.payload, source, datagram.port, True, host.mac)
-        for peer in () if self._lan.is_routed else self._servers:
+        if self._lan.is_routed:
+            return  # the servers share no link
+        for peer in self._servers:
             if peer is not host and self._passes_beacon(host.number, peer.number) and not self._is_lost():
                 self.observer.trace.log(f"n{host.number} > n{peer.number} DHCPv6 beacon on {datagram.link}")
                 self.engine.after(CLIENT_DELAY_S, peer.receive_dhcp6, event)
 
     def _passes_beacon(self, sender: int, receiver: int) -> bool:
+        """Return whether the client network connects two servers: no split or unplugging separates them."""
         return all((sender in side) == (receiver in side) for side in (self.split_off, self.unplugged))
 
     def _is_lost(self) -> bool:
@@ -79,6 +86,7 @@ class Site(World):
         return bool(self._lan.loss) and self._link_rng.random() < self._lan.loss
 
     def _carry(self, client: Client, message: Message, destination: int, servers: list[int]) -> None:
+        """Deliver a client's DHCPv4 message to ``servers``. A relay forwards broadcasts, and sets ``giaddr``."""
         segment = self._segments[client.number]
         source = message.ciaddr
         if destination == c.BROADCAST_ADDRESS and segment.is_relayed:

@@ -1,7 +1,11 @@
-"""The events that can happen to partners, and the ending that every sequence gets.
+"""The events that can happen to failover partners, and the ending that every sequence of events gets.
 
-*Visitors* are new clients that take a lease and vanish (``stage.py``). They fill the range, so that any address which a
-server wrongly considers free is leased again.
+``search.py`` asks :func:`possible` what can happen next, and calls :func:`play` and :func:`finish`. The ``Stage`` holds
+the servers and clients, and its ``judge`` records broken promises.
+
+*Visitors* are new clients that take a lease and vanish. They fill the range, so that any address which a server wrongly
+considers free is leased again. A *wait* is a time for which a server withholds addresses, because they may have leases
+that it does not know.
 """
 
 from __future__ import annotations
@@ -20,10 +24,11 @@ from ..machine import mac_of
 from .layouts import LEAD_S, LEASE_S, RANGES
 from .stage import ANSWERED_S, NOTICED_S, Stage
 
-BLOCKED_S = 40.0  # spanning tree
+BLOCKED_S = 40.0  # for which a switch port passes nothing after a start, as with spanning tree
 CLOCK_SET_AFTER_S = 20.0
-BOOT_WAIT_S = 115.0  # for a partner, with a margin
-# Visitors fill the range before and after each takeover. The sum outlasts the timer and the waits after it.
+BOOT_WAIT_S = 115.0  # for which a starting server may wait for its partner, with a margin
+# The three periods of the event "time". Visitors fill the range after each, and so before and after each takeover.
+# Together, the periods outlast the peer-down timer and the waits that follow it.
 LONG_TIME_S = (LEAD_S + BOOT_WAIT_S, 2.1 * LEASE_S, 2.4 * LEASE_S)
 
 Event = Callable[[], None]
@@ -53,20 +58,20 @@ def play(stage: Stage, name: str) -> None:
 
 def _of_servers(stage: Stage) -> Iterator[tuple[str, Event]]:
     for host in stage.servers:
-        n = host.number
-        if host.mac == mac_of(n):  # it is still the machine of the snapshot
-            yield f"revert{n}", partial(_revert, stage, host)
+        number = host.number
+        if host.mac == mac_of(number):  # a machine that was replaced has no snapshot to revert to
+            yield f"revert{number}", partial(_revert, stage, host)
         if host.is_up:
-            yield f"stop{n}", partial(_stop, stage, [host])
-            yield f"crash{n}", partial(_crash, stage, host)
+            yield f"stop{number}", partial(_stop, stage, [host])
+            yield f"crash{number}", partial(_crash, stage, host)
             continue
-        yield f"start{n}", partial(stage.start, host)
-        yield f"start-blocked{n}", partial(_start_blocked, stage, host)
-        yield f"start-behind{n}", partial(_start_behind, stage, host)
-        yield f"start-corrupt{n}", partial(_start_corrupt, stage, host)
-        yield f"start-replaced{n}", partial(_start_replaced, stage, host)
-        yield f"lose-disk{n}", partial(_replace_disk, stage, host, Disk())
-        yield f"clone{n}", partial(_clone, stage, host, stage.servers[n - 1])
+        yield f"start{number}", partial(stage.start, host)
+        yield f"start-blocked{number}", partial(_start_blocked, stage, host)
+        yield f"start-behind{number}", partial(_start_behind, stage, host)
+        yield f"start-corrupt{number}", partial(_start_corrupt, stage, host)
+        yield f"start-replaced{number}", partial(_start_replaced, stage, host)
+        yield f"lose-disk{number}", partial(_replace_disk, stage, host, Disk())
+        yield f"clone{number}", partial(_clone, stage, host, stage.servers[number - 1])
     if len(stage.running()) > 1:
         yield "stop-all", partial(_stop, stage, stage.running())
 
@@ -132,10 +137,12 @@ def _start_replaced(stage: Stage, host: DdhcpHost) -> None:
 
 
 def _start_before_visitors(stage: Stage, host: DdhcpHost) -> None:
+    """Start a server and, if some server is off or cut off, let visitors fill the range at once."""
     stage.start(host)
     stage.connectivity_changed()
     stage.run_for(NOTICED_S)
-    if not stage.is_whole():  # a partner that has free addresses may always answer first
+    # Beside a reachable partner, visitors would test nothing: that partner may always answer first.
+    if not stage.is_whole():
         stage.fill()
 
 
@@ -146,7 +153,8 @@ def _revert(stage: Stage, host: DdhcpHost) -> None:
     """
     stage.wave()
     stage.run_for(NOTICED_S)
-    beginning = Stage(stage.layout)  # runs are deterministic, and a compiled core cannot be copied
+    # A compiled core cannot be copied. Runs are deterministic, so a second stage provides the snapshot.
+    beginning = Stage(stage.layout)
     beginning.schedule()
     snapshot = beginning.servers[host.number]
     _replace_disk(stage, host, snapshot.disk)
@@ -180,10 +188,11 @@ def _pass_time(stage: Stage) -> None:
     is_served = False
     were_all_down = all(peer.state == "down" for host in stage.running() for peer in stage.status(host).peers)
     for seconds in LONG_TIME_S:
-        for _ in range(parts := math.ceil(seconds / LEAD_S)):
+        parts = math.ceil(seconds / LEAD_S)
+        for _ in range(parts):
             stage.run_for(seconds / parts)
             stage.look_at_status()
-        is_served = any(each.lease_s == LEASE_S for each in stage.fill())
+        is_served = any(network.lease_s == LEASE_S for network in stage.fill())
     _check_waits(stage, is_served=is_served, were_all_down=were_all_down)
 
 
@@ -194,17 +203,17 @@ def _check_waits(stage: Stage, *, is_served: bool, were_all_down: bool) -> None:
     regarded all their partners as down before that time passed.
     """
     views = [stage.status(host) for host in stage.running()]
-    left_s = 4 * (stage.setup.lease_s - LEASE_S)
+    left_s = 4 * (stage.setup.lease_s - LEASE_S)  # of four lease times; 0 unless the layout has long leases
     if any(view.recovering_s > left_s or view.unconfirmed_s > 0 for view in views):
-        stage.judge.waits("a server waits for more than four lease times")
+        stage.judge.report_wait("a server waits for more than four lease times")
     if any(view.takeover_s > 4 * stage.setup.lease_s for view in views):
-        stage.judge.waits("a takeover is more than four lease times away")
+        stage.judge.report_wait("a takeover is more than four lease times away")
     if views and were_all_down and not is_served:
-        stage.judge.waits("a network with short leases serves no new client, four lease times after a verdict")
-    # A partner that is missing and not down is a reason for which the status names a command or a repair.
+        stage.judge.report_wait("a network with short leases serves no new client, four lease times after a verdict")
+    # The status explains unserved clients if it shows an unreachable partner, or a state that ends by itself.
     has_reason = any(peer.state == "unreachable" or peer.ends_s for view in views for peer in view.peers)
     if views and not is_served and not has_reason:
-        stage.judge.waits("no new client is served, and no status says why")
+        stage.judge.report_wait("no new client is served, and no status says why")
 
 
 # --- the operator -----------------------------------------------------------------------------------
@@ -214,19 +223,20 @@ def _of_operator(stage: Stage) -> Iterator[tuple[str, Event]]:
     """Yield the commands that some server accepts. They are named after the server on which they are run."""
     for host in stage.running():
         missing = [peer for peer in stage.status(host).peers if not peer.is_running]
-        if live := [peer for peer in missing if peer.state != "down"]:
-            yield f"peer-down@{host.number}", partial(_give_verdict, stage, host, live[0], DeclarePeerDown)
+        if not_yet_down := [peer for peer in missing if peer.state != "down"]:
+            yield f"peer-down@{host.number}", partial(_declare_absent, stage, host, not_yet_down[0], DeclarePeerDown)
         if missing:
-            yield f"retire@{host.number}", partial(_give_verdict, stage, host, missing[0], RetirePeer)
+            yield f"retire@{host.number}", partial(_declare_absent, stage, host, missing[0], RetirePeer)
     for host in stage.running()[:1]:
         if stage.reserved_hosts:
             yield "reserve", partial(_reserve, stage, host)
         yield "move-range", partial(_move_range, stage, host)
 
 
-def _give_verdict(
+def _declare_absent(
     stage: Stage, host: DdhcpHost, peer: ReplicaPeerView, command: type[DeclarePeerDown | RetirePeer]
 ) -> None:
+    """Run the command ``peer-down`` or ``retire`` on ``host`` for a missing partner, which may in fact be running."""
     host.feed(command(peer.address))
     stage.judge.overruled(host.number)
     stage.judge.misled.update(other.number for other in stage.servers if other.identity == peer.address)
@@ -238,23 +248,26 @@ def _reserve(stage: Stage, host: DdhcpHost) -> None:
     device = stage.reserved_hosts.pop(0)
     unused = sorted(segment.open_addresses().difference(stage.had_lease))
     address = unused[len(unused) // 2] if unused else RANGES[-1].stop + len(segment.reservations)
-    views = stage.status(host)
-    phases = {peer.phase for peer in views.peers}
-    stopped = {peer.address for peer in views.peers if peer.phase == "stopped"}  # it may be back, and unheard
+    status = stage.status(host)
+    phases = {peer.phase for peer in status.peers}
+    # A partner that counts as stopped may be running again beyond a cut, where it does not learn of the reservation.
+    stopped = {peer.address for peer in status.peers if peer.phase == "stopped"}
     stage.judge.misled.update(other.number for other in stage.servers if other.identity in stopped)
     _edit(stage, host, reservations=(*segment.reservations, (device.number, address)))
     stage.run_for(NOTICED_S)
     device.join(host)
     stage.run_for(2 * ANSWERED_S)
     device.go_off()
-    is_settled = views.standing == "current" and views.takeover_s <= 0  # a retired partner has no phase
-    is_owed = phases <= {"normal", "stopped"} and is_settled and not stage.judge.is_blind
-    if is_owed and device.address != address:
-        stage.judge.waits(f"a host does not get its reserved address {as_text(address)}")
+    # A retired partner has no phase, so the wait for its addresses shows only in ``takeover_s``.
+    is_settled = status.standing == "current" and status.takeover_s <= 0
+    must_be_served = phases <= {"normal", "stopped"} and is_settled and not stage.judge.is_blind
+    if must_be_served and device.address != address:
+        stage.judge.report_wait(f"a host does not get its reserved address {as_text(address)}")
 
 
 def _move_range(stage: Stage, host: DdhcpHost) -> None:
-    _edit(stage, host, addresses=RANGES[stage.versions[-1].addresses == RANGES[0]])
+    is_at_first_range = stage.versions[-1].addresses == RANGES[0]
+    _edit(stage, host, addresses=RANGES[1] if is_at_first_range else RANGES[0])
 
 
 def _edit(stage: Stage, host: DdhcpHost, **changes: object) -> None:
@@ -284,7 +297,7 @@ def finish(stage: Stage) -> None:
     for host in stage.servers:
         view = stage.status(host)
         if stage.are_disks_intact and (view.standing != "current" or any(x.phase != "normal" for x in view.peers)):
-            stage.judge.waits(f"n{host.number} still waits, although all have synchronised their intact disks")
+            stage.judge.report_wait(f"n{host.number} still waits, although all have synchronised their intact disks")
         host.check_invariants()
 
 
@@ -292,4 +305,4 @@ def _expect_partners(stage: Stage, when: str) -> None:
     for host in stage.servers:
         up = sum(peer.state == "up" for peer in stage.status(host).peers)
         if up != len(stage.servers) - 1:
-            stage.judge.waits(f"n{host.number} has {up} partners {when}")
+            stage.judge.report_wait(f"n{host.number} has {up} partners {when}")

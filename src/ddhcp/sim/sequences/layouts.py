@@ -1,4 +1,8 @@
-"""The sites on which sequences are played: their links, timers, networks and clients."""
+"""The sites on which sequences are played: their links, timers, networks and clients.
+
+``stage.py`` builds a simulation from a ``Layout``. Its clients have roles: some stay *awake*, a *roamer* changes sides
+of a cut, a *sleeper* is mostly off, and *visitors* take a lease and vanish.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +15,7 @@ from ..topology import DELEGATED, Lan, Segment, network6_of, usable_addresses6, 
 
 # The timers are short, since heartbeats and renewals take most of the run time. Their proportions are what matters.
 LEASE_S = 600
-LEAD_S = 60
+LEAD_S = 60  # the longest lease that no partner has stored yet (MCLT)
 HEARTBEAT_S = 15.0
 WEEK_S = 7 * 86400
 PREFIX = 0x0A000000
@@ -20,17 +24,17 @@ WAVE = 4  # visitors on each side at a time
 
 # The clients of the first network, by number. Each further network has one that is awake, a sleeper, and visitors.
 AWAKE = range(3)
-ROAMER = 2
+ROAMER = 2  # one of the clients that are awake
 SLEEPER = 3
-RESERVED_LATER = range(4, 8)
+RESERVED_LATER = range(4, 8)  # each event "reserve" gives one of these a reservation
 VISITORS = range(8, 8 + 2 * WAVE)
-# reserved from the beginning, in a lived-in network
+# In the lived-in layout, these two have reservations from the beginning.
 PRINTER = VISITORS.stop
 FILE_SERVER = VISITORS.stop + 1
 
-ONE_LINK = "one-link"
-CABLE = "cable"
-ROUTED = "routed"
+ONE_LINK = "one-link"  # the servers synchronise over the clients' network
+CABLE = "cable"  # the servers have a dedicated link
+ROUTED = "routed"  # the servers are in different networks, and the clients behind a relay
 
 
 class Layout(NamedTuple):
@@ -47,7 +51,7 @@ class Layout(NamedTuple):
         is_routed = self.topology == ROUTED
         first = Segment(PREFIX, RANGES[0], LEASE_S, range(VISITORS.stop), is_relayed=is_routed, is_remote=is_routed)
         lan = Lan((first,), has_sync_cable=self.topology == CABLE, has_peer_down_timer=self.has_timer)
-        if self.is_lived_in:  # where the default timer would take two weeks
+        if self.is_lived_in:  # with leases of a week, the default peer-down timer would take two weeks
             lan = replace(lan, segments=_lived_in(first), has_key=True, peer_down_after_s=2 * LEASE_S)
         return Setup(
             nodes=self.servers,
@@ -75,7 +79,7 @@ def _lived_in(first: Segment) -> tuple[Segment, ...]:
         permanent=(FILE_SERVER,),
         class_addresses=range(PREFIX + 200, PREFIX + 204),
     )
-    routers = range(32, 40, 2)  # those with an odd number would ask for an address too
+    routers = range(32, 40, 2)  # simulated routers with an odd number would ask for an address too
     return (
         home,
         Segment(guests, range(guests + 64, guests + 80), LEASE_S, range(20, 24)),
@@ -87,10 +91,10 @@ def _lived_in(first: Segment) -> tuple[Segment, ...]:
 
 
 LAYOUTS = {
-    "one-link": Layout(ONE_LINK, True),
-    "one-link-never": Layout(ONE_LINK, False),
-    "cable": Layout(CABLE, True),
-    "cable-never": Layout(CABLE, False),
-    "routed": Layout(ROUTED, False),  # between routed servers, "auto" means "never"
-    "lived-in": Layout(ONE_LINK, True, is_lived_in=True),
+    "one-link": Layout(ONE_LINK, has_timer=True),
+    "one-link-never": Layout(ONE_LINK, has_timer=False),
+    "cable": Layout(CABLE, has_timer=True),
+    "cable-never": Layout(CABLE, has_timer=False),
+    "routed": Layout(ROUTED, has_timer=False),  # by default, routed servers have no peer-down timer
+    "lived-in": Layout(ONE_LINK, has_timer=True, is_lived_in=True),
 }

@@ -1,4 +1,8 @@
-"""Enumerate sequences of events. Each process plays one event, and forks for those that can follow it."""
+"""Play sequences of events (stops, crashes, cuts, commands) to simulated failover partners: one, a sample, or all.
+
+All sequences form a tree. Each process plays one event, and then forks once for each event that can follow, so that a
+common beginning is simulated only once. The processes run one at a time, and write their outcomes to a pipe.
+"""
 
 from __future__ import annotations
 
@@ -34,7 +38,9 @@ def _begin(layout: Layout, trace: Sink | None = None) -> Stage:
 
 def _end(stage: Stage, events: Sequence[str]) -> Outcome:
     finish(stage)
-    violations = [f"{each.at:.1f} s: {each.invariant} {each.text}" for each in stage.observer.violations]
+    violations = [
+        f"{violation.at:.1f} s: {violation.invariant} {violation.text}" for violation in stage.observer.violations
+    ]
     return Outcome(list(events), violations, stage.judge.excused)
 
 
@@ -72,7 +78,10 @@ def play_all(layout: Layout, length: int, prefix: Sequence[str] = ()) -> Iterato
 
 
 def _fork(stage: Stage, events: list[str], name: str, length: int, pipe: int) -> int:
-    """Start a process that plays the event ``name``, all that can follow it, and the ending."""
+    """Start a process that plays the event ``name``, all that can follow it, and the ending. Returns its process id.
+
+    ``events`` have been played already. The root of the tree has the name "", and plays no event of its own.
+    """
     child = os.fork()
     if child:
         return child
@@ -81,8 +90,9 @@ def _fork(stage: Stage, events: list[str], name: str, length: int, pipe: int) ->
     try:
         if name:
             play(stage, name)
-        for following in possible(stage) if len(events) < length else ():
-            os.waitpid(_fork(stage, events, following, length, pipe), 0)
+        if len(events) < length:
+            for following in possible(stage):
+                os.waitpid(_fork(stage, events, following, length, pipe), 0)
         outcome = _end(stage, events)
     except Exception:
         outcome = Outcome(events, [traceback.format_exc()], 0)

@@ -1,4 +1,9 @@
-"""The simulated failover partners, links and clients on which a sequence of events is played."""
+"""The simulated failover partners, links and clients on which a sequence of events is played.
+
+``events.py`` changes the stage: it stops servers, cuts links and runs commands. The stage lets clients act after each
+event, and passes what they experience to the ``Judge``, which checks the failover promises (``judge.py``). *Beacons*
+are the signs of life that servers send each other on the client network.
+"""
 
 from __future__ import annotations
 
@@ -24,8 +29,8 @@ from . import layouts
 from .judge import Judge
 from .layouts import CABLE, LEAD_S, ONE_LINK, ROUTED, WAVE, Layout
 
-NOTICED_S = 25.0  # a failure, after a heartbeat and the retransmissions
-ANSWERED_S = 3.0  # a client, after a claim and a probe
+NOTICED_S = 25.0  # within which servers notice a failure: a heartbeat and the retransmissions
+ANSWERED_S = 3.0  # within which a client is answered, even if the server must claim a block and probe the address
 LAN = "lan"
 SERVER_LINK = "sync"
 _CLIENT_IDS = (0, 1, 255)  # the types of option 61 that the devices of a lived-in network send in turn
@@ -40,29 +45,31 @@ class Stage(Site):
 
     def __init__(self, layout: Layout, trace: Sink | None = None) -> None:
         setup = layout.setup()
-        super().__init__(setup, trace=trace, client_numbers=[x for each in setup.segments for x in each.clients])
-        segment, *self._further = setup.segments
+        client_numbers = [number for segment in setup.segments for number in segment.clients]
+        super().__init__(setup, trace=trace, client_numbers=client_numbers)
+        segment, *self._further_networks = setup.segments
         self.layout = layout
         self.servers = self._servers
         self.judge = Judge(self.observer)
-        self.cuts: set[str] = set()
+        self.cuts: set[str] = set()  # the links that are cut
         self.deaf: set[int] = set()  # the servers that get no frame from the others, on any link
         self.versions = [segment]  # of the first network in the shared configuration
-        self.version_at = [0] * layout.servers
+        self.version_at = [0] * layout.servers  # by server: the index of its version
         self.off_since = [math.inf] * layout.servers
-        self.foreign_disks: set[int] = set()  # lost or copied, until the server has synchronised
+        self.foreign_disks: set[int] = set()  # the servers whose disk was lost or copied, until they synchronise
         self._sides = self.servers[0], self.servers[-1]
-        casts = [each.clients for each in self._further if each.clients]
+        # In each further network, the first client stays awake, the second sleeps, and the others are visitors.
+        groups = [network.clients for network in self._further_networks if network.clients]
         self._roamer = self.clients[layouts.ROAMER]
-        self._awake = self._numbered(*layouts.AWAKE, *(cast[0] for cast in casts))
-        self._sleepers = self._numbered(layouts.SLEEPER, *dict(segment.reservations), *(cast[1] for cast in casts))
+        self._awake = self._numbered(*layouts.AWAKE, *(group[0] for group in groups))
+        self._sleepers = self._numbered(layouts.SLEEPER, *dict(segment.reservations), *(group[1] for group in groups))
         self.reserved_hosts = self._numbered(*layouts.RESERVED_LATER)  # that have no reservation yet
         self._visitors = self._numbered(*layouts.VISITORS)
-        self._further_visitors = self._numbered(*(number for cast in casts for number in cast[2:]))
+        self._further_visitors = self._numbered(*(number for group in groups for number in group[2:]))
         self.are_disks_intact = True
-        self.had_lease: set[int] = set()
-        self._devices = 0
-        self._steps = 0
+        self.had_lease: set[int] = set()  # the addresses that were ever leased
+        self._devices = 0  # counts the visitors, so that each gets a new MAC
+        self._steps = 0  # counts the calls of :meth:`exercise`
         self.network.cuts["links"] = lambda sender, receiver: not self._can_send(sender, receiver)
 
     def _numbered(self, *numbers: int) -> list[Client]:
@@ -75,7 +82,7 @@ class Stage(Site):
         if self.layout.is_lived_in:
             for client, client_id in zip(self.clients.values(), itertools.cycle(_CLIENT_IDS)):
                 client.adopt(Oddities(client_id))
-            for _ in range(3):  # which leaves less than half of the range
+            for _ in range(3):  # three rounds of visitors leave less than half of the range free
                 self.visit(self._visitors)
         for client, side in zip((*self._awake, *self._sleepers), itertools.cycle(self._sides)):
             client.join(side)
@@ -115,6 +122,7 @@ class Stage(Site):
         return one.is_up and other.is_up and is_open
 
     def _hears(self, one: DdhcpHost, other: DdhcpHost) -> bool:
+        """Return whether server ``one`` gets any sign of life from ``other``, on the server link or as a beacon."""
         if one.number in self.foreign_disks:  # after a change of disk, ``one`` may have forgotten the sender
             return self._can_synchronise(one, other)
         has_beacons = self.layout.topology != ROUTED and self._passes_beacon(other.number, one.number)
@@ -125,7 +133,7 @@ class Stage(Site):
         self.split_off = frozenset([self._sides[1].number] if LAN in self.cuts else [])
         if self.layout.topology != ROUTED:  # the answers to ARP and neighbour discovery are lost too
             self.network.without_neighbours = set(self.deaf)
-        if self.layout.topology == CABLE and len(self.servers) == 2:  # a direct one
+        if self.layout.topology == CABLE and len(self.servers) == 2:  # on a direct cable, both ends lose their carrier
             for host in self.servers:
                 host.set_link(SERVER_LINK not in self.cuts)
         self.engine.after(1.0, self._share_configuration)
@@ -141,7 +149,7 @@ class Stage(Site):
         host.reconfigure(replace(host.config, policy=policy_of(self._segments_at(host))))
 
     def _segments_at(self, host: DdhcpHost) -> tuple[Segment, ...]:
-        return self.versions[self.version_at[host.number]], *self._further
+        return self.versions[self.version_at[host.number]], *self._further_networks
 
     # --- what the judge sees ----------------------------------------------------------------------
 
@@ -159,7 +167,7 @@ class Stage(Site):
         return all(self._can_synchronise(one, other) for one, other in itertools.combinations(self.servers, 2))
 
     def look_at_status(self) -> None:
-        """Tell the judge who is declared down, or that all are synchronised."""
+        """Read the servers' status, and record in the judge which are declared down, or that all are synchronised."""
         views = [self.status(host) for host in self.running()]
         down = {peer.address for view in views for peer in view.peers if peer.state == "down"}
         self.judge.misled.update(host.number for host in self.servers if host.identity in down)
@@ -174,7 +182,7 @@ class Stage(Site):
         if destination != c.BROADCAST_ADDRESS:
             servers = [number for number in servers if segment.server_address(number) == destination]
         self.observer.client_sent(client.number, servers, message)
-        if isinstance(client, Client6):  # which multicasts also what it means for one server
+        if isinstance(client, Client6):  # DHCPv6 clients multicast even the messages for one server
             self._carry6(client, message, self._reachable(client))
         else:
             self._carry(client, message, destination, servers)
@@ -182,17 +190,28 @@ class Stage(Site):
     def acknowledged(self, client: Client, host: Host, granter: int, client_state: str) -> None:
         server = self.servers[granter]
         unheard = [other for other in self.servers if other is not server and not self._hears(server, other)]
-        # With the timer, any partition looks like a death; a client that changes sides then misleads its first server.
-        apart = [other for other in unheard if other.is_up and not self._hears(other, server)]
-        has_crossed = self.layout.has_timer and client is self._roamer and bool(apart)
-        if unheard and (granter in self.judge.misled or (has_crossed and not self._is_stop_known())):
+        if unheard and (granter in self.judge.misled or self._has_crossed_partition(client, server, unheard)):
             self.judge.note_blind(granter)
-        if client_state == "requesting" and not isinstance(client, Client6):  # its REQUEST has named the server
-            self.judge.partner_served({x.number for x in self.running() if x is not host and self.reaches(client, x)})
-        is_short = client.lease_ends_at <= self.now + LEAD_S  # every server allows for such a lease
+        # A DHCPv4 client broadcasts the REQUEST that selects a server, so the other servers see that a partner serves.
+        if client_state == "requesting" and not isinstance(client, Client6):
+            onlookers = {other.number for other in self.running() if other is not host and self.reaches(client, other)}
+            self.judge.partner_served(onlookers)
+        # Every server must allow for unknown leases of up to one lead time, so all count as knowing such a lease.
+        is_short = client.lease_ends_at <= self.now + LEAD_S
         witnesses = {other.number for other in self.servers if is_short or other not in unheard}
         self.judge.acknowledged(client.address, client.chaddr, client.lease_ends_at, granter, witnesses)
         self.had_lease.add(client.address)
+
+    def _has_crossed_partition(self, client: Client, server: DdhcpHost, unheard: list[DdhcpHost]) -> bool:
+        """Return whether the roamer is served by a server that cannot tell a partition from its partner's death.
+
+        With the peer-down timer, each side then assumes that the other is dead. The server on the side that the roamer
+        has left cannot know that the lease is renewed here. A known clean stop does not give that excuse.
+        """
+        if not self.layout.has_timer or client is not self._roamer:
+            return False
+        is_partitioned = any(other.is_up and not self._hears(other, server) for other in unheard)
+        return is_partitioned and not self._is_stop_known()
 
     def _is_stop_known(self) -> bool:
         return any(peer.phase == "stopped" for host in self.running() for peer in self.status(host).peers)
@@ -210,8 +229,9 @@ class Stage(Site):
         return next((client.chaddr[:6] for client in users), None)
 
     def _unanswered(self, client: Client) -> None:
+        """Pass a failed renewal to the judge, unless some running server's configuration forbids the address."""
         versions = map(self._segments_at, self.running())
-        if all(any(each.allows(client.number, client.address) for each in segments) for segments in versions):
+        if all(any(segment.allows(client.number, client.address) for segment in segments) for segments in versions):
             servers = [number for number in self._reachable(client) if self.servers[number].is_up]
             self.judge.unanswered(client.address, client.chaddr, servers)
 
@@ -245,7 +265,7 @@ class Stage(Site):
     def visit(self, visitors: list[Client]) -> list[Segment]:
         """Let new devices come on alternating sides; some ask for an address in use. Returns each lease's network."""
         for client, side in zip(visitors, itertools.cycle(self._sides)):
-            client.address = 0  # the last device keeps its lease
+            client.address = 0  # the previous device is gone, but its lease must still count as running
             self._devices += 1
             self.rename(client, client_chaddr(client.number, self._devices))
             client.host = side
