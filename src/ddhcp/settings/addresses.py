@@ -1,4 +1,8 @@
-"""Value types for IP and MAC addresses, networks, ranges and byte strings, in all common notations."""
+"""Value types for IP and MAC addresses, networks, ranges and byte strings, in all common notations.
+
+Each type follows ``value_types.ValueType``: ``read`` converts a TOML value, and ``parse`` the text of a flag. Both
+raise ``BadValue`` with a message that shows the right spelling. The IPv6 types are in ``addresses6.py``.
+"""
 
 from __future__ import annotations
 
@@ -15,6 +19,7 @@ from .value_types import MAX_EXCERPT, BadValue, excerpt
 
 MAX_OCTETS = 255  # the maximum option length
 _NETMASK = re.compile(r"\s*/\s*|\s+netmask\s+|\s+", re.ASCII)  # between an address and its length or mask
+# Two addresses with any usual separator. The second may be only the last octet, as in 10.0.0.10-99.
 _RANGE = re.compile(r"\s*([0-9.]{7,15})\s*(?:-|–|—|,|\.\.|\bto\b|\s)\s*([0-9.]{1,15})\s*", re.ASCII)
 # Hexadecimal bytes: separated singly, in Cisco-style pairs, or not at all.
 _HEX = re.compile(
@@ -35,8 +40,8 @@ class _Address:
     def parse(self, text: str) -> ipaddress.IPv4Address:
         address = read_ipv4(text)
         if address is None:
-            alone = read_ipv4(text.partition("/")[0])
-            example = f"write {alone} alone" if alone is not None else "write it as 10.0.0.1"
+            without_length = read_ipv4(text.partition("/")[0])
+            example = f"write {without_length} alone" if without_length is not None else "write it as 10.0.0.1"
             raise BadValue(f"{excerpt(text)} is not an IPv4 address; {example}")
         return address
 
@@ -96,12 +101,14 @@ def _parse_prefix_length(text: str) -> int | None:
         length = whole_number(text)
         return length if length is not None and length <= 32 else None
     host_bits = int(mask) ^ 0xFFFFFFFF
-    return None if host_bits & host_bits + 1 else 32 - host_bits.bit_length()
+    is_contiguous = host_bits & (host_bits + 1) == 0
+    return 32 - host_bits.bit_length() if is_contiguous else None
 
 
 def _suggest_network(address: ipaddress.IPv4Address) -> ipaddress.IPv4Network:
     """Suggest the shortest octet-aligned prefix for an address given without a length."""
-    length = next((length for length in (8, 16) if not int(address) & 0xFFFFFFFF >> length), 24)
+    # 10.0.0.0 gives a /8, 10.1.0.0 a /16, and any other address the /24 around it.
+    length = next((length for length in (8, 16) if int(address) & (0xFFFFFFFF >> length) == 0), 24)
     return ipaddress.IPv4Network((int(address), length), strict=False)
 
 
@@ -195,11 +202,11 @@ class _Range:
         if "/" in text:
             network = NETWORK.parse(text)
             return AddressRange(network[0], network[-1])
-        found = _RANGE.fullmatch(text)
-        if found is None:
+        match = _RANGE.fullmatch(text)
+        if match is None:
             raise BadValue(f"{excerpt(text)} is not a range; write it as 10.0.0.10-10.0.0.99")
-        first = ADDRESS.parse(found[1])
-        last = found[2] if "." in found[2] else f"{str(first).rpartition('.')[0]}.{found[2]}"
+        first = ADDRESS.parse(match[1])
+        last = match[2] if "." in match[2] else f"{str(first).rpartition('.')[0]}.{match[2]}"
         return AddressRange(first, ADDRESS.parse(last))
 
     def describe(self) -> str:

@@ -1,4 +1,12 @@
-"""Value types for IPv6 addresses, prefixes, ranges and prefix pools, and for values of either family."""
+"""Value types for IPv6 addresses, prefixes, ranges and prefix pools, and for values of either family.
+
+Each type follows ``value_types.ValueType``. A provider may change a site's prefix, so the configuration can leave the
+prefix out:
+
+* A *followed* subnet is written ``::/64``, and takes its prefixes from the server's interface.
+* A *suffix*, such as ``::17``, is an address in such a subnet.
+* A *relative* prefix pool, such as ``::/56``, lies within whatever prefix the provider has assigned.
+"""
 
 from __future__ import annotations
 
@@ -20,8 +28,8 @@ MIN_WITHIN = 32  # bits of a relative pool that come from the provider; no site 
 FOLLOWED = IPv6Network((ANY_LINK.first, ANY_LINK.length))
 MAX_POOL_CLASSES = 1024
 _MAX_TEXT = 128  # characters; a range of two unabbreviated addresses fits
-_BETWEEN = re.compile(r"\s*(?:-|–|—|,|\.\.|\sto\s|\s)\s*", re.ASCII)
-_GROUP = re.compile(r"[0-9a-fA-F]{1,4}", re.ASCII)
+_RANGE_SEPARATOR = re.compile(r"\s*(?:-|–|—|,|\.\.|\sto\s|\s)\s*", re.ASCII)
+_HEX_GROUP = re.compile(r"[0-9a-fA-F]{1,4}", re.ASCII)
 # What no DHCPv6 server leases: first address, length, and what it is (RFC 4291 2.4).
 _SPECIAL = ((0xFE80 << 112, 10, "link-local"), (0xFF << 120, 8, "multicast"), (0, 8, "reserved by the IETF"))
 
@@ -42,8 +50,12 @@ def by_family(value: object) -> tuple[list[object], list[object]]:
 def read_ipv6(text: str) -> IPv6Address | None:
     """Parse an IPv6 address in any notation of RFC 4291, also in brackets; return None if it is invalid."""
     text = text.strip()
+    if "%" in text:  # a zone, which IPv6Address would accept
+        return None
+    if text.startswith("[") and text.endswith("]"):
+        text = text[1:-1]
     try:
-        return None if "%" in text else IPv6Address(text[1:-1] if text[:1] + text[-1:] == "[]" else text)
+        return IPv6Address(text)
     except ValueError:
         return None
 
@@ -57,8 +69,9 @@ def is_followed(network: object) -> bool:
 
 
 def _require_leasable(first: int, shown: object) -> None:
+    """Raise BadValue if the address ``first`` is in a special range. The message calls it ``shown``."""
     for special, length, what in _SPECIAL:
-        if not (first ^ special) >> (BITS - length):
+        if first >> (BITS - length) == special >> (BITS - length):
             raise BadValue(f"{shown} is {what}; use a global prefix (2000::/3) or a unique local one (fd00::/8)")
 
 
@@ -89,9 +102,10 @@ class _Address6(_Text6):
         address = read_ipv6(re.split("[/%]", text)[0])
         if address is None:
             raise self._bad(text)
-        if not 0 < int(address) <= ANY_LINK.last or address.ipv4_mapped:  # else it is a suffix
+        is_suffix = 0 < int(address) <= ANY_LINK.last and not address.ipv4_mapped
+        if not is_suffix:
             _require_leasable(int(address), address)
-        if read_ipv6(text) is None:
+        if read_ipv6(text) is None:  # the text has a length or a zone after the address
             raise BadValue(f"{excerpt(text)} is not {self.what}; write {address} alone")
         return address
 
@@ -157,6 +171,7 @@ class _PoolPrefix(_Network6):
 
 
 def _is_relative(network: IPv6Network) -> bool:
+    """Return whether a pool's prefix leaves out the provider's part: its first ``MIN_WITHIN`` bits are zero."""
     return not int(network.network_address) >> (BITS - MIN_WITHIN)
 
 
@@ -183,11 +198,12 @@ class _Range6(_Text6):
         if "/" in text:
             network = SOURCE6.read(text)
             return Range6(int(network[0]), int(network[-1]))
-        ends = _BETWEEN.split(text)
+        ends = _RANGE_SEPARATOR.split(text)
         if len(ends) != 2:
             raise self._bad(text)
         first = int(ADDRESS6.read(ends[0]))
-        last = first >> 16 << 16 | int(ends[1], 16) if _GROUP.fullmatch(ends[1]) else int(ADDRESS6.read(ends[1]))
+        is_last_group_only = _HEX_GROUP.fullmatch(ends[1])  # as in 2001:db8:1::100-1ff
+        last = (first & ~0xFFFF) | int(ends[1], 16) if is_last_group_only else int(ADDRESS6.read(ends[1]))
         if first > last:
             raise BadValue(f"range {excerpt(text)} ends before it begins; write the lower address first")
         return Range6(first, last)
@@ -206,6 +222,8 @@ class PrefixPool:
 
 
 class _PrefixPool:
+    """Setting type for a pool of prefixes to delegate, which is written as a TOML table."""
+
     metavar = "POOL"
     _SAMPLE = '{ prefix = "2001:db8:1000::/40", length = 56 }'
     _KEYS = ("prefix", "length", "only", "within")
@@ -217,7 +235,7 @@ class _PrefixPool:
             if name not in self._KEYS:
                 hint = did_you_mean(name, self._KEYS) or "; a pool has prefix, length, only and within"
                 raise BadValue(f"unknown key{hint}", (name,))
-        if missing := [name for name in self._KEYS[:2] if name not in value]:
+        if missing := [name for name in ("prefix", "length") if name not in value]:
             raise BadValue(f"lacks {' and '.join(missing)}; write it as {self._SAMPLE}")
         given = {"only": [], **value}
         for name in ("length", "within"):
@@ -237,6 +255,7 @@ class _PrefixPool:
             if "within" in given:
                 raise BadValue(f"is for a relative prefix, but {prefix} is written out; remove it", ("within",))
             return PrefixPool(prefix, length, only)
+        # The address of a relative pool is its offset in the provider's prefix, whose length is ``within``.
         offset = int(prefix.network_address)
         if offset and "within" not in given:
             raise BadValue(f"{prefix} is relative; add the length of the provider's prefix, as in within = 56")

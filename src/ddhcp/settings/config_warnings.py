@@ -1,4 +1,8 @@
-"""Warn about settings that are valid but probably unintended."""
+"""Warn about settings that are valid but probably unintended.
+
+The daemon runs with such settings. Each warning is a ``Problem`` with the path of the key that it concerns. An *entry*
+is one ``[[reservation]]``, ``[[class]]`` or ``[[subnet]]``.
+"""
 
 from __future__ import annotations
 
@@ -14,6 +18,8 @@ from .options import IPV6_PART, Ambiguous
 from .options6 import DNS_SERVERS
 from .setting import Entry, Problem, Setting, Settings
 
+Place = tuple[str | int, ...]
+
 MIN_V6ONLY_WAIT_S = 300  # RFC 8925 3.4
 SHORT_LEASE_S = 60  # a client retries a renewal no sooner (RFC 2131 4.4.5), so one lost packet ends a shorter lease
 
@@ -24,27 +30,27 @@ _IEN116_WARNING = "name-servers (5) is the obsolete IEN 116 service; for DNS use
 
 def config_warnings(settings: Settings) -> list[Problem]:
     """Return warnings for settings that will not have their apparent effect."""
-    found = [
+    warnings = [
         Problem(_IEN116_WARNING, place) for place, options in _options(settings) if OPT_IEN116_NAME_SERVERS in options
     ]
-    found += _doubtful_values(settings)
-    found += names.warnings(settings)
-    found += _empty_ranges(settings)
-    found += _overruled_ranges(settings)
-    found += _unreachable_resolvers(settings)
-    found += _late_timers(settings)
-    found += _named_boot_servers(settings)
-    return found + [
-        Problem(warning, place)
-        for setting, place, value in _numeric_settings(settings)
-        if (warning := _too_short(setting.name, value)) is not None
-    ]
+    warnings += _doubtful_values(settings)
+    warnings += names.warnings(settings)
+    warnings += _empty_ranges(settings)
+    warnings += _overruled_ranges(settings)
+    warnings += _unreachable_resolvers(settings)
+    warnings += _late_timers(settings)
+    warnings += _named_boot_servers(settings)
+    for setting, place, value in _numeric_settings(settings):
+        if (reason := _too_short(setting.name, value)) is not None:
+            warnings.append(Problem(reason, place))
+    return warnings
 
 
 def _doubtful_values(settings: Settings) -> Iterator[Problem]:
+    """Warn of option values that were probably meant differently from how they are read."""
     tables = list(_options(settings))
     for place, options in tables:
-        if options.get(OPT_SIP_SERVERS, b"")[:1] > b"\1":
+        if options.get(OPT_SIP_SERVERS, b"")[:1] > b"\1":  # the first byte must be 0 for names, or 1 for addresses
             reason = "sip-servers (120) lacks the encoding byte of RFC 3361; write the addresses or names alone"
             yield Problem(reason, place)
     tables.append((dhcp.GLOBAL_OPTIONS6.place, settings[dhcp.GLOBAL_OPTIONS6]))
@@ -71,16 +77,19 @@ def _empty_ranges(settings: Settings) -> Iterator[Problem]:
 
 def _overruled_ranges(settings: Settings) -> Iterator[Problem]:
     """Warn of global ranges that lie in a subnet with its own ranges, or with ``reservations-only``."""
-    for entry in settings.all_of(dhcp.SUBNET) if settings[dhcp.RANGES] else ():
+    if not settings[dhcp.RANGES]:
+        return
+    for entry in settings.all_of(dhcp.SUBNET):
         network = entry.get(dhcp.SUBNET_NETWORK)
-        own = entry.get(dhcp.SUBNET_RANGES)
+        own_ranges = entry.get(dhcp.SUBNET_RANGES)
         is_static = entry.get(dhcp.SUBNET_RESERVATIONS_ONLY)
-        if network is None or not (own or is_static):
+        if network is None or not (own_ranges or is_static):
             continue
-        for each in settings[dhcp.RANGES]:
-            if is_inside(each, network) and each not in own:
-                cause = "has its own ranges" if own else "has reservations-only"
-                yield Problem(f"{each} has no effect, as subnet {network} {cause}; change that", dhcp.RANGES.place)
+        for addresses in settings[dhcp.RANGES]:
+            if is_inside(addresses, network) and addresses not in own_ranges:
+                cause = "has its own ranges" if own_ranges else "has reservations-only"
+                reason = f"{addresses} has no effect, as subnet {network} {cause}; change that"
+                yield Problem(reason, dhcp.RANGES.place)
 
 
 def is_unreachable(address: IPv4Address | IPv6Address) -> bool:
@@ -89,11 +98,15 @@ def is_unreachable(address: IPv4Address | IPv6Address) -> bool:
 
 
 def _unreachable_resolvers(settings: Settings) -> Iterator[Problem]:
+    """Warn of DNS servers at an address that no client can reach, such as 127.0.0.1."""
     in_dhcp6 = [
-        (x.place, x.get(dhcp.OWN_OPTIONS6)) for y in dhcp.ENTRIES for x in settings.having(y, dhcp.OWN_OPTIONS6)
+        (entry.place, entry.get(dhcp.OWN_OPTIONS6))
+        for entries in dhcp.ENTRIES
+        for entry in settings.having(entries, dhcp.OWN_OPTIONS6)
     ]
     in_dhcp6.append((dhcp.GLOBAL_OPTIONS6.place, settings[dhcp.GLOBAL_OPTIONS6]))
     in_both = [(place, options) for place, options in _options(settings) if options]
+    # Where DNS servers can be: the option tables, the code in those tables, and the bytes per address.
     for tables, code, size in ((in_both, OPT_DNS, 4), (in_both, IPV6_PART + OPT_DNS, 16), (in_dhcp6, DNS_SERVERS, 16)):
         for place, options in tables:
             value = options.get(code, b"")
@@ -106,17 +119,25 @@ def _named_boot_servers(settings: Settings) -> Iterator[Problem]:
     """Warn where a boot server is given only by its host name, since siaddr needs an address."""
     if settings[dhcp.NEXT_SERVER.within("dhcp")] is not None:
         return
-    values: dict[str, object] = {x.name: settings[x.within("dhcp")] for x in (dhcp.BOOT_FILE, dhcp.SERVER_NAME)}
-    values[dhcp.OWN_OPTIONS.name] = settings[dhcp.GLOBAL_OPTIONS]
-    tables = [Entry(values, dhcp.GLOBAL_OPTIONS.place), *(x for kind in dhcp.ENTRIES for x in settings.all_of(kind))]
-    tables = [each for each in tables if not each.has(dhcp.NEXT_SERVER)]
-    booting = {
-        x.place for x in tables if needs_boot_server((x.get(dhcp.BOOT_FILE) or "").encode(), x.get(dhcp.OWN_OPTIONS))
+    # The global settings are wrapped as one more entry, so that all levels are checked alike.
+    values: dict[str, object] = {
+        dhcp.BOOT_FILE.name: settings[dhcp.BOOT_FILE.within("dhcp")],
+        dhcp.SERVER_NAME.name: settings[dhcp.SERVER_NAME.within("dhcp")],
+        dhcp.OWN_OPTIONS.name: settings[dhcp.GLOBAL_OPTIONS],
     }
-    kinds = {place[0] for place in booting}
+    tables = [Entry(values, dhcp.GLOBAL_OPTIONS.place)]
+    tables += [entry for entries in dhcp.ENTRIES for entry in settings.all_of(entries)]
+    tables = [table for table in tables if not table.has(dhcp.NEXT_SERVER)]
+    with_boot_file = {
+        table.place
+        for table in tables
+        if needs_boot_server((table.get(dhcp.BOOT_FILE) or "").encode(), table.get(dhcp.OWN_OPTIONS))
+    }
+    levels_with_boot_file = {place[0] for place in with_boot_file}
     for table in tables:
         name = table.get(dhcp.OWN_OPTIONS).get(OPT_TFTP_SERVER) or (table.get(dhcp.SERVER_NAME) or "").encode()
-        has_file = table.place in booting or kinds - {table.place[0]}  # another table of its kind is for other clients
+        # A subnet's clients may get their boot file from another level, such as a class, but not from another subnet.
+        has_file = table.place in with_boot_file or levels_with_boot_file - {table.place[0]}
         if name and has_file and b"://" not in name and not literal_address(name):
             yield Problem("PXE firmware ignores the boot server's name; set next-server to its address", table.place)
 
@@ -126,6 +147,7 @@ def _late_timers(settings: Settings) -> Iterator[Problem]:
     numbers = {place: value for _, place, value in _numeric_settings(settings)}
     longest_s = max((value for place, value in numbers.items() if place[-1] == dhcp.LEASE_TIME.name), default=0)
     for place, value in numbers.items():
+        # A table without a lease time of its own may inherit any, so the longest one counts.
         lease_s = numbers.get((*place[:-1], dhcp.LEASE_TIME.name), max(longest_s, settings[dhcp.GLOBAL_LEASE_TIME]))
         if place[-1] in (dhcp.RENEWAL_TIME.name, dhcp.REBINDING_TIME.name) and value >= lease_s:
             yield Problem(f"is ignored, because it is not shorter than the lease time of {lease_s} s", place)
@@ -141,7 +163,7 @@ def _too_short(name: str, value: int) -> str | None:
     return None
 
 
-def _options(settings: Settings) -> Iterator[tuple[tuple[str | int, ...], Mapping[int, bytes]]]:
+def _options(settings: Settings) -> Iterator[tuple[Place, Mapping[int, bytes]]]:
     """Yield the global, subnet, class and host option tables with their TOML key paths."""
     yield dhcp.GLOBAL_OPTIONS.place, settings[dhcp.GLOBAL_OPTIONS]
     for entries in dhcp.ENTRIES:
@@ -149,7 +171,7 @@ def _options(settings: Settings) -> Iterator[tuple[tuple[str | int, ...], Mappin
             yield (*entry.place, dhcp.OWN_OPTIONS.name), entry.get(dhcp.OWN_OPTIONS)
 
 
-def _numeric_settings(settings: Settings) -> Iterator[tuple[Setting[object], tuple[str | int, ...], int]]:
+def _numeric_settings(settings: Settings) -> Iterator[tuple[Setting[object], Place, int]]:
     """Yield the numeric lease settings of all levels with their TOML key paths."""
     for setting in dhcp.SETTINGS:
         value = settings[setting]
@@ -158,5 +180,6 @@ def _numeric_settings(settings: Settings) -> Iterator[tuple[Setting[object], tup
     for entries in dhcp.ENTRIES:
         for entry in settings.all_of(entries):
             for setting in entries.profile:
-                if type(value := entry.get(setting)) is int and entry.has(setting):
+                value = entry.get(setting)
+                if type(value) is int and entry.has(setting):
                     yield setting, (*entry.place, setting.name), value

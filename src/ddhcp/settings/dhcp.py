@@ -1,4 +1,9 @@
-"""The settings of DHCP policy: lease times, options, limits, reservations, classes and subnets."""
+"""The settings of DHCP policy: lease times, options, limits, reservations, classes and subnets.
+
+``schema.py`` joins these definitions with the other settings, and ``policy.py`` converts their values for the core. The
+positional arguments of a ``Setting`` are its key, type, default, help text, and the wording of its default. The
+*profile* is the group of settings that shape a reply, and that a reservation, class or subnet can override.
+"""
 
 from __future__ import annotations
 
@@ -32,6 +37,7 @@ ANY_NETWORK = EitherFamily(NETWORK, SUBNET6)
 _RANGES = ListOf(EitherFamily(RANGE, RANGE6), MAX_LIST)
 _SOURCES = ListOf(EitherFamily(SOURCE, SOURCE6), MAX_LIST)
 
+# The core's defaults are the defaults of the settings.
 _conflicts = policy.Conflicts()
 _limits = policy.Limits()
 _policy = policy.Policy()
@@ -229,6 +235,7 @@ MAX_DECLINED_SHARE = Setting(
 )  # fmt: skip
 _RATE = Number(0, 1e6)
 _COUNT = Integer(0, 1_000_000)
+# By the field of the core's ``Limits``. The key follows from the field: "nak_per_s" becomes "limits.nak-per-second".
 LIMITS: dict[str, Setting[float]] = {
     name: Setting(f"limits.{name.replace('_per_s', '-per-second').replace('_', '-')}", kind, getattr(_limits, name),
                   text, reloadable=True)

@@ -1,4 +1,4 @@
-"""The value types that identify a DHCP server."""
+"""The value types of settings that identify a DHCP server: a DUID in DHCPv6, or an address in DHCPv4."""
 
 from __future__ import annotations
 
@@ -35,7 +35,8 @@ class _ServerIdentifier:
         text = str(value)
         if "::" in text:
             raise BadValue(f"{excerpt(value)} is an IPv6 address; give the server's DUID, as the status shows it")
-        is_duid = "." not in text and (":" in text or text.lstrip().startswith("0"))  # as all its type codes do
+        # A DUID without colons is recognised by its type code, which always begins with a zero.
+        is_duid = "." not in text and (":" in text or text.lstrip().startswith("0"))
         return DUID.read(value) if is_duid else ADDRESS.read(value)
 
     def parse(self, text: str) -> IPv4Address | bytes:

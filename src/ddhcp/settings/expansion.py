@@ -1,6 +1,9 @@
 """Refuse a configuration whose short entries would expand into huge tables, before the policy is built.
 
 Example: a reservation with 64 circuit ids, 64 remote ids and 100 subnets needs 409,600 index entries.
+
+IPv6 is limited likewise. The core numbers the addresses and prefixes that it can lease, and keeps those numbers in
+*pages* of ``PAGE_SIZE``. Each range or prefix pool therefore takes memory according to its size.
 """
 
 from __future__ import annotations
@@ -16,7 +19,7 @@ from . import dhcp
 from .setting import Entry, Problem, Settings
 
 MAX_COMBINATIONS: Final = 200_000  # each takes an entry in an index; two for each reservation of the largest file
-MAX_PAGES: Final = 5 * dhcp.MAX_SUBNETS  # of slots, at 2.5 kB each; a subnet with one prefix pool has five
+MAX_PAGES: Final = 5 * dhcp.MAX_SUBNETS  # at 2.5 kB each; a subnet with one prefix pool has five
 _IDENTIFIERS: Final = (dhcp.HOST_MAC, dhcp.HOST_CLIENT_ID, dhcp.HOST_DUID, dhcp.HOST_CALLED)
 _TOO_MANY_COMBINATIONS: Final = (
     f"all reservations together are limited to {MAX_COMBINATIONS} combinations of identifier, circuit-id, remote-id "
@@ -30,7 +33,7 @@ _TOO_MANY_PAGES: Final = (
 
 def expansion_problems(settings: Settings) -> list[Problem]:
     """Return a problem for each reservation, subnet or class that takes the tables beyond their limits."""
-    multiplying = (dhcp.HOST_REMOTE_ID, dhcp.IN_SUBNETS)
+    multiplying = (dhcp.HOST_REMOTE_ID, dhcp.IN_SUBNETS)  # only with these keys do a reservation's lists multiply
     hosts = {id(entry): entry for key in multiplying for entry in settings.having(dhcp.RESERVATION, key)}
     with_ranges = (*settings.all_of(dhcp.SUBNET), *settings.all_of(dhcp.CLASS))
     return [
@@ -47,16 +50,20 @@ def _beyond(most: int, entries: Iterable[Entry], size_of: Callable[[Entry], int]
 
 
 def _pages(entry: Entry) -> int:
-    """Estimate how many pages of IPv6 slots the ranges and prefix pools of a subnet or class need."""
-    sizes = [min(x.last - x.first + 1, MAX_RANGE) for x in entry.get(dhcp.SUBNET_RANGES) if isinstance(x, Range6)]
+    """Estimate how many pages the ranges and prefix pools of a subnet or class need."""
+    ranges = [addresses for addresses in entry.get(dhcp.SUBNET_RANGES) if isinstance(addresses, Range6)]
+    sizes = [min(addresses.last - addresses.first + 1, MAX_RANGE) for addresses in ranges]
     if not sizes and isinstance(entry.get(dhcp.SUBNET_NETWORK), IPv6Network):
-        sizes = [MAX_RANGE]
-    sizes += [min(1 << max(0, x.length - x.prefix.prefixlen), MAX_PREFIXES) for x in entry.get(dhcp.PREFIX_POOLS)]
+        sizes = [MAX_RANGE]  # a subnet without ranges leases from its whole prefix
+    for pool in entry.get(dhcp.PREFIX_POOLS):
+        prefixes = 1 << max(0, pool.length - pool.prefix.prefixlen)
+        sizes.append(min(prefixes, MAX_PREFIXES))
     return sum(-(-size // PAGE_SIZE) for size in sizes)
 
 
 def _combinations(host: Entry) -> int:
+    """Return how many index entries a reservation needs: one for each identifier or relay port in each subnet."""
     circuits = len(host.get(dhcp.HOST_CIRCUIT_ID))
     remotes = len(host.get(dhcp.HOST_REMOTE_ID))
-    identifiers = sum(len(host.get(each)) for each in _IDENTIFIERS) + max(circuits * remotes, circuits, remotes)
+    identifiers = sum(len(host.get(setting)) for setting in _IDENTIFIERS) + max(circuits * remotes, circuits, remotes)
     return identifiers * max(1, len(host.get(dhcp.IN_SUBNETS)))

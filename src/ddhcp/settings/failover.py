@@ -1,4 +1,7 @@
-"""Failover settings: the lead time (MCLT) and the timer for declaring a peer down."""
+"""Failover settings: the lead time (MCLT) and the timer for declaring a peer down.
+
+A server that is *declared down* counts as switched off, so that its partners take over its free addresses.
+"""
 
 from __future__ import annotations
 

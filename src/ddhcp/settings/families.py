@@ -1,4 +1,9 @@
-"""Separate the IPv4 and IPv6 parts of the keys that take both."""
+"""Separate the IPv4 and IPv6 parts of the configuration keys that take both address families.
+
+A reservation's ``address`` may list one address of each family, and ``options`` in an IPv6 subnet means DHCPv6 options.
+The loader calls :func:`read_fields`, which stores each part under a key of its own, such as ``address6`` or
+``options6``. The other functions tell which families a configuration uses.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +23,7 @@ from .value_types import BadValue
 Read = Callable[[Setting[object], object, str], Any]
 """Converts a TOML value to a setting's type. The last argument is the key under which the value was written."""
 
-# In an IPv6 subnet, both spellings mean DHCPv6.
+# In an IPv6 subnet, ``options`` means the same as ``options6``, and ``force-options`` as ``force-options6``.
 _AS_DHCP6: Mapping[str, Setting[object]] = {
     dhcp.OWN_OPTIONS.name: dhcp.OWN_OPTIONS6, dhcp.OWN_OPTIONS6.name: dhcp.OWN_OPTIONS6,
     dhcp.FORCED.name: dhcp.FORCED6, dhcp.FORCED6.name: dhcp.FORCED6,
@@ -27,12 +32,14 @@ _AS_DHCP6: Mapping[str, Setting[object]] = {
 
 def networks4(settings: Settings) -> list[IPv4Network]:
     """Return the networks of the IPv4 subnets."""
-    return [x for each in settings.all_of(dhcp.SUBNET) if isinstance(x := each.get(dhcp.SUBNET_NETWORK), IPv4Network)]
+    networks = (subnet.get(dhcp.SUBNET_NETWORK) for subnet in settings.all_of(dhcp.SUBNET))
+    return [network for network in networks if isinstance(network, IPv4Network)]
 
 
 def networks6(settings: Settings) -> list[IPv6Network]:
     """Return the networks of the IPv6 subnets."""
-    return [x for each in settings.all_of(dhcp.SUBNET) if isinstance(x := each.get(dhcp.SUBNET_NETWORK), IPv6Network)]
+    networks = (subnet.get(dhcp.SUBNET_NETWORK) for subnet in settings.all_of(dhcp.SUBNET))
+    return [network for network in networks if isinstance(network, IPv6Network)]
 
 
 def is_inside(addresses: AddressRange | Range6, network: IPv4Network | IPv6Network) -> bool:
@@ -57,9 +64,11 @@ def read_fields(fields: Mapping[str, Setting[object]], table: Mapping[str, objec
     is_subnet6 = is_ipv6(table.get(dhcp.SUBNET_NETWORK.name))
     for name, value in table.items():
         if is_subnet6 and name in _AS_DHCP6:
-            own = read(_AS_DHCP6[name], _without_domain(value, values, read), name)
-            earlier = values.get(_AS_DHCP6[name].name, type(own)())
-            values[_AS_DHCP6[name].name] = earlier | own if isinstance(own, dict) else earlier + own
+            setting6 = _AS_DHCP6[name]
+            converted = read(setting6, _without_domain(value, values, read), name)
+            # If the subnet uses both spellings, their tables or lists are joined.
+            earlier = values.get(setting6.name, type(converted)())
+            values[setting6.name] = earlier | converted if isinstance(converted, dict) else earlier + converted
         elif name == dhcp.HOST_ADDRESS.name and (isinstance(value, list) or is_ipv6(value)):
             for setting, items in zip((dhcp.HOST_ADDRESS, dhcp.HOST_ADDRESS6), by_family(value), strict=True):
                 if items:
@@ -85,7 +94,7 @@ def _without_domain(options: object, values: dict[str, Any], read: Read) -> obje
 
 
 class _SecondAddress:
-    """Refuses the second address of one family."""
+    """A value type that refuses everything, so that a second address of one family is reported like any bad value."""
 
     metavar = ""
 

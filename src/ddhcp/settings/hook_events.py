@@ -1,4 +1,8 @@
-"""Optional events that run the operator's hook command if the setting ``hook.events`` lists them."""
+"""Optional events that run the operator's hook command if the setting ``hook.events`` lists them.
+
+The daemon calls the hook when it logs one of the events below. A *block* is a run of addresses that one server owns,
+and a *finding* is something wrong that the status reports.
+"""
 
 # Log event name -> the hook event that it triggers.
 EVENTS = {

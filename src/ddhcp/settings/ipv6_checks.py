@@ -1,4 +1,12 @@
-"""Validate the IPv6 subnets, ranges, prefix pools and reservations against each other."""
+"""Validate the IPv6 subnets, ranges, prefix pools and reservations against each other.
+
+``policy.py`` calls this after each entry (subnet, class or reservation) has proved valid on its own. Three terms:
+
+* A subnet written as ``::/64`` *follows* the prefixes of its interface. An address in it is only a *suffix*, as ::5.
+* A *relative* prefix pool, such as ``::/56``, lies within whatever prefix the provider has assigned.
+* A *slot* is the number under which the lease table stores an IPv6 address or prefix. The ``SlotPlan`` maps ranges to
+  *runs* of slots. Rarely, two ranges map to the same slots, and cannot be used together.
+"""
 
 from __future__ import annotations
 
@@ -14,13 +22,13 @@ from . import dhcp
 from .addresses6 import FOLLOWED
 from .setting import Entry, Ipv6Problem, Problem, Settings
 
-MAX_SUFFIXES = 16384  # reserved ones, times the subnets ::/64 in each of which they are reserved
+MAX_SUFFIXES = 16384  # the number of suffixes, multiplied by the number of subnets ::/64, since each applies in all
 
 Place = tuple[str | int, ...]
 
 
 class _Span(NamedTuple):
-    """Addresses that a key of the configuration claims."""
+    """The addresses that a key of the configuration names, with their ``text`` and key path for error messages."""
 
     first: int
     last: int
@@ -31,24 +39,26 @@ class _Span(NamedTuple):
 def ipv6_problems(settings: Settings, policy: Policy) -> list[Problem]:
     """Find what overlaps, lies in no subnet, or cannot be kept in the lease table."""
     plan = policy.slots or SlotPlan(policy.subnets6, policy.classes, policy.hosts.special)
-    in_ipv6 = [x for x in settings.all_of(dhcp.SUBNET) if isinstance(x.get(dhcp.SUBNET_NETWORK), IPv6Network)]
-    in_ipv6.sort(key=lambda entry: entry.get(dhcp.SUBNET_NETWORK) == FOLLOWED)
-    subnets, pools = _subnets_and_pools(in_ipv6, policy)
-    if problems := [*_overlapping(subnets), *_followers(in_ipv6[len(subnets) :]), *_relative_pools(in_ipv6)]:
-        return problems  # an address then has no single subnet
+    subnet_entries = [x for x in settings.all_of(dhcp.SUBNET) if isinstance(x.get(dhcp.SUBNET_NETWORK), IPv6Network)]
+    subnet_entries.sort(key=lambda entry: entry.get(dhcp.SUBNET_NETWORK) == FOLLOWED)  # ::/64 last, as in the policy
+    subnets, pools = _subnets_and_pools(subnet_entries, policy)
+    followers = subnet_entries[len(subnets) :]
+    problems = [*_overlapping(subnets), *_followers(followers), *_relative_pools(subnet_entries)]
+    if problems:
+        return problems  # the further checks need each address to belong to one subnet
     addresses, prefixes = _reserved(settings, policy)
-    of_classes = [span for entry in settings.all_of(dhcp.CLASS) for span in _ranges_of(entry)]
-    of_all = [_span(each, dhcp.RANGES.place) for each in settings[dhcp.RANGES] if isinstance(each, Range6)]
-    placed = [*addresses, *of_classes, *of_all]
+    class_ranges = [span for entry in settings.all_of(dhcp.CLASS) for span in _ranges_of(entry)]
+    global_ranges = [_span(each, dhcp.RANGES.place) for each in settings[dhcp.RANGES] if isinstance(each, Range6)]
+    in_subnets = [*addresses, *class_ranges, *global_ranges]
     problems = [
-        *_overlapping(pools), *_overlapping(addresses), *_overlapping(prefixes), *_overlapping(of_classes),
-        *_outside_subnets([x for x in placed if x.last not in ANY_LINK], plan),
-        *_suffixes([x for x in placed if x.last in ANY_LINK], len(policy.followed6)),
+        *_overlapping(pools), *_overlapping(addresses), *_overlapping(prefixes), *_overlapping(class_ranges),
+        *_outside_subnets([x for x in in_subnets if x.last not in ANY_LINK], plan),
+        *_suffixes([x for x in in_subnets if x.last in ANY_LINK], len(policy.followed6)),
         *_on_links(pools, prefixes, subnets, plan),
     ]  # fmt: skip
-    if not in_ipv6:
+    if not subnet_entries:
         problems += [Ipv6Problem(f"{x.text} needs an IPv6 [[subnet]] for its client", x.place) for x in prefixes]
-    return problems or list(_colliding(plan, [*subnets, *pools, *placed, *prefixes]))
+    return problems or list(_colliding(plan, [*subnets, *pools, *in_subnets, *prefixes]))
 
 
 def _subnets_and_pools(entries: list[Entry], policy: Policy) -> tuple[list[_Span], list[_Span]]:
@@ -113,12 +123,14 @@ def _relative_pools(entries: list[Entry]) -> Iterator[Problem]:
 
 def _suffixes(spans: list[_Span], followers: int) -> Iterator[Problem]:
     """Check the addresses that are only suffixes, such as ::5. ``followers``: the number of subnets ``::/64``."""
-    for span in spans if not followers else ():
-        reason = f'{span.text} has no prefix; write it out, or add a [[subnet]] with network = "{FOLLOWED}"'
-        yield Ipv6Problem(reason, span.place)
-    for span in spans[MAX_SUFFIXES // max(1, followers) :][:1]:
-        reason = f"{followers} subnets {FOLLOWED} allow {MAX_SUFFIXES // max(1, followers)} addresses without a prefix"
-        yield Ipv6Problem(f"{reason}; write the others out", span.place)
+    if not followers:
+        for span in spans:
+            reason = f'{span.text} has no prefix; write it out, or add a [[subnet]] with network = "{FOLLOWED}"'
+            yield Ipv6Problem(reason, span.place)
+    allowed = MAX_SUFFIXES // max(1, followers)
+    if len(spans) > allowed:
+        reason = f"{followers} subnets {FOLLOWED} allow {allowed} addresses without a prefix"
+        yield Ipv6Problem(f"{reason}; write the others out", spans[allowed].place)
 
 
 def _span(addresses: Prefix | Range6, place: Place) -> _Span:
@@ -130,14 +142,15 @@ def _ranges_of(entry: Entry) -> list[_Span]:
     return [_span(each, place) for each in entry.get(dhcp.CLASS_RANGES) if isinstance(each, Range6)]
 
 
-def _owner(span: _Span) -> str:
+def _entry_name(span: _Span) -> str:
+    """Name the entry that a span belongs to, such as ``subnet[2]``."""
     return f"{span.place[0]}[{int(span.place[1]) + 1}]"
 
 
 def _overlaps(spans: Iterable[_Span]) -> Iterator[tuple[_Span, _Span]]:
     """Yield the overlapping spans as pairs, each with the span that starts lower first."""
     outer: _Span | None = None
-    for span in sorted(spans, key=lambda each: (each.first, -each.last)):
+    for span in sorted(spans, key=lambda span: (span.first, -span.last)):
         if outer is not None and span.first <= outer.last and span.place != outer.place:
             yield outer, span
         if outer is None or span.last > outer.last:
@@ -149,7 +162,7 @@ def _overlapping(spans: Iterable[_Span]) -> Iterator[Problem]:
     for pair in _overlaps(spans):
         earlier, later = sorted(pair, key=lambda each: each.place)
         clash = "is already used by" if earlier.text == later.text else f"overlaps {earlier.text} of"
-        yield Ipv6Problem(f"{later.text} {clash} {_owner(earlier)}; change or remove one of them", later.place)
+        yield Ipv6Problem(f"{later.text} {clash} {_entry_name(earlier)}; change or remove one of them", later.place)
 
 
 def _outside_subnets(spans: Iterable[_Span], plan: SlotPlan) -> Iterator[Problem]:
@@ -165,14 +178,14 @@ def _outside_subnets(spans: Iterable[_Span], plan: SlotPlan) -> Iterator[Problem
 
 def _on_links(pools: list[_Span], prefixes: list[_Span], subnets: list[_Span], plan: SlotPlan) -> Iterator[Problem]:
     """Find delegated prefixes that would take addresses from a link. A pool may enclose subnets, which it skips."""
-    cure = "a delegated prefix is routed to its client, so choose one outside all subnets"
+    remedy = "a delegated prefix is routed to its client, so choose one outside all subnets"
     for pool in pools:
         if (number := plan.subnet_at(pool.first)) is not None and pool.last in plan.subnets[number].network:
-            yield Ipv6Problem(f"{pool.text} is inside subnet {plan.subnets[number].network}; {cure}", pool.place)
+            yield Ipv6Problem(f"{pool.text} is inside subnet {plan.subnets[number].network}; {remedy}", pool.place)
     for pair in _overlaps([*subnets, *prefixes]):
-        reserved, subnet = sorted(pair, key=lambda each: each.place)
-        if reserved.place[0] != subnet.place[0]:
-            yield Ipv6Problem(f"{reserved.text} overlaps subnet {subnet.text}; {cure}", reserved.place)
+        reserved, subnet = sorted(pair, key=lambda span: span.place)  # "reservation" sorts before "subnet"
+        if reserved.place[0] != subnet.place[0]:  # an overlap of two reserved prefixes is reported elsewhere
+            yield Ipv6Problem(f"{reserved.text} overlaps subnet {subnet.text}; {remedy}", reserved.place)
 
 
 def _colliding(plan: SlotPlan, spans: list[_Span]) -> Iterator[Problem]:
@@ -180,7 +193,7 @@ def _colliding(plan: SlotPlan, spans: list[_Span]) -> Iterator[Problem]:
     for runs in plan.collisions[:1]:
         earlier, later = sorted((_source_of(run, spans) for run in runs), key=lambda each: each.place)
         reason = f"{later.text} happens to need the same places in the lease table as {earlier.text} of"
-        yield Ipv6Problem(f"{reason} {_owner(earlier)}; choose other addresses for one of them", later.place)
+        yield Ipv6Problem(f"{reason} {_entry_name(earlier)}; choose other addresses for one of them", later.place)
 
 
 def _source_of(run: Run, spans: list[_Span]) -> _Span:

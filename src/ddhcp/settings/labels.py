@@ -1,4 +1,4 @@
-"""The table ``[labels]``: what operators call their devices."""
+"""The table ``[labels]``: the names that operators give to devices, by MAC address. Clients never get these names."""
 
 from __future__ import annotations
 
@@ -28,17 +28,17 @@ class _Labels:
     def read(self, value: object) -> Mapping[bytes, str]:
         if not isinstance(value, dict):
             raise BadValue(f"{excerpt(value)} is not a table; write [labels]")
-        found = {}
+        labels = {}
         for name, given in value.items():
             try:
                 mac = MAC.read(name)
                 label = read_label(given)
             except BadValue as error:
                 raise BadValue(str(error), (name,)) from None
-            if mac in found:
+            if mac in labels:
                 raise BadValue("this device has a label already", (name,))
-            found[mac] = label
-        return {mac: label for mac, label in found.items() if label}
+            labels[mac] = label
+        return {mac: label for mac, label in labels.items() if label}
 
     def parse(self, text: str) -> Mapping[bytes, str]:
         mac, _, label = text.partition("=")

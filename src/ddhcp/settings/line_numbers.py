@@ -1,4 +1,7 @@
-"""Find the line numbers of TOML keys, which tomllib does not report."""
+"""Find the line numbers of TOML keys, which tomllib does not report.
+
+The loader needs them for error messages. A *place* is the path of a key, such as ``("subnet", 0, "ranges")``.
+"""
 
 from __future__ import annotations
 
@@ -30,14 +33,15 @@ class _Scanner:
 
     def __init__(self) -> None:
         self.lines: dict[Place, int] = {}
-        self._counts: dict[Place, int] = {}  # entries seen per [[table]]
+        self._counts: dict[Place, int] = {}  # by [[table]]: the index of its current entry
         self._table: Place = ()
         self._keys: list[str] = []  # on the current line
-        self._brackets = 0  # [ before a table's name
+        self._brackets = 0  # the number of opening brackets before a table's name
         self._depth = 0  # bracket nesting within a value
         self._in_value = False
 
     def take(self, kind: str, text: str, line: int) -> None:
+        """Process one token. ``kind`` is the name of the group of ``TOKEN`` that matched."""
         if self._in_value:
             self._take_value(kind, text)
         elif kind in ("text", "bare"):
@@ -55,13 +59,14 @@ class _Scanner:
             self._brackets = 0
 
     def _take_value(self, kind: str, text: str) -> None:
+        """Skip a token of a value. The value ends at the first newline outside of brackets and braces."""
         if kind == "newline":
             self._in_value = self._depth > 0
         elif kind == "sign":
             self._depth += (text in "[{") - (text in "]}")
 
     def _begin_table(self, line: int) -> None:
-        if self._brackets > 1:
+        if self._brackets > 1:  # [[name]] begins the next entry of an array of tables
             name = (*self._place((), self._keys[:-1]), *self._keys[-1:])
             self._counts[name] = self._counts.get(name, -1) + 1
         self._table = self._place((), self._keys)
@@ -100,9 +105,9 @@ def lines_of_keys(text: str) -> dict[Place, int]:
     """
     scanner = _Scanner()
     line = 1
-    for found in TOKEN.finditer(text + "\n"):
-        scanner.take(found.lastgroup or "", found.group(), line)
-        line += found.group().count("\n")
+    for token in TOKEN.finditer(text + "\n"):
+        scanner.take(token.lastgroup or "", token.group(), line)
+        line += token.group().count("\n")
     return scanner.lines
 
 

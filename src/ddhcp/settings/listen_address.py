@@ -28,9 +28,8 @@ class ListenAddress:
             return UNIX_PREFIX + self.path
         if self.interface is not None:
             return f"{self.host}%{self.interface}:{self.port}"
-        return (
-            f"[{self.host}]:{self.port}" if self.host is not None and ":" in self.host else f"{self.host}:{self.port}"
-        )
+        is_ipv6 = self.host is not None and ":" in self.host
+        return f"[{self.host}]:{self.port}" if is_ipv6 else f"{self.host}:{self.port}"
 
 
 def parse_listen(text: str) -> ListenAddress:

@@ -1,4 +1,9 @@
-"""Load the configuration file, reporting all errors at once with line and key."""
+"""Load the configuration file, reporting all errors at once with line and key.
+
+:func:`load` validates each value on its own. :func:`combine` then adds the command-line flags, and checks the settings
+against each other. Errors are collected as ``Problem`` objects, each with a *place*: the path of its key, such as
+``("subnet", 0, "ranges")``. An *entry* is one ``[[reservation]]``, ``[[class]]`` or ``[[subnet]]``.
+"""
 
 from __future__ import annotations
 
@@ -76,6 +81,7 @@ class _Reader:
         return len(self.problems) > MAX_COLLECTED
 
     def _setting(self, setting: Setting[object], value: object, at: Place) -> None:
+        """Store a setting's value, and the file and line that set it. Each DHCP option gets its own line."""
         self.settings.given[setting.key] = self._read(setting, value, at)
         if setting.kind is OPTIONS and isinstance(value, dict) and len(value) <= MAX_OPTIONS:
             for name in filter(is_option, value):
@@ -167,7 +173,8 @@ def combine(from_file: Settings, from_flags: Settings) -> Settings:
 def combine_own(from_file: Settings, from_flags: Settings) -> Settings:
     """Like :func:`combine`, but raise no error if all problems are in reservations.
 
-    The reservations in a server's own file may rely on the shared configuration, and are validated together with it.
+    The reservations in a server's own file may rely on the configuration that all servers share, for example on its
+    subnets. They are validated later, together with that configuration.
     """
     settings, problems = _combined(from_file, from_flags)
     if any(problem.place[:1] != (RESERVATION.name,) for problem in problems):
@@ -207,7 +214,7 @@ def locate_problems(settings: Settings, problems: Iterable[Problem]) -> list[str
     in_file: list[Problem] = []
     for problem in problems:
         source = settings.sources.get(name_of(problem.place), "")
-        if source.startswith("-"):
+        if source.startswith("-"):  # a flag, rather than FILE:LINE
             by_flag.append(f"{source}: {problem}")
         else:
             in_file.append(problem)
@@ -217,15 +224,15 @@ def locate_problems(settings: Settings, problems: Iterable[Problem]) -> list[str
 def _syntax_error(error: Exception, source: str, text: str) -> str:
     """Describe a TOML syntax error and suggest a fix."""
     reason = str(error)
-    number = 0
-    if found := _AT_LINE.fullmatch(reason):
-        reason = found[1]
-        number = int(found[2])
+    line_number = 0
+    if match := _AT_LINE.fullmatch(reason):
+        reason = match[1]
+        line_number = int(match[2])
     elif reason.endswith(_AT_END):
         reason = reason.removesuffix(_AT_END)
-        number = text.rstrip().count("\n") + 1
-    line = text.split("\n")[number - 1][:MAX_LINE] if number else ""
-    where = f"{source}:{number}" if number else source
+        line_number = text.rstrip().count("\n") + 1
+    line = text.split("\n")[line_number - 1][:MAX_LINE] if line_number else ""
+    where = f"{source}:{line_number}" if line_number else source
     return f"{where}: this is not TOML: {_one_line(syntax_hint(reason, line, _ENTRIES_BY_NAME) or reason)}"
 
 
@@ -235,10 +242,15 @@ def _one_line(text: str) -> str:
 
 def _format_problems(problems: Iterable[Problem], source: str, lines: Mapping[Place, int]) -> list[str]:
     placed = [(line_of(lines, problem.place) or 0, problem) for problem in problems]
-    placed.sort(key=lambda each: each[0])
+    placed.sort(key=lambda line_and_problem: line_and_problem[0])
     messages = []
     for line, problem in placed[:MAX_PROBLEMS]:
-        where = f"{source}:{line}: " if line else f"{source}: " if source else ""
+        if line:
+            where = f"{source}:{line}: "
+        elif source:
+            where = f"{source}: "
+        else:
+            where = ""
         key = f"{name_of(problem.place)}: " if problem.place else ""
         messages.append(f"{where}{key}{_one_line(str(problem))}")
     if len(placed) > MAX_PROBLEMS:

@@ -1,4 +1,8 @@
-"""The settings of DNS answers and the hosts file (``[names]``) and of dynamic DNS (``[ddns]``)."""
+"""The settings of DNS answers and the hosts file (``[names]``) and of dynamic DNS (``[ddns]``).
+
+A server can publish its clients' host names in three ways: it answers DNS queries itself, writes a hosts file for
+another name server, or sends updates to a name server (RFC 2136).
+"""
 
 from __future__ import annotations
 
@@ -57,8 +61,8 @@ def parse_server(text: str) -> tuple[str, int]:
 
 def followed_interface(host: str) -> str | None:
     """Return the interface of the listen address ``0.0.0.0%INTERFACE``; None for any other address."""
-    found = _ON_INTERFACE.fullmatch(host)
-    return found[1] if found else None
+    match = _ON_INTERFACE.fullmatch(host)
+    return match[1] if match else None
 
 
 def parse_listen(text: str) -> tuple[str, int]:
@@ -136,7 +140,7 @@ SETTINGS: tuple[Setting[object], ...] = (
     LISTEN, FILE, DOMAIN, FORMAT,
     DDNS_SERVERS, DDNS_KEY_FILE, DDNS_TTL, DDNS_REVERSE, DDNS_OVERRIDE_CLIENT_UPDATE, DDNS_OVERRIDE_NO_UPDATE,
 )  # fmt: skip
-POLICY = tuple(setting for setting in SETTINGS if setting.reloadable)  # the same on all nodes, so they can share it
+POLICY = tuple(setting for setting in SETTINGS if setting.reloadable)  # the settings that all servers may share
 
 
 def _may_get_shared_policy(settings: Settings) -> bool:
@@ -173,16 +177,18 @@ def global_options(settings: Settings) -> Mapping[int, bytes]:
 
 def warnings(settings: Settings) -> list[Problem]:
     """Return warnings about DNS settings that conflict or have no effect."""
-    found = []
+    problems = []
     domain = settings[DOMAIN]
     option = global_options(settings).get(OPT_DOMAIN_NAME)
     if domain and option and option.lower().rstrip(b".") != domain.lower().rstrip(".").encode():
-        found.append(Problem("differs from the domain-name option that clients get; remove one of them", DOMAIN.place))
-    if _may_get_shared_policy(settings):
-        return found
+        problems.append(
+            Problem("differs from the domain-name option that clients get; remove one of them", DOMAIN.place)
+        )
+    if _may_get_shared_policy(settings):  # the settings that seem to be missing may then come from other servers
+        return problems
     in_subnets = any(OPT_DOMAIN_NAME in subnet.get(dhcp.OWN_OPTIONS) for subnet in settings.all_of(dhcp.SUBNET))
     if settings[LISTEN] and not option and not in_subnets:
-        found.append(Problem("answers for no client without a domain; set names.domain", LISTEN.place))
+        problems.append(Problem("answers for no client without a domain; set names.domain", LISTEN.place))
     if settings[DDNS_KEY_FILE] is not None and not settings[DDNS_SERVERS]:
-        found.append(Problem("has no effect without ddns.servers", DDNS_KEY_FILE.place))
-    return found
+        problems.append(Problem("has no effect without ddns.servers", DDNS_KEY_FILE.place))
+    return problems

@@ -1,4 +1,9 @@
-"""The criteria of client classes that take wildcards: ``sends``, ``circuit-id`` and ``remote-id``."""
+"""The criteria of client classes that take wildcards: ``sends``, ``circuit-id`` and ``remote-id``.
+
+This module validates them, and converts them to the core's match conditions (``Sent``). For example, ``sends = {
+vendor-class = "PXEClient*" }`` matches a prefix, and ``"hex:01:??:03"`` any value of the middle byte. A key such as
+``175.19`` names sub-option 19 of option 175. A *port* is a relay agent's circuit or remote identifier.
+"""
 
 from __future__ import annotations
 
@@ -30,13 +35,13 @@ class _SentOptions:
     def read(self, value: object) -> Mapping[str, list[object]]:
         if not isinstance(value, dict):
             raise BadValue(f'{excerpt(value)} is not a table of options; write it as {{ vendor-class = "PXEClient*" }}')
-        found = dict(_flattened(value, MAX_PATH))
-        for name, values in found.items():
+        values_by_option = dict(_flattened(value, MAX_PATH))
+        for name, values in values_by_option.items():
             try:
                 conditions({name: values})
             except ValueError as error:
                 raise BadValue(str(error), (name,)) from None
-        return found
+        return values_by_option
 
     def parse(self, text: str) -> Mapping[str, list[object]]:
         raise BadValue(f"{excerpt(text)} can only be set in a file")
@@ -56,7 +61,7 @@ class _Port:
     def parse(self, text: str) -> Port:
         if not _has_wildcard(text):
             return OCTETS.parse(text)
-        _criterion(OPT_RELAY_AGENT, (RELAY_CIRCUIT_ID,), [text])
+        _criterion(OPT_RELAY_AGENT, (RELAY_CIRCUIT_ID,), [text])  # only to validate the text
         return text
 
     def describe(self) -> str:
@@ -89,7 +94,8 @@ def exact_ports(given: Sequence[Port]) -> tuple[bytes, ...]:
 def port_conditions(circuit_ids: Sequence[Port], remote_ids: Sequence[Port]) -> tuple[Sent, ...]:
     """Return a match condition for each list of relay identifiers that has a wildcard."""
     lists = {RELAY_CIRCUIT_ID: circuit_ids, RELAY_REMOTE_ID: remote_ids}
-    return tuple(_criterion(OPT_RELAY_AGENT, (code,), x) for code, x in lists.items() if x and not exact_ports(x))
+    with_wildcards = {code: ports for code, ports in lists.items() if ports and not exact_ports(ports)}
+    return tuple(_criterion(OPT_RELAY_AGENT, (code,), ports) for code, ports in with_wildcards.items())
 
 
 def option_place(name: str) -> tuple[int, tuple[int, ...]]:
@@ -101,26 +107,34 @@ def option_place(name: str) -> tuple[int, tuple[int, ...]]:
     if len(steps) > MAX_PATH or not all(re.fullmatch(r"[0-9]{1,10}", step) for step in steps):
         raise BadValue(f"is not a sub-option; write up to {MAX_PATH} numbers after the option, as in 175.19")
     path = tuple(map(int, steps))
-    enterprises = 1 if code in BY_ENTERPRISE else 0
-    if any(step >> (32 if at < enterprises else 8) for at, step in enumerate(path)):
-        raise BadValue("has a number that is too large; sub-option codes range from 0 to 255")
+    for position, step in enumerate(path):
+        is_enterprise_number = position == 0 and code in BY_ENTERPRISE
+        if step > (0xFFFFFFFF if is_enterprise_number else 0xFF):
+            raise BadValue("has a number that is too large; sub-option codes range from 0 to 255")
     return code, path
 
 
 def _criterion(code: int, path: tuple[int, ...], given: Sequence[object]) -> Sent:
+    """Build the condition that an option, or its sub-option at ``path``, matches any of the ``given`` values.
+
+    The values are sorted by the simplest test that fits: equality, "abc*" as a prefix, "*abc*" as a substring, and all
+    others as patterns.
+    """
     values = list[bytes]()
     prefixes = list[bytes]()
     substrings = list[bytes]()
     patterns: list[Pattern] = []
-    for each in given:
-        if not _has_wildcard(each):
-            values.append(_suboption_bytes(each) if path else encode_given(code, each))
+    for value in given:
+        if not _has_wildcard(value):
+            values.append(_suboption_bytes(value) if path else encode_given(code, value))
             continue
-        has_any_start, middle, has_any_end = _split(each)
+        has_any_start, middle, has_any_end = _split(value)
         if _has_any_byte(middle) or not has_any_end:
             patterns.append(Pattern(*_pieces(middle), has_any_start, has_any_end))
+        elif has_any_start:
+            substrings.append(_bytes(middle))
         else:
-            (substrings if has_any_start else prefixes).append(_bytes(middle))
+            prefixes.append(_bytes(middle))
     if not given or not all(values):
         raise BadValue(f'has an empty value; "{ANY}" stands for any')
     return Sent(code, tuple(values), tuple(prefixes), tuple(substrings), tuple(patterns), path)

@@ -1,4 +1,9 @@
-"""Value types for DHCP options in the configuration file and on the command line."""
+"""Value types for DHCP options in the configuration file and on the command line.
+
+A table of options is a mapping from codes to encoded values. The DNS and NTP options may list servers of both address
+families. Their IPv6 servers are split off into a separate item of the table, from which ``options6.py`` derives the
+DHCPv6 options.
+"""
 
 from __future__ import annotations
 
@@ -24,6 +29,7 @@ IPV6_PART = 0x100
 # The server fills in ``OWN_OPTIONS`` itself. Two may still be given: the server identifier, and with ``-o`` the lease
 # time.
 _NOT_CONFIGURABLE = OWN_OPTIONS - {LEASE_TIME_OPTION, OPT_SERVER_ID}
+# Options that have a setting of their own, which must be used instead.
 _DERIVED = {51: "dhcp.lease-time", 58: "dhcp.renewal-time", 59: "dhcp.rebinding-time"}
 
 
@@ -89,33 +95,34 @@ def read_table(value: object, read_option: Callable[[str, object], dict[int, byt
     if len(value) > MAX_OPTIONS:
         raise BadValue(f"has {len(value)} options; at most {MAX_OPTIONS} are possible")
     options: dict[int, bytes] = {}
-    wrong: list[BadValue] = []
+    errors: list[BadValue] = []
     for name, given in value.items():
         try:
-            found = read_option(name, given)
-            if not options.keys().isdisjoint(found):
+            encoded = read_option(name, given)
+            if not options.keys().isdisjoint(encoded):
                 raise BadValue("is given twice, by its name and by its code")
-            options |= {code: _marked(data, given) for code, data in found.items()}
+            options |= {code: _marked(data, given) for code, data in encoded.items()}
         except BadValue as error:
-            wrong.append(BadValue(str(error), (name,)))
-    if wrong:
-        raise BadValue(str(wrong[0]), wrong[0].path, wrong[1:])
+            errors.append(BadValue(str(error), (name,)))
+    if errors:
+        raise BadValue(str(errors[0]), errors[0].path, errors[1:])
     return options
 
 
 def _read_option(name: str, given: object) -> dict[int, bytes]:
+    """Encode one option. The result has two items if the option lists servers of both address families."""
     code = code_of(name)
     if code in _DERIVED:
         raise BadValue(f"use {_DERIVED[code]} instead")
     takes_addresses = code in DEFINITIONS and DEFINITIONS[code].kind in (Kind.ADDRESS, Kind.ADDRESSES)
-    four, six = by_family(given) if takes_addresses else ([], [])
-    if not six:
+    ipv4_items, ipv6_items = by_family(given) if takes_addresses else ([], [])
+    if not ipv6_items:
         return {code: _encoded(code, given)}
     if code not in DUAL_STACK:
-        cure = "IPv6 hosts learn their routers from router advertisements" if code == OPT_ROUTER else "use options6"
-        raise BadValue(f"{excerpt(six[0])} is IPv6, but this option is DHCPv4's; {cure}")
-    found = {code: _encoded(code, four)} if four else {}
-    return found | {IPV6_PART | code: _checked(code, b"".join(map(_packed, six)))}
+        remedy = "IPv6 hosts learn their routers from router advertisements" if code == OPT_ROUTER else "use options6"
+        raise BadValue(f"{excerpt(ipv6_items[0])} is IPv6, but this option is DHCPv4's; {remedy}")
+    encoded = {code: _encoded(code, ipv4_items)} if ipv4_items else {}
+    return encoded | {IPV6_PART | code: _checked(code, b"".join(map(_packed, ipv6_items)))}
 
 
 def _packed(item: object) -> bytes:
@@ -137,8 +144,8 @@ def ipv4_part(options: Mapping[int, bytes]) -> Mapping[int, bytes]:
 
 def option_value(code: int, options: Mapping[int, bytes]) -> str:
     """Format an option of a table, with the addresses of both families, so that it reads back the same."""
-    own = [option_text(code, options[code])] if options.get(code) else []
-    return ", ".join([*own, *ipv6_addresses(options.get(IPV6_PART | code, b""))])
+    ipv4_texts = [option_text(code, options[code])] if options.get(code) else []
+    return ", ".join([*ipv4_texts, *ipv6_addresses(options.get(IPV6_PART | code, b""))])
 
 
 def codes_in(options: Mapping[int, bytes]) -> list[int]:

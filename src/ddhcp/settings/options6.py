@@ -40,7 +40,8 @@ def _read_option(name: str, given: object) -> dict[int, bytes]:
 
     code = code6_of(name)
     try:
-        return {code: b"" if given in ("", []) or given is False else encode_option(code, given)}
+        is_suppressed = given in ("", []) or given is False
+        return {code: b"" if is_suppressed else encode_option(code, given)}
     except ValueError as error:
         raise BadValue(str(error)) from None
 
@@ -105,15 +106,15 @@ def search_list(code: int, value: bytes) -> bytes:
 
 def implied_by(options: Mapping[int, bytes]) -> dict[int, bytes]:
     """Return the DHCPv6 options for the IPv6 DNS and NTP servers and the search list in a table of DHCPv4 options."""
-    found = {}
+    implied = {}
     if (servers := _ipv6_part(options, OPT_DNS)) is not None:
-        found[DNS_SERVERS] = servers
+        implied[DNS_SERVERS] = servers
     if (servers := _ipv6_part(options, OPT_NTP)) is not None:
-        found[_SNTP_SERVERS] = servers
-        found |= _read_option(str(_NTP_SERVERS), ipv6_addresses(servers)) if servers else {_NTP_SERVERS: b""}
+        implied[_SNTP_SERVERS] = servers
+        implied |= _read_option(str(_NTP_SERVERS), ipv6_addresses(servers)) if servers else {_NTP_SERVERS: b""}
     if OPT_DOMAIN_SEARCH in options:
-        found[SEARCH_LIST] = search_list(OPT_DOMAIN_SEARCH, options[OPT_DOMAIN_SEARCH])
-    return found
+        implied[SEARCH_LIST] = search_list(OPT_DOMAIN_SEARCH, options[OPT_DOMAIN_SEARCH])
+    return implied
 
 
 def ipv6_servers(options6: Mapping[int, bytes]) -> dict[int, bytes]:

@@ -1,4 +1,4 @@
-"""Validate the hosts of ``swarm.peers``."""
+"""Validate the hosts of ``swarm.peers``: the other servers that multicast does not reach, by name or address."""
 
 from __future__ import annotations
 

@@ -1,4 +1,10 @@
-"""Build and validate the core's DHCP policy from the settings."""
+"""Build and validate the core's DHCP policy from the settings.
+
+The *policy* is all that decides what a client gets: subnets, ranges, reservations, classes, options and limits. The
+loader has checked each value on its own. This module converts the values to the core's types, and finds entries that
+contradict each other. An *entry* is one ``[[reservation]]``, ``[[class]]`` or ``[[subnet]]``, and a *profile* holds the
+reply settings of one level, such as lease times and options.
+"""
 
 from __future__ import annotations
 
@@ -25,12 +31,13 @@ from .value_types import did_you_mean
 
 T = TypeVar("T")
 _Subnet = TypeVar("_Subnet", core.Subnet, core.Subnet6)
-_Result = tuple[core.Policy | None, list[Problem]]
+_Result = tuple[core.Policy | None, list[Problem]]  # a policy, or the problems that prevent it
 
 _MAX_HINTS = 50  # each costs a comparison with every class
-_EMPTY_PROFILE = core.Profile()  # most reservations share it, since a profile is larger than the rest of one
+_EMPTY_PROFILE = core.Profile()  # shared by most reservations, since a profile would be their largest part
 _PROFILE_KEYS = frozenset(each.name for each in (*dhcp.RESERVATION.profile, dhcp.OWN_OPTIONS, dhcp.OWN_OPTIONS6))
 _IPV6_ONLY = (dhcp.PREFIX_POOLS, dhcp.SUBNET_INTERFACE_ID, dhcp.OWN_OPTIONS6, *dhcp.IPV6_PROFILE)
+# What to do about an IPv4 setting in an IPv6 subnet, where moving it to an IPv4 subnet is not the remedy.
 _IN_IPV6: dict[Setting[object], str] = {
     dhcp.SUBNET_ROUTERS: "remove it: clients learn their routers from router advertisements",
     **dict.fromkeys((dhcp.NEXT_SERVER, dhcp.BOOT_FILE, dhcp.SERVER_NAME), "use boot-url"),
@@ -55,13 +62,16 @@ class _BuiltReservations:
         edit, adds to the cache instead.
         """
         earlier = current = self._by_id
-        if 2 * count >= self._most or len(earlier) > 2 * self._most:
+        is_full_policy = 2 * count >= self._most
+        is_cache_bloated = len(earlier) > 2 * self._most
+        if is_full_policy or is_cache_bloated:
             current = self._by_id = {}
             self._most = count
 
         def build(entry: Entry) -> core.Reservation:
-            built = current[id(entry.values)] = earlier.get(id(entry.values)) or (entry.values, _reservation(entry))
-            return built[1]
+            cached = earlier.get(id(entry.values)) or (entry.values, _reservation(entry))
+            current[id(entry.values)] = cached
+            return cached[1]
 
         return build
 
@@ -117,6 +127,7 @@ def pool_problems(
 
 
 def _read(settings: Settings) -> _Result:
+    """Build the policy, or return all problems that the first failing stage finds."""
     problems = expansion_problems(settings)
     if problems:
         return None, problems
@@ -156,14 +167,14 @@ def _assemble(
     subnets: tuple[core.Subnet | core.Subnet6, ...],
 ) -> core.Policy:
     """Join the built entries and the global settings into a policy. Raises ConfigError."""
-    in_ipv6 = [each for each in subnets if isinstance(each, core.Subnet6)]
+    in_ipv6 = [subnet for subnet in subnets if isinstance(subnet, core.Subnet6)]
     return core.Policy(
         everyone=_global_profile(settings),
         reservations=reservations,
         classes=classes,
-        subnets=tuple(each for each in subnets if isinstance(each, core.Subnet)),
-        subnets6=tuple(each for each in in_ipv6 if each.network != ANY_LINK),
-        followed6=tuple(each for each in in_ipv6 if each.network == ANY_LINK),
+        subnets=tuple(subnet for subnet in subnets if isinstance(subnet, core.Subnet)),
+        subnets6=tuple(subnet for subnet in in_ipv6 if subnet.network != ANY_LINK),
+        followed6=tuple(subnet for subnet in in_ipv6 if subnet.network == ANY_LINK),
         denied=frozenset(settings[dhcp.DENY]),
         relays=_networks(settings[dhcp.RELAYS]),
         relays6=_prefixes(settings[dhcp.RELAYS]),
@@ -206,8 +217,9 @@ def _of_other_family(subnet: Entry) -> Iterator[Problem]:
     """Find the keys, ranges and relays of a subnet that only the other address family has."""
     is_ipv6 = _is_ipv6(subnet)
     own, other = ("IPv6", "IPv4") if is_ipv6 else ("IPv4", "IPv6")
+    foreign_settings = (dhcp.SUBNET_ROUTERS, *dhcp.IPV4_PROFILE) if is_ipv6 else _IPV6_ONLY
     elsewhere = f"move it to an {other} [[subnet]]"
-    for setting in (dhcp.SUBNET_ROUTERS, *dhcp.IPV4_PROFILE) if is_ipv6 else _IPV6_ONLY:
+    for setting in foreign_settings:
         if subnet.has(setting):
             reason = f"has no meaning in an {own} subnet; {_IN_IPV6.get(setting, elsewhere)}"
             yield Problem(reason, (*subnet.place, setting.name))
@@ -215,9 +227,9 @@ def _of_other_family(subnet: Entry) -> Iterator[Problem]:
         reason = "has IPv6 servers, unlike this subnet; move them to an IPv6 [[subnet]] or to [options]"
         yield Problem(reason, (*subnet.place, dhcp.OWN_OPTIONS.name))
     for listing in (dhcp.SUBNET_RANGES, dhcp.SUBNET_RELAYS):
-        for each in subnet.get(listing):
-            if isinstance(each, Range6 | IPv6Network) != is_ipv6:
-                yield Problem(f"{each} is {other}, unlike this subnet; {elsewhere}", (*subnet.place, listing.name))
+        for item in subnet.get(listing):
+            if isinstance(item, Range6 | IPv6Network) != is_ipv6:
+                yield Problem(f"{item} is {other}, unlike this subnet; {elsewhere}", (*subnet.place, listing.name))
 
 
 def _duplicates(settings: Settings) -> list[Problem]:
@@ -230,8 +242,10 @@ def _duplicates(settings: Settings) -> list[Problem]:
         address = entry.get(dhcp.HOST_ADDRESS)
         address6 = entry.get(dhcp.HOST_ADDRESS6)
         number = subnet_at(int(address)) if address is not None else None
-        found: list[object] = [number] if number is not None else list(entry.get(dhcp.IN_SUBNETS))
-        return [*found, address6.packed[:8]] if address6 is not None else found or [None]
+        subnets: list[object] = [number] if number is not None else list(entry.get(dhcp.IN_SUBNETS))
+        if address6 is not None:
+            subnets.append(address6.packed[:8])  # its /64
+        return subnets or [None]  # None stands for a host that is not tied to a subnet
 
     unique: tuple[tuple[Entries, Setting[object]], ...] = (
         (dhcp.RESERVATION, dhcp.HOST_MAC), (dhcp.RESERVATION, dhcp.HOST_CLIENT_ID), (dhcp.RESERVATION, dhcp.HOST_DUID),
@@ -242,8 +256,12 @@ def _duplicates(settings: Settings) -> list[Problem]:
         seen: dict[object, Entry] = {}
         name = setting.name
         having = [(entry, given) for entry in settings.all_of(entries) if (given := entry.values.get(name))]
-        for entry, given in having if _may_repeat([given for _, given in having]) else ():
-            for subnet, value in product(subnets_of(entry), given) if isinstance(given, tuple) else [(None, given)]:
+        if not _may_repeat([given for _, given in having]):
+            continue
+        for entry, given in having:
+            # Identifiers are lists, and must be unique in each subnet. An address or a name must be unique everywhere.
+            uses = product(subnets_of(entry), given) if isinstance(given, tuple) else [(None, given)]
+            for subnet, value in uses:
                 key = (subnet, value.lower() if isinstance(value, str) and setting is dhcp.HOST_CALLED else value)
                 other = seen.setdefault(key, entry)
                 if other is not entry:
@@ -293,14 +311,14 @@ def _unknown_classes(settings: Settings) -> list[Problem]:
 def _overlapping(settings: Settings) -> list[Problem]:
     """Find overlapping IPv4 subnets, and report the later one in the file."""
     problems: list[Problem] = []
-    outer: tuple[IPv4Network, Entry] | None = None
+    outer: tuple[IPv4Network, Entry] | None = None  # the last subnet that lies in no other
     in_ipv4 = [entry for entry in settings.all_of(dhcp.SUBNET) if not _is_ipv6(entry)]
-    found = zip(networks4(settings), in_ipv4, strict=True)
-    for each in sorted(found, key=lambda pair: pair[0]):  # supernets sort first
-        if outer is None or not each[0].subnet_of(outer[0]):
-            outer = each
+    subnets = zip(networks4(settings), in_ipv4, strict=True)
+    for current in sorted(subnets, key=lambda pair: pair[0]):  # supernets sort first
+        if outer is None or not current[0].subnet_of(outer[0]):
+            outer = current
             continue
-        (first, earlier), (second, later) = sorted((outer, each), key=lambda pair: pair[1].place)
+        (first, earlier), (second, later) = sorted((outer, current), key=lambda pair: pair[1].place)
         reason = f"{second} overlaps {first} of subnet[{int(earlier.place[-1]) + 1}]"
         problems.append(Problem(reason, (*later.place, dhcp.SUBNET_NETWORK.name)))
     return problems
@@ -327,7 +345,8 @@ def _global_profile(settings: Settings) -> core.Profile:
 
     options = dict(settings[dhcp.GLOBAL_OPTIONS])
     options.pop(OPT_SERVER_ID, None)  # the server identifier is valid only globally
-    _make_profile(get, settings[dhcp.GLOBAL_LEASE_TIME], options, {})  # validates them together
+    # The lease time and options are not part of this profile, but are validated together with the other settings.
+    _make_profile(get, settings[dhcp.GLOBAL_LEASE_TIME], options, {})
     if not has_dhcp6(settings):
         return _make_profile(get, None, {}, {})
     implied = _default_search_list(settings, names.global_options(settings)) | options6.implied_by(options)
@@ -348,6 +367,8 @@ def _default_search_list(settings: Settings, options: Mapping[int, bytes]) -> di
 def _make_profile(
     get: Callable[..., object], lease_s: int | None, options: Mapping[int, bytes], given6: Mapping[int, bytes]
 ) -> core.Profile:
+    """Build a profile. ``get`` returns a setting's value at this level. ``given6``: the explicit DHCPv6 options."""
+
     def of(setting: Setting[T]) -> T:
         return get(setting)  # type: ignore[return-value]
 
@@ -356,6 +377,7 @@ def _make_profile(
     boot_url = of(dhcp.BOOT_URL)
     if options or boot_url is not None:
         booting = {options6.BOOT_URL: boot_url.encode()} if boot_url is not None else {}
+        # Explicit options win. If the result is empty, the shared empty mapping is kept, which saves memory.
         given6 = {**options6.implied_by(options), **booting, **given6} or given6
     return core.Profile(
         options=ipv4_part(options),
@@ -405,6 +427,7 @@ def _reservation(entry: Entry) -> core.Reservation:
 
 
 def _class(entry: Entry, assigned: set[str]) -> core.ClientClass:
+    """Build a client class. ``assigned``: the names of the classes in which reservations put their hosts."""
     circuit_ids = entry.get(dhcp.CIRCUIT_ID)
     remote_ids = entry.get(dhcp.REMOTE_ID)
     return core.ClientClass(
@@ -441,7 +464,7 @@ def _subnet(entry: Entry) -> core.Subnet:
         interface=entry.get(dhcp.SUBNET_INTERFACE) or "",
         profile=_profile(entry),
     )
-    return _as_switched(subnet, entry)
+    return _with_reservations_only(subnet, entry)
 
 
 def _subnet6(entry: Entry, settings: Settings) -> core.Subnet6:
@@ -449,15 +472,16 @@ def _subnet6(entry: Entry, settings: Settings) -> core.Subnet6:
     network = entry.get(dhcp.SUBNET_NETWORK)
     assert isinstance(network, IPv6Network)
     prefix = _prefix(network)
-    for_all = _ranges6(settings[dhcp.RANGES])
+    global_ranges = _ranges6(settings[dhcp.RANGES])
     profile = _profile(entry)
-    inherited = tuple(each for each in for_all if each.first in prefix and each.last in prefix)
+    inherited = tuple(span for span in global_ranges if span.first in prefix and span.last in prefix)
     subnet = core.Subnet6(
         network=prefix,
         name=entry.get(dhcp.NAME) or "",
         ranges=_ranges6(entry.get(dhcp.SUBNET_RANGES)) or inherited,
         prefix_pools=tuple(
-            core.PrefixPool(_prefix(x.prefix), x.length, x.only, x.within) for x in entry.get(dhcp.PREFIX_POOLS)
+            core.PrefixPool(_prefix(pool.prefix), pool.length, pool.only, pool.within)
+            for pool in entry.get(dhcp.PREFIX_POOLS)
         ),
         relays=_prefixes(entry.get(dhcp.SUBNET_RELAYS)),
         interface_ids=entry.get(dhcp.SUBNET_INTERFACE_ID),
@@ -465,10 +489,10 @@ def _subnet6(entry: Entry, settings: Settings) -> core.Subnet6:
         interface=entry.get(dhcp.SUBNET_INTERFACE) or "",
         profile=replace(profile, options6={**_default_search_list(settings, profile.options), **profile.options6}),
     )
-    return _as_switched(subnet, entry)
+    return _with_reservations_only(subnet, entry)
 
 
-def _as_switched(subnet: _Subnet, entry: Entry) -> _Subnet:
+def _with_reservations_only(subnet: _Subnet, entry: Entry) -> _Subnet:
     """Apply ``reservations-only``, which leaves the subnet's ranges unused. They have been validated even so."""
     return replace(subnet, ranges=(), is_dynamic=False) if entry.get(dhcp.SUBNET_RESERVATIONS_ONLY) else subnet
 

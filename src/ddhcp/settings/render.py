@@ -1,4 +1,8 @@
-"""Generate the example file, the settings reference and ``--print-config`` output from the schema."""
+"""Write the settings as text: the example file, the reference tables of the manual, and ``--print-config``.
+
+All are generated from the definitions in ``schema.py``, so they cannot disagree with what the loader accepts. A few
+settings, such as ``options``, are whole TOML tables; their key is then one of ``TABLES``.
+"""
 
 from __future__ import annotations
 
@@ -37,10 +41,10 @@ def example() -> str:
     """Generate the example configuration, which is valid when fully uncommented."""
     parts = [_comment(_HEAD)]
     for table in TABLES:
-        own = [setting for setting in SETTINGS if setting.table == table]
+        in_table = [setting for setting in SETTINGS if setting.table == table]
         if table and table not in {setting.key for setting in SETTINGS}:
             parts.append(f"{_comment(TABLES[table])}\n[{table}]")
-        parts += [_example_of(setting) for setting in own if setting.key not in TABLES]
+        parts += [_example_of(setting) for setting in in_table if setting.key not in TABLES]
         parts += [_example_table(setting) for setting in SETTINGS if setting.key == table]
     parts += [_example_entries(entries) for entries in ENTRIES]
     return "\n\n".join(part for part in parts if part) + "\n"
@@ -89,8 +93,10 @@ def _example_entries(entries: Entries) -> str:
     for setting in entries.settings:
         value = entries.example.get(setting.name, setting.example)
         about = f"{setting.help}. Value: {setting.kind.describe()}. Default: {default_of(setting)}."
-        given = f"\n#{setting.name} = {toml(value)}" if value is not None else ""
-        rows.append(f"{_comment(about if given else f'{setting.name}: {about}')}{given}")
+        if value is None:
+            rows.append(_comment(f"{setting.name}: {about}"))
+        else:
+            rows.append(f"{_comment(about)}\n#{setting.name} = {toml(value)}")
     if entries.profile:
         rows.append(_comment(f"These keys of [dhcp] can be overridden here: {_names(entries.profile)}."))
     return "\n".join(rows)
@@ -117,11 +123,11 @@ def reference() -> str:
     """Generate the settings tables for docs/reference/configuration.md."""
     parts: list[str] = []
     for table in TABLES:
-        if own := settings_in(table):
+        if in_table := settings_in(table):
             parts.append(f"### `[{table}]`" if table else "### Top-level settings")
-            parts.append(_reference_table(own))
+            parts.append(_reference_table(in_table))
     uses = Counter(setting for entries in ENTRIES for setting in entries.settings)
-    common = [setting for setting, count in uses.items() if count > 1]
+    common = [setting for setting, count in uses.items() if count > 1]  # documented once, under "Common keys"
     for entries in ENTRIES:
         keys = ", ".join(f"`{setting.name}`" for setting in entries.settings if setting in common)
         parts.append(f"### `[[{entries.name}]]`\n\n{entries.help} [Common keys](#common-keys): {keys}.")
@@ -198,11 +204,11 @@ def effective(settings: Settings, networks: Iterable[NetworkView] = ()) -> str:
 
 def _effective_lines(settings: Settings, networks: Iterable[NetworkView]) -> Iterator[str]:
     for table in TABLES:
-        own = [setting for setting in SETTINGS if setting.table == table and setting.key not in TABLES]
+        in_table = [setting for setting in SETTINGS if setting.table == table and setting.key not in TABLES]
         if table:
             yield ""
             yield f"[{table}]"
-        for setting in own:
+        for setting in in_table:
             value = settings[setting]
             if value is None or (setting in UNSET_BY_DEFAULT and not settings.is_given(setting)):
                 yield f"#{setting.name} =  # {default_of(setting)}"
@@ -229,12 +235,12 @@ def _effective_lines(settings: Settings, networks: Iterable[NetworkView]) -> Ite
 
 def _defaults(networks: Iterable[NetworkView]) -> Iterator[str]:
     """Yield TOML comments that show the DHCP options which each client network gets by default."""
-    for each in networks:
-        for code, option in each.options.items():
+    for network in networks:
+        for code, option in network.options.items():
             if option.because.startswith(DEFAULT):
                 value = toml(option_value(code, {code: option.value}))
                 because = option.because.removeprefix(DEFAULT)
-                yield f"#{_option_key(code)} = {value}  # default on {_one_line(each.interface)}: {because}"
+                yield f"#{_option_key(code)} = {value}  # default on {_one_line(network.interface)}: {because}"
 
 
 def _one_line(source: str) -> str:

@@ -1,6 +1,8 @@
 """Warn about routers and gateways outside their clients' network (RFC 1122 3.3.1.1).
 
 Such a router is intended only where clients get a /32 mask.
+
+Otherwise it is probably a mistake, since a client must reach its router without another router.
 """
 
 from __future__ import annotations
@@ -16,6 +18,7 @@ from .options import code_of, is_option
 from .setting import Entries, Problem, Settings
 
 Place = tuple[str | int, ...]
+# The options that name routers, each with the function that extracts their addresses.
 _GATEWAYS: Mapping[int, Callable[[bytes], Sequence[int]]] = {
     OPT_ROUTER: addresses_in, OPT_CLASSLESS_ROUTES: route_gateways, OPT_MS_CLASSLESS_ROUTES: route_gateways,
 }  # fmt: skip
@@ -24,7 +27,7 @@ _GATEWAYS: Mapping[int, Callable[[bytes], Sequence[int]]] = {
 def router_problems(settings: Settings, networks: Sequence[IPv4Network]) -> list[Problem]:
     """Find configured routers outside their clients' subnets. ``networks``: all client networks."""
     global_options = settings[dhcp.GLOBAL_OPTIONS]
-    # Flags are not checked, as in the classic daemon.
+    # Options from the command line are not checked, since the C daemon ddhcpd accepts the same flags without a warning.
     in_file = {
         code: value for code, value in global_options.items() if not settings.option_source(code).startswith("-")
     }
@@ -41,11 +44,13 @@ def router_problems(settings: Settings, networks: Sequence[IPv4Network]) -> list
         if isinstance(subnet := entry.get(dhcp.SUBNET_NETWORK), IPv4Network):
             outside = [router for router in entry.get(dhcp.SUBNET_ROUTERS) if not _is_host_in(router, subnet)]
             problems += [_problem(router, [subnet], (*entry.place, dhcp.SUBNET_ROUTERS.name)) for router in outside]
+    # Problems with the same message are reported once, with the place of the first.
     return list({str(problem): problem for problem in reversed(problems)}.values())[::-1]
 
 
 def _is_host_in(router: IPv4Address, network: IPv4Network) -> bool:
-    return router in network and (network.num_addresses <= 2 or router not in (network[0], network[-1]))  # RFC 3021
+    """Return whether an address is a host address of a network. In a /31 or /32, every address is (RFC 3021)."""
+    return router in network and (network.num_addresses <= 2 or router not in (network[0], network[-1]))
 
 
 def _problem(router: IPv4Address, networks: Sequence[IPv4Network], place: Place) -> Problem:

@@ -1,4 +1,11 @@
-"""The schema of all settings. See "Add a setting" in docs/development/index.md."""
+"""The schema: every setting with its key, type, default, help text and flags, and the checks across settings.
+
+The loader, the command line and the reference manual are all driven by these definitions. The positional arguments of a
+``Setting`` are its key, type, default, help text, and the wording of its default. ``dhcp.py``, ``names.py`` and
+``failover.py`` define further groups. See "Add a setting" in docs/development/index.md.
+
+The *swarm* is the set of servers that share the addresses. Each *claims* the *blocks* of addresses that it leases from.
+"""
 
 from __future__ import annotations
 
@@ -30,7 +37,7 @@ MAX_CLIENT_INTERFACES = 256  # each needs several sockets, and the daemon may op
 MAX_SPARE_LEASES = 65536  # more would be most of a pool
 MAX_HTTP_NAMES = 16
 MAX_MAY_DIFFER = 256  # one subnet for each client interface
-MAX_PEERS = 64  # naming one member is enough
+MAX_PEERS = 64  # a server needs the address of only one peer, and learns the others
 MAX_ENDPOINTS = 16  # a cluster of etcd has up to seven members
 _NODE_NAME = re.compile(r"[A-Za-z0-9]([A-Za-z0-9._-]*[A-Za-z0-9])?", re.ASCII)
 _YEAR_S = 366 * 86400
@@ -56,8 +63,8 @@ def check_endpoint(text: str) -> None:
     """Raise BadValue unless ``text`` is a valid etcd endpoint URL."""
     try:
         url = urlsplit(text)
-        is_whole = url.scheme in ("http", "https") and bool(url.hostname) and url.port is not None
-        is_good = is_whole and url.path in ("", "/") and "@" not in url.netloc  # a password would be logged
+        has_all_parts = url.scheme in ("http", "https") and bool(url.hostname) and url.port is not None
+        is_good = has_all_parts and url.path in ("", "/") and "@" not in url.netloc  # a password would be logged
     except ValueError:
         is_good = False
     if not is_good:
@@ -470,9 +477,11 @@ SETTINGS: tuple[Setting[object], ...] = (
     PID_FILE, DAEMONIZE, STAY_DRAINED, USER, GROUP, LOG_FILE, SYSLOG, LOG_FORMAT, LOG_LEVEL,
     *dhcp.SETTINGS, LABELS, ROUTE_PREFIXES, SERVER_DUID,
 )  # fmt: skip
+# The settings that name a file which the daemon reads.
 INPUT_FILES = tuple(cast("Setting[str | None]", each) for each in SETTINGS if each.kind is PATH)
 ENTRIES: tuple[Entries, ...] = dhcp.ENTRIES
-# Setting these to their default differs from omitting them.
+# For these settings, writing the default has another effect than omitting them. ``--print-config`` therefore shows them
+# as comments unless they were given.
 UNSET_BY_DEFAULT: tuple[Setting[object], ...] = (KEY_MODE, SYSLOG, TENTATIVE_TIMEOUT)
 
 
@@ -535,6 +544,7 @@ def _check_pool(settings: Settings) -> list[Problem]:
     network = settings[NETWORK_SETTING]
     if network is None:
         return []  # derived at startup
+    # The network is first tried with blocks of one address, so that an error is blamed on the right setting.
     for culprit, bits in ((NETWORK_SETTING, 0), (BLOCK_BITS, settings[BLOCK_BITS])):
         try:
             Pool(Address(int(network.network_address)), network.prefixlen, 1 << bits)

@@ -1,4 +1,8 @@
-"""The scope of each setting: shared by all servers, expected on each partner, or specific to one machine."""
+"""The scope of each setting: shared by all servers, expected on each partner, or specific to one machine.
+
+Servers replicate a *shared configuration*, and each also has its own file. The scope decides which settings the shared
+configuration may hold, and which differences between failover partners are reported.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""Classes that define settings and hold their values."""
+"""Classes that define settings and hold their values.
+
+A ``Setting`` defines one key, and ``Entries`` a repeatable table such as ``[[subnet]]``. ``Settings`` holds the values
+of one configuration, and is indexed by the definitions: ``settings[schema.LOG_LEVEL]``.
+"""
 
 from __future__ import annotations
 
@@ -17,25 +21,19 @@ T_co = TypeVar("T_co", covariant=True)
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Setting(Generic[T_co]):
-    """The definition of one setting, which drives parsing, flags, documentation and reloading.
+    """The definition of one setting, which drives parsing, flags, documentation and reloading."""
 
-    ``key``: its dotted TOML path. ``help``: its description, without a final full stop. ``default_text``: describes the
-    default where the value alone does not. ``example``: a TOML value for the example file. ``flag_value``: makes the
-    flag a switch that sets this value. ``reloadable``: a change needs no restart. ``merges``: a flag extends the file's
-    table instead of replacing it.
-    """
-
-    key: str
+    key: str  # the dotted TOML path
     kind: ValueType[T_co]
     default: T_co
-    help: str
-    default_text: str = ""
-    example: object = None
+    help: str  # without a final full stop
+    default_text: str = ""  # describes the default where the value alone does not
+    example: object = None  # a TOML value for the example file
     flags: tuple[str, ...] = ()
-    flag_value: T_co | None = None
+    flag_value: T_co | None = None  # if set, the flag is a switch that sets this value
     flag_help: str = ""
-    reloadable: bool = False
-    merges: bool = False
+    reloadable: bool = False  # a change needs no restart
+    merges: bool = False  # a flag extends the file's table instead of replacing it
     name: str = field(init=False, repr=False)  # the TOML key within its table
 
     def __post_init__(self) -> None:
@@ -62,7 +60,7 @@ class Entry:
 
     values: Mapping[str, object]
     place: tuple[str | int, ...]
-    is_shared: bool = False  # comes from the shared configuration
+    is_shared: bool = False  # comes from the configuration that all servers share, not from this server's file
 
     def get(self, setting: Setting[T]) -> T:
         """Return the value of ``setting`` in this reservation, class or subnet, or the default."""
@@ -84,7 +82,7 @@ class Entries:
     name: str
     help: str
     settings: tuple[Setting[object], ...]
-    most: int
+    most: int  # the largest number of such tables
     profile: tuple[Setting[object], ...] = ()
     reloadable: bool = False
     example: Mapping[str, object] = field(default_factory=dict)
@@ -123,9 +121,11 @@ class Settings:
         return self.entries.get(entries.name, ())
 
     def having(self, entries: Entries, setting: Setting[object]) -> list[Entry]:
-        """Return the reservations, classes or subnets that set ``setting``. The filter runs in C, for large files."""
-        found = self.all_of(entries)
-        return list(compress(found, map(contains, map(attrgetter("values"), found), repeat(setting.name))))
+        """Return the reservations, classes or subnets that set ``setting``."""
+        # This is ``[entry for entry in tables if entry.has(setting)]``, but runs in C, since a file may hold 100,000.
+        tables = self.all_of(entries)
+        has_setting = map(contains, map(attrgetter("values"), tables), repeat(setting.name))
+        return list(compress(tables, has_setting))
 
     def with_entries(self, entries: Entries, tables: Iterable[Entry]) -> Settings:
         """Return a copy of the settings with other reservations, classes or subnets."""

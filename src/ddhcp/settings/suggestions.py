@@ -1,4 +1,8 @@
-"""Suggest corrections for unknown or misplaced configuration keys."""
+"""Suggest corrections for unknown or misplaced configuration keys.
+
+The loader calls this for its error messages. A key may be misspelt, belong in another table, be the name that another
+DHCP server uses, or be a DHCP option.
+"""
 
 from __future__ import annotations
 
@@ -42,17 +46,17 @@ _FOREIGN_KEY_NAMES = {
 def unknown_key_message(name: str, table: str) -> str:
     """Return the error message for an unknown TOML key in ``table`` ("" for the top level), with a suggestion."""
     siblings = _keys_of(table)
-    spelled = name.strip().lower().replace("_", "-")
-    other = _FOREIGN_KEY_NAMES.get(spelled, "")
-    option = _option(spelled)
+    normalised = name.strip().lower().replace("_", "-")
+    equivalent = _FOREIGN_KEY_NAMES.get(normalised, "")
+    option = _option(normalised)
     if table == "subnet" and option == "routers":
-        other = "routers"
-    for meant in (spelled, other):
+        equivalent = "routers"
+    for meant in (normalised, equivalent):
         if meant in siblings:
             return f"unknown key; did you mean {meant}?"
         if any(entries.name == meant for entries in ENTRIES):
             return f"{meant} is a table of its own; write it [[{meant}]]"
-    for meant in (spelled, other):
+    for meant in (normalised, equivalent):
         if places := _tables_accepting(meant):
             return f"{meant} belongs {places}"
     if option:
@@ -62,9 +66,9 @@ def unknown_key_message(name: str, table: str) -> str:
 
 def misplaced_setting_hint(name: str) -> str:
     """Return a hint if a key in a table of DHCP options is really a server setting, else ""."""
-    spelled = name.strip().lower().replace("_", "-")
-    places = _tables_accepting(spelled)
-    return f"{spelled} is not a DHCP option; it belongs {places}" if places else ""
+    normalised = name.strip().lower().replace("_", "-")
+    places = _tables_accepting(normalised)
+    return f"{normalised} is not a DHCP option; it belongs {places}" if places else ""
 
 
 def _keys_of(table: str) -> list[str]:

@@ -1,4 +1,8 @@
-"""Refuse TOML text that would take too much memory or time, before it is parsed."""
+"""Refuse TOML text that would take too much memory or time, before it is parsed.
+
+``tomllib`` has no limits of its own, and a configuration may be uploaded or come from another server. This module
+therefore scans the text roughly, and counts its values, tables and levels of nesting.
+"""
 
 from __future__ import annotations
 
@@ -28,8 +32,8 @@ class Size:
     tables: int
 
 
-FILE: Final = Size(2_000_000, 1_000_000)  # a server's own
-SHARED: Final = Size(250_000, 100_000)  # an upload, and the shared configuration
+FILE: Final = Size(2_000_000, 1_000_000)  # for a server's own file
+SHARED: Final = Size(250_000, 100_000)  # for an upload, and for the configuration that all servers share
 
 
 class TooLarge(ValueError):
@@ -47,17 +51,17 @@ def separators_in(text: str) -> int:
 
 def check_limits(text: str, size: Size) -> None:
     """Raise :class:`TooLarge` if the text exceeds a limit. Bad syntax is left to the parser."""
-    text = text.replace("\\\\", "__").replace('\\"', "__")
+    text = text.replace("\\\\", "__").replace('\\"', "__")  # so that every remaining quote begins or ends a string
     values = tables = depth = dots = 0
-    for pieces, found in enumerate(re.finditer(_PIECE, text)):
-        piece = found.group()
-        kind = found.lastgroup
+    for pieces, match in enumerate(re.finditer(_PIECE, text)):
+        piece = match.group()
+        kind = match.lastgroup
         if kind == "unclosed":
             return  # the parser stops here too
         if kind == "text":
             values += separators_in(piece)
-        elif kind is None:
-            dots = dots + 1 if piece == "." else 0
+        elif kind is None:  # punctuation, or the end of a line
+            dots = dots + 1 if piece == "." else 0  # within one dotted key, each part of which creates a table
             values += piece in "=,"
             tables += piece in ("[[", "[", "{", ".")
             depth += piece.count("[") + (piece == "{") - (piece in "]}")
@@ -74,4 +78,4 @@ def check_limits(text: str, size: Size) -> None:
             reason = f"the text is too long; the limit is {size.tables} tables and lists"
         else:
             continue
-        raise TooLarge(reason, text.count("\n", 0, found.start()) + 1)
+        raise TooLarge(reason, text.count("\n", 0, match.start()) + 1)

@@ -25,10 +25,7 @@ _STATEMENT = re.compile(r"\s*([\w.\-]+)\s*=\s*(.*?)\s*(?:#.*)?")
 
 def decode(data: bytes) -> str:
     """Decode a configuration file in any Unicode encoding. Raises UnicodeDecodeError."""
-    encoding = next((name for mark, name in _ENCODINGS if data.startswith(mark)), None)
-    if encoding is None:  # without a BOM, detect UTF-16 by the zero byte of the first ASCII character
-        encoding = {b"\0": "utf-16-be"}.get(data[:1]) or {b"\0": "utf-16-le"}.get(data[1:2], "utf-8")
-    text = data.decode(encoding).replace("\r\n", "\n").replace("\r", "\n")
+    text = data.decode(_encoding_of(data)).replace("\r\n", "\n").replace("\r", "\n")
     if not text.isascii():
         import unicodedata  # lazy, for less memory
 
@@ -36,18 +33,31 @@ def decode(data: bytes) -> str:
     return _with_plain_spaces(text) if _UNICODE_SPACE.search(text) else text
 
 
+def _encoding_of(data: bytes) -> str:
+    for mark, name in _ENCODINGS:
+        if data.startswith(mark):
+            return name
+    # Without a byte order mark, UTF-16 shows in the zero byte of the first ASCII character.
+    if data[:1] == b"\0":
+        return "utf-16-be"
+    if data[1:2] == b"\0":
+        return "utf-16-le"
+    return "utf-8"
+
+
 def _with_plain_spaces(text: str) -> str:
     """Replace Unicode spaces between keys and values, as pasted from web pages."""
     plain = io.StringIO()  # re.sub would hold an object for every token
-    for found in TOKEN.finditer(text):
-        plain.write(_UNICODE_SPACES.get(found.group(), found.group()))
-        if found.lastgroup == "unclosed":  # the parser stops here
-            plain.write(text[found.end() :])
+    for token in TOKEN.finditer(text):
+        plain.write(_UNICODE_SPACES.get(token.group(), token.group()))
+        if token.lastgroup == "unclosed":  # the parser stops here
+            plain.write(text[token.end() :])
             break
     return plain.getvalue()
 
 
 def _quotes(line: str) -> str:
+    """Return the hint for a ``KEY = VALUE`` line whose value lacks quotes, or has unbalanced ones."""
     if '"' in line or "'" in line:
         return "a quote is missing, or there is one too many"
     key, value = _STATEMENT.fullmatch(line).groups()  # type: ignore[union-attr]
@@ -72,7 +82,10 @@ _SYNTAX_HINTS: tuple[tuple[str, str | Callable[[str], str]], ...] = (
 
 
 def syntax_hint(reason: str, line: str, repeatable: Collection[str]) -> str:
-    """Suggest a fix for a TOML syntax error, or return "". ``repeatable``: names of the arrays of tables."""
+    """Suggest a fix for a TOML syntax error in ``line``, or return "".
+
+    ``reason``: the message of ``tomllib``. ``repeatable``: the names of the arrays of tables.
+    """
     if reason.startswith(("Cannot declare", "Cannot overwrite")):
         name = line.strip(" []\t")
         if name in repeatable:

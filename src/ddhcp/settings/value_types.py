@@ -1,4 +1,8 @@
-"""Value types of settings: parsing from TOML and flags, descriptions, and TOML output."""
+"""Value types of settings: parsing from TOML and flags, descriptions, and TOML output.
+
+Each ``Setting`` has a value type, which follows the protocol ``ValueType``. This module has the general types:
+booleans, numbers, text, paths and lists. Those for addresses, durations and DHCP options have their own modules.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +19,7 @@ T_co = TypeVar("T_co", covariant=True)
 
 MAX_TEXT = 4096  # characters; enough for any path
 MAX_EXCERPT = 40  # characters of a bad value that a message repeats
-_INTERFACE = re.compile(r"[!-+\--~]{1,15}", re.ASCII)  # the kernel's IFNAMSIZ, less its final zero
+_INTERFACE = re.compile(r"[!-+\--~]{1,15}", re.ASCII)  # printable, no comma; IFNAMSIZ less its final zero
 _NUMBER = re.compile(r"[0-9]{1,10}(?:\.[0-9]{1,10})?", re.ASCII)
 _BOOLEAN_WORDS = {"true": True, "yes": True, "on": True, "false": False, "no": False, "off": False}
 
@@ -249,16 +253,16 @@ class ListOf(Generic[T]):
             return self._read_text(value) if isinstance(value, str) else (self.item.read(value),)
         if len(value) > self.most:
             raise BadValue(f"has {len(value)} entries; at most {self.most} are possible")
-        found: dict[T, None] = {}
-        wrong: list[BadValue] = []
+        items: dict[T, None] = {}  # a set that keeps its order
+        errors: list[BadValue] = []
         for position, item in enumerate(value):
             try:
-                found[self.item.read(item)] = None
+                items[self.item.read(item)] = None
             except BadValue as error:
-                wrong.append(BadValue(str(error), (position, *error.path)))
-        if wrong:
-            raise BadValue(str(wrong[0]), wrong[0].path, wrong[1:])
-        return tuple(found)
+                errors.append(BadValue(str(error), (position, *error.path)))
+        if errors:
+            raise BadValue(str(errors[0]), errors[0].path, errors[1:])
+        return tuple(items)
 
     def _read_text(self, text: str) -> tuple[T, ...]:
         """Parse ``text`` as a single value if possible, otherwise as a separated list."""
@@ -301,7 +305,9 @@ class _PathText(Text):
 
     def read(self, value: object) -> str:
         text = super().read(value)
-        if text != value:  # the file's meaning must not depend on where the daemon was started
+        # ``parse`` has made a relative path absolute. In a file that is refused, since its meaning must not depend on
+        # where the daemon was started.
+        if text != value:
             raise BadValue(f"{excerpt(value)} is not a full path; begin it with /")
         return text
 
