@@ -1,4 +1,4 @@
-"""Detect duplicate assignments from the clients' own records.
+"""Detect addresses that two test clients had at once, from the clients' own records rather than the servers'.
 
 A client holds an address from the ACK until the lease expires, or until a NAK, a release or an ACK for another address.
 Power and carrier loss do not end a lease.
@@ -67,17 +67,16 @@ def holdings(client: str, records: Iterable[Record]) -> list[LeasePeriod]:
     """Return the periods in which a client held an address, from its chronological records."""
     held: list[LeasePeriod] = []
     for record in records:
-        last = held[-1] if held else None
-        running = last is not None and last.until > record.at
-        if record.reason in ENDED and last is not None and running:
-            held[-1] = replace(last, until=record.at)
+        running = held[-1] if held and held[-1].until > record.at else None
+        if record.reason in ENDED and running is not None:
+            held[-1] = replace(running, until=record.at)
         elif record.reason in GRANTED and record.address is not None and record.lease_s is not None:
             until = record.at + record.lease_s
-            if last is not None and running and last.address == record.address:
-                held[-1] = replace(last, until=until)
+            if running is not None and running.address == record.address:  # a renewal
+                held[-1] = replace(running, until=until)
                 continue
-            if last is not None and running:
-                held[-1] = replace(last, until=record.at)
+            if running is not None:  # the new address ends the lease of the old one
+                held[-1] = replace(running, until=record.at)
             held.append(LeasePeriod(client, record.address, record.at, until))
     return held
 
@@ -87,15 +86,15 @@ def duplicate_assignments(held: Iterable[LeasePeriod], tolerance_s: float = TOLE
     by_address: dict[str, list[LeasePeriod]] = defaultdict(list)
     for holding in held:
         by_address[holding.address].append(holding)
-    found = []
-    for several in by_address.values():
-        several.sort(key=lambda holding: holding.since)
-        for number, one in enumerate(several):
-            for other in several[number + 1 :]:
+    duplicates = []
+    for periods in by_address.values():
+        periods.sort(key=lambda holding: holding.since)
+        for number, one in enumerate(periods):
+            for other in periods[number + 1 :]:
                 shared_s = min(one.until, other.until) - other.since
                 if one.client != other.client and shared_s > tolerance_s:
-                    found.append(f"{one}, and {other}: {shared_s:.1f} s of overlap")
-    return found
+                    duplicates.append(f"{one}, and {other}: {shared_s:.1f} s of overlap")
+    return duplicates
 
 
 # --- sources of lease events ---

@@ -1,4 +1,8 @@
-"""Client hosts: namespaces that run a DHCP client and can move between realms (per-node client networks)."""
+"""Create and control the client hosts of the test network.
+
+A client host is a network namespace that runs a DHCP client program. It is plugged into a *realm*, the client network
+of one node, and can move to another. The program's hook script (``hook.py``) logs each lease event to a file.
+"""
 
 from __future__ import annotations
 
@@ -88,10 +92,11 @@ class Clients:
         with Netlink() as main:
             links = main.links()
         port = links.get(layout.client_namespace(client))
-        realms = {links[b].index: r for r in self._network.realm_numbers() if (b := layout.realm_bridge(r)) in links}
+        bridges = {realm: links.get(layout.realm_bridge(realm)) for realm in self._network.realm_numbers()}
+        realm_of_bridge = {bridge.index: realm for realm, bridge in bridges.items() if bridge is not None}
         return Client(
             number=client,
-            realm=realms.get(port.master) if port else None,
+            realm=realm_of_bridge.get(port.master) if port else None,
             mac=layout.client_mac(client),
             address=self.address(client),
             programs=tuple(self._network.processes(layout.client_namespace(client))),
@@ -218,14 +223,14 @@ class Clients:
 
     def _running(self, client: int) -> list[tuple[Program, Process]]:
         """Return the client's running DHCP programs, each with its main process."""
-        found: dict[str, tuple[Program, Process]] = {}
+        running: dict[str, tuple[Program, Process]] = {}
         for process in self._network.processes(layout.client_namespace(client)):
             for program in programs.PROGRAMS.values():
                 wanted = program.executable or "ddhcp.testbed.dhcpclient"
                 # dhcpcd's processes call themselves "dhcpcd: eth0 [ip4]" and the like
                 if any(Path(word).name.partition(":")[0] == wanted for word in process.command[:3]):
-                    found.setdefault(program.name, (program, process))
-        return list(found.values())
+                    running.setdefault(program.name, (program, process))
+        return list(running.values())
 
     def stop(self, client: int) -> None:
         """Stop the client's programs without releasing the lease."""

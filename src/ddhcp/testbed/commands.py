@@ -1,4 +1,7 @@
-"""The subcommands of ``network-test``."""
+"""The subcommands of ``network-test``, which builds a test network of namespaces. ``main.py`` has their arguments.
+
+A *realm* is the client network of one node. Each function below runs one subcommand, and returns the exit status.
+"""
 
 from __future__ import annotations
 
@@ -167,7 +170,9 @@ def _roam(arguments: argparse.Namespace) -> int:
 
 
 def _program_names(client: Client) -> str:
-    return ", ".join(sorted({os.path.basename(p.command[0]).split(":")[0] for p in client.programs})) or "none"
+    """Name the programs that run on a client host. dhcpcd's processes have titles such as "dhcpcd: eth0"."""
+    names = {os.path.basename(process.command[0]).split(":")[0] for process in client.programs}
+    return ", ".join(sorted(names)) or "none"
 
 
 def _as_typed(command: Sequence[str]) -> str:
@@ -218,13 +223,13 @@ def _lifecycle(arguments: argparse.Namespace) -> int:
         raise TestbedError(f"{arguments.seconds:g} seconds is not a valid duration; use more than 0")
     console = Console(stderr=True)
     with console.status("listening") as status:
-        found = lifecycle.measure(
+        traffic = lifecycle.measure(
             Network(), arguments.seconds, lambda left_s: status.update(f"listening, {left_s:.0f} s to go")
         )
     if arguments.json:
-        print(json.dumps(dataclasses.asdict(found)))
+        print(json.dumps(dataclasses.asdict(traffic)))
     else:
-        print(lifecycle.describe(found))
+        print(lifecycle.describe(traffic))
     return 0
 
 

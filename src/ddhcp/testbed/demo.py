@@ -1,7 +1,7 @@
 """``network-test demo``: a client keeps its address while it roams through three realms, and a node fails.
 
-The demo runs in private namespaces. Each step is verified on the client's interface and from its hook events.
-Where the system refuses namespaces, the same steps run in the simulator.
+A *realm* is the client network of one node. The demo runs in private namespaces. Each step is verified on the client's
+interface and from its hook events. Where the system refuses namespaces, the same steps run in the simulator.
 """
 
 from __future__ import annotations
@@ -28,6 +28,7 @@ from .waiting import wait_until
 
 LEASE_S = 20  # renewal after 10 s keeps the demo short
 TENTATIVE_S = 2
+# For a quick start: no learning phase, a short wait for objections, blocks of 8 addresses, and the short lease time.
 NODE_ARGUMENTS = ("-L", "-t", str(TENTATIVE_S), "-b", "3", "-o", f"51:4:0.0.0.{LEASE_S}")
 
 _BLOCK_TIMEOUT_S = 60.0  # in a fresh clone, each node first compiles its modules

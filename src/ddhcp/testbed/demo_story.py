@@ -1,4 +1,7 @@
-"""What the real and the simulated demo have in common: the headlines, and how a step is printed."""
+"""What the real and the simulated demo have in common: the headlines, and how a step is printed.
+
+A *realm* is the client network of one node, and a *block* is a run of addresses that one node owns.
+"""
 
 from __future__ import annotations
 
@@ -30,8 +33,9 @@ class Narrator(Console):
 
     def blocks(self, owned: Mapping[int, Sequence[int]]) -> None:
         """Print each node's blocks. Raises :class:`DemoFailed` if two nodes claim the same block."""
-        blocks = [block for mine in owned.values() for block in mine]
+        blocks = [block for of_node in owned.values() for block in of_node]
         if len(blocks) != len(set(blocks)):
             raise DemoFailed(f"two nodes claim the same block: {owned}")
-        for realm, mine in owned.items():
-            self.note(f"node {realm} owns block{'s' * (len(mine) > 1)} {', '.join(map(str, mine))}")
+        for realm, of_node in owned.items():
+            noun = "blocks" if len(of_node) > 1 else "block"
+            self.note(f"node {realm} owns {noun} {', '.join(map(str, of_node))}")

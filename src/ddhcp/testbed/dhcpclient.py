@@ -38,8 +38,12 @@ _PACKET_OUTGOING = 4
 _SOL_PACKET = 263
 _PACKET_ADD_MEMBERSHIP = 1
 _PACKET_MR_PROMISC = 1
-_ARP = struct.Struct("!6s6sH HHBBH6s4s6s4s")
+_ARP = struct.Struct("!6s6sH HHBBH6s4s6s4s")  # an Ethernet header and an ARP packet (RFC 826)
+_ARP_REQUEST = 1
+_ARP_REPLY = 2
+_ARP_FOR_IPV4 = (1, 0x0800, 6, 4)  # the hardware and protocol types, and the lengths of their addresses
 _ETHERTYPE_ARP = 0x0806
+# dhclient's name for an ACK, by the state in which it arrives.
 _REASONS = {
     ClientState.REQUESTING: "BOUND", ClientState.REBOOTING: "REBOOT", ClientState.RENEWING: "RENEW",
     ClientState.REBINDING: "REBIND",
@@ -200,8 +204,9 @@ class ClientGroup:
 
     def wait(self, until: float, *others: int) -> None:
         """Block until a frame arrives, a client timer is due, one of ``others`` is readable or ``until`` is reached."""
-        deadlines = [d for client in self.clients.values() if (d := client.deadline()) is not None]
-        select.select([self.fileno(), *others], [], [], max(0.0, min([until, *deadlines]) - time.monotonic()))
+        deadlines = [deadline for client in self.clients.values() if (deadline := client.deadline()) is not None]
+        timeout_s = max(0.0, min([until, *deadlines]) - time.monotonic())
+        select.select([self.fileno(), *others], [], [], timeout_s)
 
     def poll(self) -> None:
         """Receive frames, run due timers and send the queued frames."""
@@ -227,7 +232,7 @@ class ClientGroup:
         client.outbox.clear()
 
     def _receive(self, frame: bytes) -> None:
-        if frame[12:14] == b"\x08\x06":
+        if int.from_bytes(frame[12:14], "big") == _ETHERTYPE_ARP:
             if self._answer_arp:
                 self._receive_arp(frame)
             return
@@ -249,8 +254,8 @@ class ClientGroup:
         *_, operation, asker_mac, asker, _, target = _ARP.unpack_from(frame)
         wanted = int.from_bytes(target, "big")
         owner = next((client for client in self.clients.values() if client.address == wanted), None)
-        if operation == 1 and owner is not None and wanted:
-            reply = (1, 0x0800, 6, 4, 2, owner.mac, target, asker_mac, asker)
+        if operation == _ARP_REQUEST and owner is not None and wanted:
+            reply = (*_ARP_FOR_IPV4, _ARP_REPLY, owner.mac, target, asker_mac, asker)
             with contextlib.suppress(OSError):
                 self._socket.send(_ARP.pack(asker_mac, owner.mac, _ETHERTYPE_ARP, *reply))
 
@@ -273,10 +278,10 @@ def main() -> int:
     with Netlink() as netlink:
         mac = bytes.fromhex(netlink.links()[interface].mac.replace(":", ""))
     client = DhcpClient(mac, random.Random())
-    crowd = ClientGroup(interface, [client], answer_arp=False)
-    wake, waker = os.pipe()
-    os.set_blocking(waker, False)
-    signal.set_wakeup_fd(waker)
+    group = ClientGroup(interface, [client], answer_arp=False)
+    signals_in, signals_out = os.pipe()
+    os.set_blocking(signals_out, False)
+    signal.set_wakeup_fd(signals_out)
     for number in (signal.SIGUSR1, signal.SIGUSR2, signal.SIGTERM, signal.SIGINT):
         signal.signal(number, lambda *_: None)  # each wakes the loop below through its byte in the pipe
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as port:
@@ -285,14 +290,16 @@ def main() -> int:
         port.bind(("", c.CLIENT_PORT))
         client.start(time.monotonic())
         while True:
-            crowd.poll()
+            group.poll()
             for change in client.changes:
                 _run_hook(hook, interface, change)
             client.changes.clear()
             if client.state is ClientState.OFF:
                 return 0
-            crowd.wait(time.monotonic() + _MAX_IDLE_S, wake)
-            for received in os.read(wake, 64) if select.select([wake], [], [], 0)[0] else b"":
+            group.wait(time.monotonic() + _MAX_IDLE_S, signals_in)
+            if not select.select([signals_in], [], [], 0)[0]:
+                continue
+            for received in os.read(signals_in, 64):  # each byte is the number of a signal
                 if received == signal.SIGUSR1:
                     client.renew(time.monotonic())
                 elif received == signal.SIGUSR2:

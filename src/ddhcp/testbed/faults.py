@@ -1,6 +1,9 @@
 """Inject partitions, packet loss, process pauses and clock steps into the test network.
 
 Network and process faults are context managers.
+
+Nodes are named by their *realm*, the number of their client network. Network faults are nftables rules on the bridge
+that connects the nodes.
 """
 
 from __future__ import annotations
@@ -18,8 +21,8 @@ from .links import Netlink
 from .network import Network, TestbedError
 from .nodes import Node
 
-_TABLES = itertools.count()
-_ANY_PORT = f"{layout.server_port(0)[:-1]}*"
+_TABLES = itertools.count()  # each fault has its own nftables table, so that faults can overlap
+_ANY_PORT = f"{layout.server_port(0)[:-1]}*"  # matches the bridge port of every node
 _MULTICAST = "ether daddr & 01:00:00:00:00:00 == 01:00:00:00:00:00"
 
 
@@ -94,7 +97,8 @@ def share_node_id(network: Network, realms: Iterable[int]) -> None:
 class WallClock:
     """An adjustable wall clock for one node; monotonic clocks are unaffected.
 
-    Pass ``setup`` to :class:`~ddhcp.testbed.nodes.Node`. ``file`` holds the current offset.
+    ``setup`` is Python code that replaces ``time.time`` in the daemon; pass it to :class:`~ddhcp.testbed.nodes.Node`.
+    That code reads the current offset from ``file`` at every call.
     """
 
     def __init__(self, file: Path) -> None:

@@ -1,4 +1,7 @@
-"""Expose a node's HTTP server from another network namespace on a local port."""
+"""Make a test node's HTTP server reachable on a local TCP port.
+
+The node runs in another network namespace, so its own ports cannot be reached, but its UNIX socket can.
+"""
 
 from __future__ import annotations
 
@@ -20,14 +23,14 @@ class Forwarder:
     def _accept(self) -> None:
         with suppress(OSError):  # until the listener is closed
             while True:
-                near, _ = self._listener.accept()
-                far = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
+                client, _ = self._listener.accept()
+                node = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
                 try:
-                    far.connect(str(self._path))
+                    node.connect(str(self._path))
                 except OSError:
-                    near.close()
+                    client.close()
                     continue
-                for source, target in ((near, far), (far, near)):
+                for source, target in ((client, node), (node, client)):
                     threading.Thread(target=self._pump, args=(source, target), daemon=True).start()
 
     @staticmethod

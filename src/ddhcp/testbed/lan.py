@@ -1,4 +1,8 @@
-"""A LAN with several DHCP servers that use one Ethernet for clients and peers."""
+"""Turn the test network into a LAN, on which several DHCP servers use one Ethernet for clients and peers.
+
+Normally each node has its own client network, its *realm*. Here all nodes are plugged into that of realm 0, and the
+argument ``realm`` only says which server is meant.
+"""
 
 from __future__ import annotations
 
@@ -16,9 +20,9 @@ from .nodes import Node
 
 
 class Lan:
-    """A testbed in which all nodes share the first realm's client network.
+    """A test network in which all nodes share one client network.
 
-    ``addresses``: the nodes' addresses, from 10.0.0.1. ``crowd``: the clients.
+    ``addresses``: the nodes' addresses, from 10.0.0.1. ``crowd``: the built-in DHCP clients, which run in this process.
     """
 
     def __init__(self, mesh: Mesh) -> None:
@@ -30,6 +34,7 @@ class Lan:
         self.crowd = ClientGroup(layout.realm_bridge(0), [])
 
     def _plug_in(self, realm: int) -> None:
+        """Move a node's client interface to the common bridge, and give it a MAC and an IP address of its own."""
         with Netlink() as main, Netlink(self.mesh.network.require_realm(realm)) as inside:
             port = main.links()[layout.realm_uplink(realm)]
             bridge = main.links()[layout.realm_bridge(0)]

@@ -1,4 +1,8 @@
-"""Measure the peer traffic of idle nodes, and compare it with the rate that the protocol's timers predict."""
+"""Measure the peer traffic of idle nodes, and compare it with the rate that the protocol's timers predict.
+
+This is ``network-test lifecycle``. An idle node only announces its *claims* again: the statements that it owns its
+blocks of addresses. A *classic* node is the C daemon ddhcpd, and a *realm* the client network of one node.
+"""
 
 from __future__ import annotations
 
@@ -31,15 +35,15 @@ _BUFFER_BYTES = 8 << 20
 _POLL_S = 0.5
 # BPF program: UDP over IPv6, without extension headers, to a swarm port.
 _FILTER = (
-    (0x28, 0, 0, 12),
-    (0x15, 0, 6, _ETH_P_IPV6),
-    (0x30, 0, 0, 20),
-    (0x15, 0, 4, 17),
-    (0x28, 0, 0, 56),
-    (0x15, 1, 0, MULTICAST_PORT),
-    (0x15, 0, 1, UNICAST_PORT),
-    (0x06, 0, 0, 0xFFFF),
-    (0x06, 0, 0, 0),
+    (0x28, 0, 0, 12),  # load the EtherType
+    (0x15, 0, 6, _ETH_P_IPV6),  # drop unless it is IPv6
+    (0x30, 0, 0, 20),  # load the next header
+    (0x15, 0, 4, 17),  # drop unless it is UDP
+    (0x28, 0, 0, 56),  # load the destination port
+    (0x15, 1, 0, MULTICAST_PORT),  # accept this port
+    (0x15, 0, 1, UNICAST_PORT),  # accept this port, and drop all others
+    (0x06, 0, 0, 0xFFFF),  # accept
+    (0x06, 0, 0, 0),  # drop
 )
 
 
@@ -129,24 +133,25 @@ def usage(pids: Iterable[int]) -> Usage:
 def measure(network: Network, seconds: float, progress: Callable[[float], None] = lambda left_s: None) -> IdleTraffic:
     """Measure peer traffic for ``seconds``. Raises :class:`TestbedError` if no node is running."""
     running = {realm: network.realm(realm).processes for realm in network.realm_numbers()}
-    pids = {realm: [process.pid for process in found] for realm, found in running.items() if found}
+    pids = {realm: [process.pid for process in processes] for realm, processes in running.items() if processes}
     if not pids:
         raise TestbedError("no node is running; `./network-test srv-start N ./ddhcp` starts one")
-    every_pid = [pid for found in pids.values() for pid in found]
+    every_pid = [pid for of_node in pids.values() for pid in of_node]
     with contextlib.closing(PeerCapture(list(pids))) as tap:
         before = usage(every_pid)
         began_at = time.monotonic()
         sent = tap.listen(seconds, progress)
         after = usage(every_pid)
         taken_s = time.monotonic() - began_at
-    predictions = [found for realm in pids if (found := _predictions(network.runtime_directory(realm) / SOCKET_NAME))]
-    whole = len(predictions) == len(pids)
+    answers = [_predictions(network.runtime_directory(realm) / SOCKET_NAME) for realm in pids]
+    predictions = [rates for rates in answers if rates is not None]
+    have_all_answered = len(predictions) == len(pids)
     return replace(
         summarise(sent, len(pids), taken_s),
         cpu_share=(after.cpu_s - before.cpu_s) / taken_s / len(pids),
         wakeups_per_s=(after.sleeps - before.sleeps) / taken_s / len(pids),
-        predicted_per_s=sum(ours for ours, _ in predictions) / len(predictions) if whole else None,
-        classic_per_s=sum(classic for _, classic in predictions) / len(predictions) if whole else None,
+        predicted_per_s=sum(ours for ours, _ in predictions) / len(predictions) if have_all_answered else None,
+        classic_per_s=sum(classic for _, classic in predictions) / len(predictions) if have_all_answered else None,
     )
 
 
@@ -202,6 +207,8 @@ def predicted_per_s(block_timeout_s: int, lease_time_s: int, blocks: int, *, cro
     """
     if not blocks:
         return 0.0
+    # This mirrors ``core/state/claim_lifetime.py``. A claim is refreshed several times within the part of its lifetime
+    # that no lease needs, and jitter shortens each period by half of ``REFRESH_JITTER`` on average.
     full_s = max(block_timeout_s, 2 * lease_time_s + CLAIM_SLACK_S)
     spare_s = full_s - min(lease_time_s, full_s / 2)
     shortest_s = min(block_timeout_s, spare_s) if crowded else spare_s
@@ -215,17 +222,18 @@ def classic_per_s(block_timeout_s: int, blocks: int) -> float:
     return -(-blocks // CLASSIC_CLAIMS_PER_PACKET) * CLASSIC_PERIODS_IN_T / block_timeout_s
 
 
-def describe(found: IdleTraffic) -> str:
+def describe(traffic: IdleTraffic) -> str:
     """Format the idle traffic measurement for the terminal."""
     lines = [
-        f"{found.nodes} nodes in {found.seconds:.1f} s: {found.packets} packets, {found.bytes} bytes, "
-        f"at most {found.peak} within {WINDOW_S * 1000:.0f} ms",
-        f"each node: {found.packets_per_node_s:.4f} packets/s, {found.bytes_per_node_s:.1f} bytes/s",
+        f"{traffic.nodes} nodes in {traffic.seconds:.1f} s: {traffic.packets} packets, {traffic.bytes} bytes, "
+        f"at most {traffic.peak} within {WINDOW_S * 1000:.0f} ms",
+        f"each node: {traffic.packets_per_node_s:.4f} packets/s, {traffic.bytes_per_node_s:.1f} bytes/s",
     ]
-    if found.cpu_share is not None and found.wakeups_per_s is not None:
-        lines.append(f"each node: {found.cpu_share:.4%} of a core, {found.wakeups_per_s:.2f} wake-ups/s")
-    if found.predicted_per_s is not None and found.classic_per_s is not None:
+    if traffic.cpu_share is not None and traffic.wakeups_per_s is not None:
+        lines.append(f"each node: {traffic.cpu_share:.4%} of a core, {traffic.wakeups_per_s:.2f} wake-ups/s")
+    if traffic.predicted_per_s is not None and traffic.classic_per_s is not None:
         lines.append(
-            f"predicted for each node: {found.predicted_per_s:.4f} packets/s; a classic one: {found.classic_per_s:.4f}"
+            f"predicted for each node: {traffic.predicted_per_s:.4f} packets/s; "
+            f"a classic one: {traffic.classic_per_s:.4f}"
         )
     return "\n".join(lines)

@@ -54,10 +54,10 @@ class Netlink:
 
     def links(self) -> dict[str, Link]:
         """All interfaces by name."""
-        found = {}
+        links = {}
         for message in self._route.get_links():
             name = message.get("ifname")
-            found[name] = Link(
+            links[name] = Link(
                 index=message["index"],
                 name=name,
                 mac=message.get("address") or "",
@@ -67,7 +67,7 @@ class Netlink:
                 and message.get("operstate") in _OPERSTATE_WITH_CARRIER
                 and message.get("carrier") != 0,
             )
-        return found
+        return links
 
     def add_bridge(self, name: str, mac: str) -> None:
         """Create a bridge without forwarding delay or multicast snooping."""

@@ -1,4 +1,4 @@
-"""``network-test``: the command line of the test network."""
+"""``network-test``: the command line of the test network. ``commands.py`` runs the subcommands."""
 
 from __future__ import annotations
 
@@ -69,7 +69,7 @@ def main(argv: Sequence[str] | None = None) -> int:
     """Run ``network-test`` and return the exit status."""
     arguments = build_parser().parse_args(argv)
     try:
-        from .commands import execute
+        from .commands import execute  # imported late, so that --help works without the optional dependencies
     except ModuleNotFoundError as error:
         print(f"network-test: {install_hint(error)}", file=sys.stderr)
         return 2

@@ -1,4 +1,7 @@
-"""A running mesh of realms (per-node client networks), nodes and clients, for tests and the soak run."""
+"""A running test network with its nodes and clients, for tests and for long runs with random faults.
+
+Each node is a real daemon in its own namespace, and serves its own client network, its *realm*.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +19,7 @@ from .nodes import Node
 from .programs import Program
 from .waiting import wait_until
 
-GRANTED = ("BOUND", "RENEW", "REBIND", "REBOOT")
+GRANTED = ("BOUND", "RENEW", "REBIND", "REBOOT")  # dhclient's names for the events that follow an ACK
 
 _FRAME_SIZE = 65536
 _ETH_P_ALL = 3

@@ -1,7 +1,9 @@
-"""Create, inspect and remove realms (per-node client networks).
+"""Create, inspect and remove the test network, whose topology ``layout.py`` shows.
 
-The kernel holds all state. Our interfaces are recognized by their group and our namespaces by their mount directory.
-Both marks are set at creation, so an interrupted run leaves nothing unaccounted for.
+It consists of *realms*. A realm is one node's client network, with the namespace in which that node runs.
+
+The kernel holds all state. The testbed recognises its interfaces by their group, and its namespaces by their mount
+directory. Both marks are set at creation, so an interrupted run leaves nothing unaccounted for.
 """
 
 from __future__ import annotations
@@ -112,8 +114,8 @@ class Network:
         while True:
             with contextlib.suppress(FileExistsError):
                 self.state.mkdir(mode=0o700, parents=True)
-            found = self.state.lstat()
-            if not stat.S_ISDIR(found.st_mode) or found.st_uid != os.geteuid() or found.st_mode & 0o077:
+            status = self.state.lstat()
+            if not stat.S_ISDIR(status.st_mode) or status.st_uid != os.geteuid() or status.st_mode & 0o077:
                 raise TestbedError(f"{self.state} is not a directory that only this user can use; remove it")
             fd = os.open(self.state, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
             try:
@@ -167,6 +169,7 @@ class Network:
                 progress(f"realm {realm} " + ("created" if self._ensure_realm(main, realm) else "already exists"))
 
     def _refuse_foreign(self, main: Netlink, count: int) -> None:
+        """Raise :class:`TestbedError` if a name that ``count`` realms need is taken by something else."""
         links = main.links()
         names = [layout.SWARM_BRIDGE]
         for realm in range(count):
@@ -210,6 +213,7 @@ class Network:
         return True
 
     def _is_complete(self, main: Netlink, realm: int) -> bool:
+        """Return whether a realm's namespace, bridge ports and gateway address all exist, and its links are up."""
         name = layout.node_namespace(realm)
         inode = self.namespaces.inode(name)
         if inode is None or kernel.namespace_inode(NETNS_DIRECTORY / name) != inode:

@@ -1,4 +1,7 @@
-"""Start, query and stop ddhcp daemons in the test network."""
+"""Start, query and stop ddhcp daemons in the test network.
+
+Each daemon runs in the namespace of a *realm*, which is one node's client network (``layout.py``).
+"""
 
 from __future__ import annotations
 
@@ -86,8 +89,8 @@ class Node:
 
     def statistics(self) -> dict[str, int]:
         """The node's counters. Raises :class:`ddhcp.ctl.connection.CtlError`."""
-        found = parse_statistics(self.ask(Command.STATISTICS))
-        return {name: value for name, value in found.items() if isinstance(value, int)}
+        counters = parse_statistics(self.ask(Command.STATISTICS))
+        return {name: value for name, value in counters.items() if isinstance(value, int)}
 
     def stop(self, number: signal.Signals = signal.SIGTERM, timeout_s: float = 10.0) -> int:
         """Send the daemon a signal and return the exit status, which is negative if a signal killed the process.

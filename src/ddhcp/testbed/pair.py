@@ -1,4 +1,8 @@
-"""A failover pair on one test LAN, with injectable power, link and disk failures."""
+"""A failover pair on one test LAN, with injectable power, link and disk failures.
+
+Tests and benchmarks use it. ``Pair`` knows no particular DHCP server, so that ddhcp and other servers can be put
+through the same failures. ``DdhcpPair`` runs ddhcp.
+"""
 
 from __future__ import annotations
 
@@ -117,10 +121,15 @@ class Pair:
             raise TimeoutError(f"the servers did not synchronize within {SETTLE_TIMEOUT_S:g} s")
 
     def _update_carriers(self) -> None:
+        """Take down the LAN link of each unpowered server, and both ends of the sync cable if either is unpowered."""
         with Netlink() as main:
             for server in SERVERS:
                 self.lan.unplug(server, is_down=server in self._unpowered)
-                (main.set_down if self._unpowered else main.set_up)(main.links()[layout.server_port(server)].index)
+                cable_end = main.links()[layout.server_port(server)].index
+                if self._unpowered:
+                    main.set_down(cable_end)
+                else:
+                    main.set_up(cable_end)
 
     # --- disks ----------------------------------------------------------------------------------
 

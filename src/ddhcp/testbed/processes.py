@@ -1,4 +1,8 @@
-"""Find and terminate the processes in the test network's namespaces."""
+"""Find and terminate the processes in the test network's namespaces.
+
+A user may have started programs in those namespaces too. The testbed marks its own processes, so that callers can leave
+the others alone.
+"""
 
 from __future__ import annotations
 
@@ -34,6 +38,7 @@ class Process:
 
 
 def _has_mark(entry: Path) -> bool:
+    """Return whether the process with this directory in /proc has the testbed's variable or its mount."""
     environment = (entry / "environ").read_bytes().split(b"\0")
     if any(variable.startswith(f"{MARK}=".encode()) for variable in environment):
         return True
@@ -43,23 +48,23 @@ def _has_mark(entry: Path) -> bool:
 def in_namespaces(inodes: Iterable[int]) -> list[Process]:
     """The processes whose network namespace is one of ``inodes``, by ascending process id."""
     wanted = frozenset(inodes)
-    found: list[tuple[Process, int]] = []
-    marked_mounts: set[int] = set()
+    found: list[tuple[Process, int]] = []  # each process with the inode of its mount namespace
+    marked_mount_namespaces: set[int] = set()
     for entry in sorted((p for p in Path("/proc").iterdir() if p.name.isdigit()), key=lambda p: int(p.name)):
         with contextlib.suppress(OSError):  # the process has exited, or belongs to another user
             inode = (entry / "ns/net").stat().st_ino
             if inode in wanted:
-                mounts = (entry / "ns/mnt").stat().st_ino
+                mount_namespace = (entry / "ns/mnt").stat().st_ino
                 command = (entry / "cmdline").read_bytes().rstrip(b"\0").split(b"\0")
                 process = Process(int(entry.name), tuple(map(os.fsdecode, command)), inode, _has_mark(entry))
-                found.append((process, mounts))
-                if process.ours and mounts != _own_mounts():
-                    marked_mounts.add(mounts)
+                found.append((process, mount_namespace))
+                if process.ours and mount_namespace != _own_mount_namespace():
+                    marked_mount_namespaces.add(mount_namespace)
     # dhcpcd overwrites its environment with its title and chroots, so it is recognized by its mount namespace.
-    return [replace(p, ours=p.ours or mounts in marked_mounts) for p, mounts in found]
+    return [replace(p, ours=p.ours or mount_namespace in marked_mount_namespaces) for p, mount_namespace in found]
 
 
-def _own_mounts() -> int:
+def _own_mount_namespace() -> int:
     return Path("/proc/self/ns/mnt").stat().st_ino
 
 
@@ -75,13 +80,16 @@ def terminate(processes: Iterable[Process], grace_s: float = GRACE_S) -> None:
                 waiting[fd] = process
                 poll.register(fd, select.POLLIN)
                 syscalls.pidfd_send_signal(fd, signal.SIGTERM)
-        for last_resort in (False, True):
-            if last_resort:
-                for fd in waiting:
-                    with contextlib.suppress(ProcessLookupError):
-                        syscalls.pidfd_send_signal(fd, signal.SIGKILL)
+
+        def wait_for_exits() -> None:
             give_up_at = time.monotonic() + grace_s
             while waiting and (left_s := give_up_at - time.monotonic()) > 0:
-                for fd, _ in poll.poll(left_s * 1000):
-                    poll.unregister(fd)
-                    del waiting[fd]
+                for exited, _ in poll.poll(left_s * 1000):
+                    poll.unregister(exited)
+                    del waiting[exited]
+
+        wait_for_exits()
+        for fd in waiting:
+            with contextlib.suppress(ProcessLookupError):
+                syscalls.pidfd_send_signal(fd, signal.SIGKILL)
+        wait_for_exits()

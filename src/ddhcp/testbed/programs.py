@@ -1,4 +1,4 @@
-"""The supported DHCP client programs and how to control them."""
+"""The DHCP client programs that test clients can run (dhclient, udhcpc, dhcpcd, built-in), and how to control each."""
 
 from __future__ import annotations
 
@@ -40,24 +40,17 @@ require dhcp_server_identifier
 
 @dataclass(frozen=True, slots=True)
 class Program:
-    """A DHCP client program.
-
-    ``executable``: None for the built-in client. ``package``: its Debian package. ``command`` builds a foreground
-    command line from its path and the client's directory. ``renew_signal`` triggers a renewal. ``release``: the signal,
-    or the change to the command line, that releases the lease. ``address_option``: requests an address, for programs
-    without a lease file. ``follows_carrier``: it reacts to carrier changes. ``bound_line``: what it logs after
-    persisting a lease; None if it does so before the hook.
-    """
+    """A DHCP client program."""
 
     name: str
-    executable: str | None
-    package: str | None
-    command: Callable[[str, Path], list[str]]
-    renew_signal: signal.Signals | None
-    release: signal.Signals | str
-    address_option: str | None = None
-    follows_carrier: bool = False
-    bound_line: bytes | None = None
+    executable: str | None  # None for the built-in client
+    package: str | None  # in Debian
+    command: Callable[[str, Path], list[str]]  # builds a foreground command from the path and the client's directory
+    renew_signal: signal.Signals | None  # triggers a renewal
+    release: signal.Signals | str  # the signal that releases the lease, or the flag with which a second call does
+    address_option: str | None = None  # the flag that requests an address, for programs without a lease file
+    follows_carrier: bool = False  # whether the program reacts to carrier changes
+    bound_line: bytes | None = None  # what it logs once its lease is on disk; None if that precedes the hook
 
     def command_line(self, path: str, directory: Path, previous_address: str | None) -> list[str]:
         """Return the DHCP client's command line, which requests ``previous_address`` if one is given."""
@@ -78,7 +71,7 @@ def _dhclient(path: str, directory: Path) -> list[str]:
 
 
 def _udhcpc(path: str, directory: Path) -> list[str]:
-    pace = ("-t", "10", "-T", "1", "-A", "1")
+    pace = ("-t", "10", "-T", "1", "-A", "1")  # ten DISCOVERs a second apart, and the next round a second later
     return [path, "-f", *pace, "-i", HOST_INTERFACE, "-s", str(directory / "hook")]
 
 
@@ -90,10 +83,16 @@ def _builtin(path: str, directory: Path) -> list[str]:
     return [path, "-m", "ddhcp.testbed.dhcpclient", HOST_INTERFACE, str(directory / "hook")]
 
 
-DHCLIENT = Program("dhclient", "dhclient", "isc-dhcp-client", _dhclient, None, "-r", bound_line=b"bound to ")
-UDHCPC = Program("udhcpc", "udhcpc", "udhcpc", _udhcpc, signal.SIGUSR1, signal.SIGUSR2, "-r")
-DHCPCD = Program("dhcpcd", "dhcpcd", "dhcpcd-base", _dhcpcd, signal.SIGHUP, signal.SIGALRM, follows_carrier=True)
-BUILTIN = Program("builtin", None, None, _builtin, signal.SIGUSR1, signal.SIGUSR2)
+DHCLIENT = Program(
+    "dhclient", "dhclient", "isc-dhcp-client", _dhclient, renew_signal=None, release="-r", bound_line=b"bound to "
+)
+UDHCPC = Program(
+    "udhcpc", "udhcpc", "udhcpc", _udhcpc, renew_signal=signal.SIGUSR1, release=signal.SIGUSR2, address_option="-r"
+)
+DHCPCD = Program(
+    "dhcpcd", "dhcpcd", "dhcpcd-base", _dhcpcd, renew_signal=signal.SIGHUP, release=signal.SIGALRM, follows_carrier=True
+)
+BUILTIN = Program("builtin", None, None, _builtin, renew_signal=signal.SIGUSR1, release=signal.SIGUSR2)
 
 REAL_PROGRAMS = (DHCLIENT, UDHCPC, DHCPCD)
 PROGRAMS = {program.name: program for program in (*REAL_PROGRAMS, BUILTIN)}

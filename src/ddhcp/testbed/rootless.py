@@ -24,8 +24,8 @@ def _directory() -> Path:
     path = Path(runtime, "ddhcp-testbed") if runtime else Path(f"/tmp/ddhcp-testbed-{os.getuid()}")
     with contextlib.suppress(FileExistsError):
         path.mkdir(mode=0o700)
-    found = path.lstat()
-    if not stat.S_ISDIR(found.st_mode) or found.st_uid != os.getuid() or found.st_mode & 0o077:
+    status = path.lstat()
+    if not stat.S_ISDIR(status.st_mode) or status.st_uid != os.getuid() or status.st_mode & 0o077:
         raise TestbedError(f"{path} is not a directory that only this user can use; remove it")
     return path
 
@@ -36,6 +36,7 @@ def _start_time(pid: int) -> str | None:
         fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
     except OSError:
         return None
+    # ``fields`` begins after the command's name, with field 3: the state, which is Z or X for a dead process.
     return None if fields[0] in "ZX" else fields[19]
 
 
@@ -109,7 +110,8 @@ class Holder:
     def __init__(self) -> None:
         pid = _holder()
         self._pidfd = syscalls.pidfd_open(pid) if pid is not None else None
-        self._file = os.open(_directory(), os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+        # The directory is opened now, because the new /run hides it once this process has entered the namespaces.
+        self._directory_fd = os.open(_directory(), os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
 
     @property
     def exists(self) -> bool:
@@ -121,5 +123,5 @@ class Holder:
         if self._pidfd is not None:
             syscalls.pidfd_send_signal(self._pidfd, signal.SIGTERM)
             os.close(self._pidfd)
-            os.unlink(_HOLDER_FILE, dir_fd=self._file)
-        os.close(self._file)
+            os.unlink(_HOLDER_FILE, dir_fd=self._directory_fd)
+        os.close(self._directory_fd)

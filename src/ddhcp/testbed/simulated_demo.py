@@ -1,4 +1,8 @@
-"""The demo's roaming and failure in the simulator, for systems that refuse network namespaces."""
+"""The demo's roaming and failure in the simulator, for systems that refuse network namespaces.
+
+``demo.py`` falls back to this. A client moves through three *realms*, each the client network of one node, and keeps
+its address although the first node fails.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""A testbed of routed sites that coordinate through etcd."""
+"""Turn the test network into routed sites, whose nodes record their address blocks in etcd.
+
+Normally a bridge connects the nodes, and they coordinate by multicast. Here each node is in its own subnet, and the
+main namespace routes between them. A site is named by its *realm*, the number of its node's client network.
+"""
 
 from __future__ import annotations
 
@@ -16,23 +20,23 @@ def _ip(*words: str) -> None:
 
 
 class Sites:
-    """Realms (per-node client networks) whose server links are routed instead of bridged.
+    """The sites of a mesh, with the etcd members that run in some of them.
 
-    ``place``: a directory for files. ``net``: the common IPv4 or IPv6 prefix. ``members``: the realms that run etcd.
+    ``place``: a directory for files. ``net``: the first 16 bits of all addresses, such as "10.9" or "fd00". The
+    argument ``members``: the realms that run etcd. The attribute ``members``: their processes, once started.
     """
 
     def __init__(self, mesh: Mesh, place: Path, net: str, members: Sequence[int]) -> None:
         self.mesh = mesh
         self.place = place
         self.net = net
-        self._with_member = members
+        self._member_realms = members
         self.members: dict[int, subprocess.Popen[bytes]] = {}
         (place / "key").write_text("a key for all of these nodes")
         (place / "key").chmod(0o600)
         is_ipv6 = ":" in net
-        Path(f"/proc/sys/net/ipv{6 if is_ipv6 else 4}/{'conf/all/forwarding' if is_ipv6 else 'ip_forward'}").write_text(
-            "1"
-        )
+        forwarding = "ipv6/conf/all/forwarding" if is_ipv6 else "ipv4/ip_forward"
+        Path("/proc/sys/net", forwarding).write_text("1")
         for realm in mesh.network.realm_numbers():
             port = layout.server_port(realm)
             inside = ("-n", layout.node_namespace(realm))
@@ -55,20 +59,21 @@ class Sites:
 
     def start_member(self, realm: int) -> None:
         """Start an etcd member, keeping its existing data."""
-        own = self.url(realm, 2379)
-        peers = self.url(realm, 2380)
-        cluster = ",".join(f"m{each}={self.url(each, 2380)}" for each in self._with_member)
+        client_url = self.url(realm, 2379)
+        peer_url = self.url(realm, 2380)
+        cluster = ",".join(f"m{member}={self.url(member, 2380)}" for member in self._member_realms)
         with (self.place / f"etcd{realm}.log").open("ab") as log:
             self.members[realm] = subprocess.Popen(
                 ["etcd", "--name", f"m{realm}", "--data-dir", str(self.place / f"etcd{realm}"),
-                 "--listen-client-urls", own, "--advertise-client-urls", own,
-                 "--listen-peer-urls", peers, "--initial-advertise-peer-urls", peers, "--initial-cluster", cluster],
+                 "--listen-client-urls", client_url, "--advertise-client-urls", client_url,
+                 "--listen-peer-urls", peer_url, "--initial-advertise-peer-urls", peer_url,
+                 "--initial-cluster", cluster],
                 stdout=log, stderr=log, preexec_fn=enter_realm(self.mesh.network.require_realm(realm)),
             )  # fmt: skip
 
     def start_node(self, realm: int, *arguments: str) -> None:
         """Start a node that claims its blocks in etcd."""
-        members = [word for each in self._with_member for word in ("--registry", self.url(each, 2379))]
+        registry_flags = [word for member in self._member_realms for word in ("--registry", self.url(member, 2379))]
         self.mesh.start(
-            realm, "-c", layout.CLIENT_INTERFACE, "--key-file", str(self.place / "key"), *members, *arguments
+            realm, "-c", layout.CLIENT_INTERFACE, "--key-file", str(self.place / "key"), *registry_flags, *arguments
         )
