@@ -17,14 +17,14 @@ def send_test(daemon: Daemon, options: argparse.Namespace) -> replies.AlertsTest
     """Have the daemon send a test message to each of its URLs."""
     if sys.stderr.isatty() and not options.json:
         print("Sending, which takes a few seconds ...", file=sys.stderr)
-    found = daemon.ask(commands.TEST_ALERT)
+    reply = daemon.ask(commands.TEST_ALERT)
     if not options.json:
-        for each in found["destinations"]:
-            outcome = f"failed: {each['error']}" if each["error"] else "sent"
-            print(f"{each['name']}: {outcome}")
-    return found
+        for destination in reply["destinations"]:
+            outcome = f"failed: {destination['error']}" if destination["error"] else "sent"
+            print(f"{destination['name']}: {outcome}")
+    return reply
 
 
-def exit_status(found: replies.AlertsTested) -> int:
+def exit_status(reply: replies.AlertsTested) -> int:
     """Return 1 if a destination was not reached."""
-    return int(any(each["error"] for each in found["destinations"]))
+    return int(any(destination["error"] for destination in reply["destinations"]))

@@ -1,4 +1,8 @@
-"""Command-line syntax and help of the ddhcpctl subcommands."""
+"""Command-line syntax and help of the ddhcpctl subcommands.
+
+Each subcommand names its handler, which ``commands.run`` calls. The subcommands that change clients or the shared
+configuration are declared in ``cluster_arguments``.
+"""
 
 from __future__ import annotations
 
@@ -24,8 +28,11 @@ class Parser(argparse.ArgumentParser):
         if choice := re.search(r"invalid choice: '(.*)' \(choose from (.*)\)$", message):
             from difflib import get_close_matches  # on demand, for a faster start
 
-            near = get_close_matches(choice[1][:MAX_MISTYPED], re.findall(r"[a-z-]+", choice[2]), n=2, cutoff=0.7)
-            message = f"{message[: choice.end(1) + 1]}; did you mean {' or '.join(near)}?" if near else message
+            mistyped = choice[1][:MAX_MISTYPED]
+            valid_choices = re.findall(r"[a-z-]+", choice[2])
+            if similar := get_close_matches(mistyped, valid_choices, n=2, cutoff=0.7):
+                without_choices = message[: choice.end(1) + 1]
+                message = f"{without_choices}; did you mean {' or '.join(similar)}?"
         self.exit(EXIT_FAILURE, f"{self.prog}: {message} (try -h)\n")
 
 
@@ -59,7 +66,7 @@ def add_subcommands(parser: argparse.ArgumentParser, common: Parser) -> None:
         "  ddhcpctl check\n  ddhcpctl check --json | jq .findings\n"
         "The servers ask each other as clients would, and test the clients' DNS servers.\n"
         "No lease is taken. The exit status is 1 if there are findings.",
-    ).set_defaults(exit_status=lambda found: int(bool(found["findings"])))  # fmt: skip
+    ).set_defaults(exit_status=lambda reply: int(bool(reply["findings"])))  # fmt: skip
     add(
         "test-alert",
         alert_commands.send_test,

@@ -1,4 +1,8 @@
-"""Print the diff of a change to the shared configuration, and the nodes that confirmed it."""
+"""Format the daemon's reply to a change of the shared configuration, which holds the settings of all servers.
+
+The reply says which entries changed, which clients lose their address, and which servers have confirmed the change. An
+entry is a global setting, with a key such as ``dhcp.lease-time``, or a table, such as ``subnet 10.0.5.0/24``.
+"""
 
 from __future__ import annotations
 
@@ -13,6 +17,7 @@ if TYPE_CHECKING:
 
 MAX_CHANGES = 40  # printed after a change; --dry-run prints all that the daemon lists
 _MAX_NAMES = 12
+# Why a server has not confirmed a change, by the daemon's word for the cause.
 _REASONS = {
     "unreachable": "unreachable; updated on return",
     "pending": "still updating; see ddhcpctl config status",
@@ -32,20 +37,22 @@ def print_lines(*lines: str) -> None:
 
 
 def difference(reply: replies.Difference, limit: int | None = MAX_CHANGES) -> Iterator[str]:
-    """Format the changed configuration entries like a diff, followed by totals."""
+    """Format the changed configuration entries like a diff, followed by totals. A ``limit`` of None shows all."""
     shown = reply["changes"][:limit]
     for change in shown:
         for number, line in enumerate(_entry_lines(change["key"], change["before"], change["after"])):
-            yield f"{line} ({change['device']})" if "device" in change and not number else line
+            names_device = number == 0 and "device" in change
+            yield f"{line} ({change['device']})" if names_device else line
     if more := len(reply["changes"]) - len(shown) + reply["changes_left_out"]:
         yield f"... and {more} more"
-    yield (", ".join(f"{count} {what}" for what, count in reply["counts"].items() if count) or "No changes") + "."
+    totals = ", ".join(f"{count} {what}" for what, count in reply["counts"].items() if count)
+    yield f"{totals or 'No changes'}."
 
 
 def consequences(reply: replies.Change, limit: int | None) -> Iterator[str]:
     """Format the difference, what a file did not change, and the clients that lose their address."""
     yield from difference(reply, limit)
-    applied = cast("replies.ConfigApplied", reply)  # which only adds optional keys
+    applied = cast("replies.ConfigApplied", reply)  # that type only adds optional keys
     if applied.get("ignored"):
         yield f"Local settings, not shared: {', '.join(applied['ignored'])}"
     if applied.get("kept"):
@@ -73,7 +80,7 @@ def _leases(named: Sequence[replies.AffectedLease], count: int) -> Iterator[str]
 
 
 def warnings(reply: replies.Change) -> Iterator[str]:
-    """Format what a change makes worse for clients, and what of it must wait."""
+    """Format the warnings: ``warnings`` lists harm to clients, and ``warning`` says what cannot take effect yet."""
     return (f"warning: {each}" for each in (*reply.get("warnings", ()), reply.get("warning")) if each)
 
 
@@ -100,27 +107,42 @@ def overrides(reply: replies.Change) -> Iterator[str]:
 
 
 def _entry_lines(key: str, before: str | None, after: str | None) -> Iterator[str]:
-    from ..settings.value_types import toml
-
+    """Format the diff of one entry. ``before`` and ``after`` are TOML values; None means that the entry is absent."""
+    is_table = " " in key and (after or before or "").startswith("{")
     if key.startswith("deny "):
         yield f"{'+' if after else '-'} {key}"
-    elif " " in key and (after or before or "").startswith("{"):
-        old, new = (_with_dotted_options(tomllib.loads(f"v = {value or '{}'}")["v"]) for value in (before, after))
-        yield f"{' ' if old and new else '+' if new else '-'} {key}"
-        for name in old | new:
-            for sign, fields in (("-", old), ("+", new)):
-                if name in fields and old.get(name) != new.get(name) and fields[name] != key.partition(" ")[2]:
-                    yield f"{sign}     {name} = {toml(fields[name])}"
+    elif is_table:
+        yield from _table_lines(key, _table_fields(before), _table_fields(after))
     else:
         yield from (f"{sign} {key} = {value}" for sign, value in (("-", before), ("+", after)) if value is not None)
 
 
-def _with_dotted_options(table: Object) -> Object:
-    found: dict[str, object] = {}
-    for name, value in table.items():
-        is_table = value and isinstance(value, dict)
-        found |= {f"{name}.{option}": each for option, each in value.items()} if is_table else {name: value}
-    return found
+def _table_lines(key: str, old: Object, new: Object) -> Iterator[str]:
+    """Format the heading of a subnet, class or reservation, and below it the fields that have changed."""
+    from ..settings.value_types import toml
+
+    if old and new:
+        yield f"  {key}"
+    else:
+        yield f"{'+' if new else '-'} {key}"
+    subject = key.partition(" ")[2]  # such as the subnet's network; a field that repeats the heading is left out
+    for name in old | new:
+        if old.get(name) == new.get(name):
+            continue
+        for sign, fields in (("-", old), ("+", new)):
+            if name in fields and fields[name] != subject:
+                yield f"{sign}     {name} = {toml(fields[name])}"
+
+
+def _table_fields(inline_table: str | None) -> Object:
+    """Parse a TOML table. Each option in it becomes a field with a dotted name, such as ``options.routers``."""
+    fields: Object = {}
+    for name, value in tomllib.loads(f"v = {inline_table or '{}'}")["v"].items():
+        if value and isinstance(value, dict):
+            fields |= {f"{name}.{option}": option_value for option, option_value in value.items()}
+        else:
+            fields[name] = value
+    return fields
 
 
 def confirmations(reply: replies.Change) -> Iterator[str]:
@@ -131,13 +153,14 @@ def confirmations(reply: replies.Change) -> Iterator[str]:
         yield f"Lost to a concurrent edit: {key}; see ddhcpctl config status"
 
 
-def confirming_nodes(found: replies.Confirmations) -> Iterator[str]:
+def confirming_nodes(outcome: replies.Confirmations) -> Iterator[str]:
     """Format which nodes have the current shared configuration."""
-    confirmed = found["confirmed"]
-    unconfirmed = found["unconfirmed"]
+    confirmed = outcome["confirmed"]
+    unconfirmed = outcome["unconfirmed"]
     yield f"Confirmed by {len(confirmed)} of {len(confirmed) + len(unconfirmed)} servers: {_names(confirmed)}"
     for why in dict.fromkeys(node["why"] for node in unconfirmed):
-        yield f"Not confirmed: {_names([n for n in unconfirmed if n['why'] == why])} ({_REASONS.get(why, why)})"
+        names = _names([node for node in unconfirmed if node["why"] == why])
+        yield f"Not confirmed: {names} ({_REASONS.get(why, why)})"
     nodes = [*confirmed, *unconfirmed]
     for note in list(dict.fromkeys(node["note"] for node in nodes if node["note"]))[:_MAX_NAMES]:
         yield f"On {_names([node for node in nodes if node['note'] == note])}: {note}"

@@ -1,4 +1,12 @@
-"""The subcommands ``ddhcpctl reserve``, ``label``, ``deny``, ``release`` and ``history``, which act on all nodes."""
+"""The subcommands ``ddhcpctl reserve``, ``label``, ``deny``, ``release`` and ``history``, which act on all nodes.
+
+Each takes a client as its ``subject``, which :class:`ClientLookup` resolves. A *device* is named by its MAC address, or
+else by its client identifier or DUID; the daemon's argument ``mac`` takes any of the three.
+
+``reserve ADDRESS`` without a device makes no host reservation. It *holds the address back*: this server leases the
+address to nobody until it restarts. The daemon's commands for that are ``reserve`` and ``unreserve``, and those for
+host reservations are ``reserve-host`` and ``unreserve-host``.
+"""
 
 from __future__ import annotations
 
@@ -29,12 +37,18 @@ Past = TypeVar("Past", "replies.Past", "replies.Past6")
 
 
 def _say(options: argparse.Namespace, reply: Printed, *lines: str) -> Printed:
-    if not options.json:
-        print_lines(*((f"Without --dry-run: {lines[0]}", _DRY_RUN) if options.dry_run else lines))
+    """Print ``lines`` unless ``--json`` is given, and return ``reply``. A dry run prints only the first line."""
+    if options.json:
+        return reply
+    if options.dry_run:
+        print_lines(f"Without --dry-run: {lines[0]}", _DRY_RUN)
+    else:
+        print_lines(*lines)
     return reply
 
 
 def _report(options: argparse.Namespace, reply: replies.Change, *lines: str) -> Printed:
+    """Like :func:`_say`, for a change of the shared configuration: also print its consequences and warnings."""
     if options.json:
         return reply
     if options.dry_run and reply.get("changes"):
@@ -46,6 +60,7 @@ def _report(options: argparse.Namespace, reply: replies.Change, *lines: str) -> 
 
 
 def _ask(daemon: Daemon, options: argparse.Namespace, command: Command[Reply], /, **arguments: object) -> Reply:
+    """Send a command that honours ``--dry-run``. Without the flag the argument is None, and so is not sent."""
     return daemon.ask(command, dry_run=options.dry_run or None, **arguments)
 
 
@@ -56,8 +71,10 @@ def _settings(options: argparse.Namespace) -> Object:
         given["classes"] = [name.strip() for each in options.classes for name in each.split(",") if name.strip()]
     if not all("=" in each for each in options.option):
         raise CtlError("write --option NAME=VALUE, for example --option dns-servers=10.0.0.53")
-    changed = dict.fromkeys(options.unset_option) | dict(each.split("=", 1) for each in options.option)
-    return {name: value for name, value in (given | {"set_options": changed or None}).items() if value is not None}
+    removed_options = dict.fromkeys(options.unset_option)  # the value None removes an option
+    changed_options = removed_options | dict(each.split("=", 1) for each in options.option)
+    given["set_options"] = changed_options or None
+    return {name: value for name, value in given.items() if value is not None}
 
 
 def reserve(daemon: Daemon, options: argparse.Namespace) -> Printed:
@@ -84,11 +101,13 @@ def reserve(daemon: Daemon, options: argparse.Namespace) -> Printed:
 
 
 def _reserve_host(daemon: Daemon, options: argparse.Namespace, client: ClientLookup) -> Printed:
+    """Add or change a host reservation. Without an address, the device's present address is normally reserved."""
     macs = client.device()
     mac = macs[0]
     address = options.address or client.address or client.address6
     settings = _settings(options)
-    # With such settings and no address, keep the reserved address, and do not reserve the device's dynamic one.
+    # An operator who sets only options, classes, boot settings or a subnet does not ask for a fixed address. Any
+    # reserved address then stays, and the device's dynamic address is not reserved.
     has_settings = bool(settings.keys() - {"name", "label"}) or options.subnet is not None
     if options.no_address:
         address = None
@@ -97,7 +116,7 @@ def _reserve_host(daemon: Daemon, options: argparse.Namespace, client: ClientLoo
     if address is None and not (options.name or has_settings):
         address = _present_ipv6(client)
     if address is None and not (options.name or has_settings or client.reservations):
-        raise CtlError(f"{mac} has no address now; give one: ddhcpctl reserve {mac} {_free_for(daemon, mac)}")
+        raise CtlError(f"{mac} has no address now; give one: ddhcpctl reserve {mac} {_address_to_suggest(daemon, mac)}")
     reply = _ask(
         daemon,
         options,
@@ -107,21 +126,29 @@ def _reserve_host(daemon: Daemon, options: argparse.Namespace, client: ClientLoo
         subnet=options.subnet,
         device_name=client.name,
         affected=True,
-        limit=_listed(options),
+        limit=_reply_limit(options),
         **settings,
     )
-    what = " and ".join(filter(None, (address, options.name and f"the name {options.name}")))
-    lines = [f"Reserved {what} for {mac}."] if what else []
-    lines += difference(reply) if has_settings or not what else ()
-    if lease := reply.get("blocked_by"):
-        holder = f"{lease['hostname']} ({lease['mac']})" if lease["hostname"] else lease["mac"]
-        lines.append(f"{address} is still leased to {holder} for up to {duration(lease['expires_in_s'])}.")
-        if "warning" not in reply:  # a warning already names the commands that help
-            lines.append(f"If that client is gone, free it now: ddhcpctl release {address}")
-    return _report(options, reply, *lines)
+    reserved = " and ".join(filter(None, (address, options.name and f"the name {options.name}")))
+    lines = [f"Reserved {reserved} for {mac}."] if reserved else []
+    if has_settings or not reserved:
+        lines += difference(reply)
+    return _report(options, reply, *lines, *_blocking_lease_lines(reply, address))
 
 
-def _free_for(daemon: Daemon, device: str) -> str:
+def _blocking_lease_lines(reply: replies.HostChange, address: str | None) -> list[str]:
+    """Say so if another client still has a lease on the newly reserved address."""
+    lease = reply.get("blocked_by")
+    if not lease:
+        return []
+    holder = f"{lease['hostname']} ({lease['mac']})" if lease["hostname"] else lease["mac"]
+    lines = [f"{address} is still leased to {holder} for up to {duration(lease['expires_in_s'])}."]
+    if "warning" not in reply:  # a warning already names the commands that help
+        lines.append(f"If that client is gone, free it now: ddhcpctl release {address}")
+    return lines
+
+
+def _address_to_suggest(daemon: Daemon, device: str) -> str:
     """Return a free address of the subnet in which a device was refused, or else an example."""
     with contextlib.suppress(CtlError):  # versions before 0.7 lack the command
         for row in daemon.ask(commands.REFUSED, about=device).get("refused", ()):
@@ -131,13 +158,18 @@ def _free_for(daemon: Daemon, device: str) -> str:
 
 
 def _present_ipv4(client: ClientLookup, macs: tuple[str, ...]) -> tuple[str | None, str]:
-    """Return the address that is reserved for a device, else the one that it leases, with the MAC address to use."""
+    """Return a device's reserved IPv4 address, else its leased address, else None; and which of ``macs`` to reserve."""
     mac = macs[0]
-    reserved = [(row["address"], mac) for row in client.reservations if row["address"]]
-    means_ipv6 = client.duid and client.leases6
-    active = [] if reserved or means_ipv6 else client.active_leases(macs)
-    leases = [(row["address"], row["mac"] if row["mac"] in macs else mac) for row in active]
-    return next(iter(reserved or leases), (None, mac))
+    reserved = [row["address"] for row in client.reservations if row["address"]]
+    if reserved:
+        return reserved[0], mac
+    if client.duid and client.leases6:  # the operator has named a DHCPv6 client, and so means its IPv6 address
+        return None, mac
+    leases = client.active_leases(macs)
+    if not leases:
+        return None, mac
+    latest = leases[0]
+    return latest["address"], latest["mac"] if latest["mac"] in macs else mac
 
 
 def _present_ipv6(client: ClientLookup) -> str | None:
@@ -146,14 +178,15 @@ def _present_ipv6(client: ClientLookup) -> str | None:
     return min(leased, key=lambda each: "/" in each, default=None)
 
 
-def _listed(options: argparse.Namespace) -> int | None:
+def _reply_limit(options: argparse.Namespace) -> int | None:
     """Return how many reservations the reply to a change should list: only ``--json`` prints them."""
     return None if options.json else 0
 
 
 def _unreserve(daemon: Daemon, options: argparse.Namespace, client: ClientLookup) -> Printed:
+    """End the holding back of an address, or else remove the client's host reservation."""
     address = client.address or client.address6
-    if address and (not client.reservations or address in _held(daemon)):
+    if address and (not client.reservations or address in _held_back(daemon)):
         held = _ask(daemon, options, commands.UNRESERVE, address=address)
         return _say(options, held, f"{address} may be leased again")
     if key := _entry_without_device(daemon, client):
@@ -168,18 +201,19 @@ def _unreserve(daemon: Daemon, options: argparse.Namespace, client: ClientLookup
         address=address,
         subnet=options.subnet,
         affected=True,
-        limit=_listed(options),
+        limit=_reply_limit(options),
     )
     return _report(options, reply, f"Removed the reservation of {client.address6 or mac}.")
 
 
-def _held(daemon: Daemon) -> list[str]:
-    found = daemon.ask(commands.RESERVATIONS)
-    return [*found["held"], *found.get("held6", ())]
+def _held_back(daemon: Daemon) -> list[str]:
+    reply = daemon.ask(commands.RESERVATIONS)
+    return [*reply["held"], *reply.get("held6", ())]
 
 
 def _entry_without_device(daemon: Daemon, client: ClientLookup) -> str | None:
     """Return the key of the client's shared reservation, if that matches by host name or switch port."""
+    # Such a reservation names no device, so it may only be found through the address that the client has leased.
     hosts = client.reservations or [
         host
         for lease in client.active_leases(client.known_device())
@@ -188,9 +222,8 @@ def _entry_without_device(daemon: Daemon, client: ClientLookup) -> str | None:
     ]
     if len(hosts) != 1 or reserved_device(hosts[0]):
         return None
-    entries = daemon.ask(commands.CONFIG_ENTRIES, form="reservation", about=hosts[0]["address"] or hosts[0]["name"])[
-        "entries"
-    ]
+    about = hosts[0]["address"] or hosts[0]["name"]
+    entries = daemon.ask(commands.CONFIG_ENTRIES, form="reservation", about=about)["entries"]
     return entries[0]["key"] if len(entries) == 1 else None
 
 
@@ -199,7 +232,9 @@ def _list(daemon: Daemon, options: argparse.Namespace) -> Printed:
 
     reply = daemon.reservations()
     if options.csv and not options.json:
-        families = [4] * (options.ipv4 or not options.ipv6) + [6] * options.ipv6
+        families = [4] if options.ipv4 or not options.ipv6 else []
+        if options.ipv6:
+            families.append(6)
         for omitted in spreadsheet.write_reservations(sys.stdout, reply["hosts"], families):
             hint = "; -4 -6 exports both families" if "IPv6" in omitted else ""
             print(f"ddhcpctl: left out {omitted}{hint}", file=sys.stderr)
@@ -225,13 +260,14 @@ def label(daemon: Daemon, options: argparse.Namespace) -> Printed:
     client = ClientLookup(daemon, options.subject)
     device = client.device()[0]
     if read_identifier(device) and not daemon.reservations(device)["hosts"]:
-        device = next(map(device_of, client.leases_of(device)), device)  # the table of labels is by MAC address
+        # Outside a reservation, a label can only be stored under a MAC address. A lease may reveal that address.
+        device = next(map(device_of, client.leases_of(device)), device)
     subnets = [row["subnets"][0] for row in client.reservations if row.get("subnets")]
+    limit = _reply_limit(options)
+    # A device with reservations in several subnets gets the label in each. Otherwise no subnet needs to be named.
     answers = [
-        _ask(
-            daemon, options, commands.RESERVE_HOST, mac=device, label=options.text, subnet=each, limit=_listed(options)
-        )
-        for each in (subnets if subnets[1:] else (None,))
+        _ask(daemon, options, commands.RESERVE_HOST, mac=device, label=options.text, subnet=subnet, limit=limit)
+        for subnet in (subnets if len(subnets) > 1 else (None,))
     ]
     outcome = f"is labelled {options.text}" if options.text else "has no label"
     return _report(options, answers[-1], f"{device} {outcome}.")
@@ -242,19 +278,21 @@ def deny(daemon: Daemon, options: argparse.Namespace) -> Printed:
     if options.subject is None:
         if options.remove:
             raise CtlError("which device? for example: ddhcpctl deny --remove 02:00:00:00:00:01")
-        found = daemon.reservations()
-        rows = found["denied"]
+        reply = daemon.reservations()
+        rows = reply["denied"]
         lines = [
             "  ".join(filter(None, (row["mac"], row.get("name"), "" if row["shared"] else "(this server's file)")))
             for row in rows
         ]
-        lines += [device for host in found["hosts"] if host["deny"] for device in reserved_device(host)]
+        lines += [device for host in reply["hosts"] if host["deny"] for device in reserved_device(host)]
         return _say(options, {"denied": rows}, *(lines or ["No device is denied."]))
     client = ClientLookup(daemon, options.subject)
     macs = client.hardware()
-    if options.remove and read_identifier(named := client.device()[0]):
-        # The device may have shared its MAC address when it was denied.
-        macs = (named,) if any(host["deny"] for host in daemon.reservations(named)["hosts"]) else macs
+    if options.remove:
+        # A device that shared its MAC address with others was denied by its identifier, and must be allowed by it too.
+        device = client.device()[0]
+        if read_identifier(device) and any(host["deny"] for host in daemon.reservations(device)["hosts"]):
+            macs = (device,)
     command = commands.ALLOW if options.remove else commands.DENY
     answers = [_ask(daemon, options, command, mac=mac, device_name=client.name, affected=True) for mac in macs]
     outcome = "is served again" if options.remove else "is denied: it gets no new lease and cannot renew"
@@ -271,7 +309,7 @@ def release(daemon: Daemon, options: argparse.Namespace) -> Printed:
         raise CtlError(f"{options.subject!r} has several leases; give one of {', '.join(sorted(leases))}")
     ((address, holder),) = leases.items()
     reply = _ask(daemon, options, commands.RELEASE, address=address, **holder)
-    has_mac = (reply["mac"] or "").strip("0:")
+    has_mac = (reply["mac"] or "").strip("0:")  # a client without a MAC address is reported with zeros
     who = reply["mac"] if has_mac else reply.get("duid") or "its client"
     _say(options, reply, f"{reply['released']} of {who} is released, and free once the servers agree")
     if "warning" in reply and not options.json:
@@ -297,31 +335,9 @@ def history(daemon: Daemon, options: argparse.Namespace) -> Printed:
     """Show the past leases of an IP address or client."""
     from . import views
 
-    client = ClientLookup(daemon, options.subject)
-    at, until = options.at or (None, None)
-
-    def ask(subject: str) -> replies.History:
-        return daemon.ask(commands.HISTORY, subject=subject, at=at, until=until)
-
-    def of_device(name: str) -> list[replies.History]:
-        if read_identifier(name) is None:
-            return [ask(name)]
-        # The history has no client identifiers, so the device's last leases stand for it.
-        found = [_of_holder(ask(lease["address"]), lease) for lease in client.leases_of(name)]
-        return found if read_client_id(name) else [ask(name), *found]
-
-    exact = client.address or client.address6
-    device = () if exact else client.known_device()
-    if device and not client.duid:
-        device = client.hardware()
-    answers = [ask(exact)] if exact else [reply for name in device for reply in of_device(name)]
-    if client.identifier and not answers:
-        raise CtlError(f"no lease has the identifier {options.subject!r}; give the device's name or address")
-    if not (exact or client.mac or client.identifier):
-        with contextlib.suppress(*(CtlError,) if answers else ()):  # version 0.3 takes no name
-            answers.append(ask(options.subject))
-    rows = _periods(row for each in answers for row in each["history"])
-    rows6 = _periods(row for each in answers for row in each.get("history6", ()))
+    answers = _query_history(daemon, options)
+    rows = _periods(row for answer in answers for row in answer["history"])
+    rows6 = _periods(row for answer in answers for row in answer.get("history6", ()))
     show(options, lambda: views.history(rows, rows6))
     if answers[0].get("kept_s") == 0:
         print(
@@ -332,11 +348,48 @@ def history(daemon: Daemon, options: argparse.Namespace) -> Printed:
     return {**answers[0], "history": rows, "history6": rows6}
 
 
+def _query_history(daemon: Daemon, options: argparse.Namespace) -> list[replies.History]:
+    """Ask the daemon for the history under each name by which the client is known. The replies may overlap."""
+    client = ClientLookup(daemon, options.subject)
+    at, until = options.at or (None, None)
+
+    def ask(subject: str) -> replies.History:
+        return daemon.ask(commands.HISTORY, subject=subject, at=at, until=until)
+
+    def of_device(name: str) -> list[replies.History]:
+        is_mac = read_identifier(name) is None
+        if is_mac:
+            return [ask(name)]
+        # The history records no client identifiers, so ask about the addresses of the device's last leases instead.
+        by_address = [_of_holder(ask(lease["address"]), lease) for lease in client.leases_of(name)]
+        return by_address if read_client_id(name) else [ask(name), *by_address]  # the history does record DUIDs
+
+    if address := client.address or client.address6:
+        return [ask(address)]
+    device = client.known_device()
+    if device and not client.duid:
+        device = client.hardware()
+    answers = [reply for name in device for reply in of_device(name)]
+    if client.identifier and not answers:
+        raise CtlError(f"no lease has the identifier {options.subject!r}; give the device's name or address")
+    is_host_name = not (client.mac or client.identifier)
+    if is_host_name:
+        try:
+            answers.append(ask(options.subject))
+        except CtlError:  # version 0.3 rejects a host name, which matters only if there is no other reply
+            if not answers:
+                raise
+    return answers
+
+
 def _of_holder(reply: replies.History, lease: replies.Lease) -> replies.History:
-    rows = [x for x in reply["history"] if x["mac"] == lease["mac"] and x.get("hostname") in (None, lease["hostname"])]
+    """Reduce the history of an address to the periods of the client that has ``lease``."""
+    same_mac = [row for row in reply["history"] if row["mac"] == lease["mac"]]
+    rows = [row for row in same_mac if row.get("hostname") in (None, lease["hostname"])]
     return {**reply, "history": rows}
 
 
 def _periods(rows: Iterable[Past]) -> list[Past]:
-    unique = {(x["address"], x["mac"], x["began_at"], x["ended_at"]): x for x in rows}
+    """Return the rows without duplicates, newest first."""
+    unique = {(past["address"], past["mac"], past["began_at"], past["ended_at"]): past for past in rows}
     return sorted(unique.values(), key=lambda row: -row["began_at"])

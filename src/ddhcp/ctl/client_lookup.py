@@ -1,8 +1,12 @@
-"""Resolves the name, identifier or address by which an operator refers to a client."""
+"""Find out which device an operator means, as in ``ddhcpctl deny laptop`` or ``ddhcpctl release 10.0.0.5``.
+
+The *subject* on the command line may be a name, an IP address or an identifier. The daemon's commands need a *device*,
+which is named by its MAC address. If the device has none, or shares its MAC address with other clients, as behind a
+Wi-Fi extender, it is named by its client identifier (``id:HEX``) or its DUID instead.
+"""
 
 from __future__ import annotations
 
-import contextlib
 from collections.abc import Mapping, Sequence
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, cast
@@ -18,28 +22,31 @@ from .lease_commands import ipv6_leases, query_all_nodes, warn_missing
 if TYPE_CHECKING:
     from ..control_protocol import replies
 
-_MAX_LISTED = 5
+_MAX_LISTED = 5  # devices named in the error about an ambiguous subject
 
 Device = tuple[str, ...]  # its MAC addresses, or else one client identifier or DUID, as the daemon's commands take them
+Candidates = dict[Device, str | None]  # the devices that match, each with an IPv4 address to show in an error, if known
 
 
 def reserved_device(host: Mapping[str, Any]) -> Device:
-    """Return the device of a reservation; nothing if that matches by name or switch port."""
+    """Return the device of a reservation; empty if the reservation matches by host name or switch port."""
     return tuple(host["macs"] or host_identifiers(host)[:1])
 
 
 class ClientLookup:
-    """Finds a client in the reservations and in the leases of all nodes.
+    """Finds the subject in the reservations and in the leases of all nodes.
 
-    ``address``, ``address6``, ``mac`` or ``duid`` is set if the search text is an IPv4 address, an IPv6 address or
-    prefix, a MAC address or a DUID, and ``identifier`` if it is a DUID or a client identifier. ``name`` is set once
-    :meth:`device` has found the device by a lease with a host name.
+    The attributes say what kind of subject was given: ``address`` is set for an IPv4 address, ``address6`` for an IPv6
+    address or prefix, ``mac`` for a MAC address, ``duid`` for a DUID, and ``identifier`` for a DUID or a client
+    identifier. If none is set, the subject is a name.
+
+    ``name`` is set once :meth:`device` has found the device by a lease with a host name.
     """
 
     def __init__(self, daemon: Daemon, subject: str) -> None:
         self._daemon = daemon
         self._subject = subject
-        self._nodes: Object = {}
+        self._nodes: Object = {}  # which servers have replied to the query for leases; empty before that query
         address = read_ipv4(subject)
         prefix = read_prefix(subject)
         duid = read_duid(subject)
@@ -52,8 +59,11 @@ class ClientLookup:
         self.mac = None if mac is None else mac.hex(":").upper()
 
     def _matches(self, address: str | None, macs: list[str], *names: str | None) -> bool:
-        if self.address or self.mac:
-            return address == self.address if self.address else self.mac in macs
+        """Return whether the subject refers to a lease or reservation with these fields."""
+        if self.address:
+            return address == self.address
+        if self.mac:
+            return self.mac in macs
         return self._subject.strip().lower() in (name.lower() for name in names if name)
 
     @cached_property
@@ -61,20 +71,21 @@ class ClientLookup:
         """The client's host reservations, including those from the shared configuration that this node overrides."""
         if self.identifier:
             return self._reserved_for(self.identifier)
-        found = self._daemon.reservations(self._subject)
-        overruled = ({**row, "macs": [row["mac"]]} for row in found.get("shared", ()) if not row["in_force"])
-        rows: list[Mapping[str, Any]] = [*found["hosts"], *overruled]
+        reply = self._daemon.reservations(self._subject)
+        overruled = ({**row, "macs": [row["mac"]]} for row in reply.get("shared", ()) if not row["in_force"])
+        rows: list[Mapping[str, Any]] = [*reply["hosts"], *overruled]
         if self.address6:
             return [row for row in rows if self.address6 in (row.get("address6"), row.get("prefix"))]
         return [row for row in rows if self._matches(row["address"], row["macs"], row["name"], row.get("hostname"))]
 
     def _reserved_for(self, identifier: bytes) -> list[replies.Host]:
+        """Return the reservations that list a DUID or client identifier."""
         text = identifier.hex(":")
         hosts = self._daemon.reservations(text if read_duid(text) else client_ids.id_text(identifier))["hosts"]
         return [row for row in hosts if text in (*row.get("duids", ()), *row.get("client_ids", ()))]
 
     def _leases(self, subject: str) -> list[replies.Lease]:
-        """Return at least the leases of all nodes that have the client's address, or else this identifier or name."""
+        """Return the IPv4 leases of all nodes for an address, identifier or name. The daemon may add unrelated ones."""
         self._nodes = self._nodes or query_all_nodes(self._daemon)
         if subject == self.address:
             rows = self._daemon.ask(commands.LEASES, everywhere=True, after=subject, limit=1)["leases"]
@@ -84,9 +95,10 @@ class ClientLookup:
 
     def leases_of(self, name: str) -> list[replies.Lease]:
         """Return the IPv4 leases of a MAC address, client identifier or DUID, of any state."""
-        wanted = client_ids.read_identifier(name)
-        rows = self._leases(name)
-        return [x for x in rows if (wanted in client_ids.identifiers_of(x) if wanted else x["mac"] == name)]
+        leases = self._leases(name)
+        if identifier := client_ids.read_identifier(name):
+            return [lease for lease in leases if identifier in client_ids.identifiers_of(lease)]
+        return [lease for lease in leases if lease["mac"] == name]
 
     def active_leases(self, device: Device) -> list[client_ids.Row]:
         """Return the active IPv4 leases of a device, the most recently granted first."""
@@ -94,13 +106,14 @@ class ClientLookup:
 
     @cached_property
     def leases6(self) -> list[Object]:
-        """The DHCPv6 leases of all nodes that the search text refers to, of any state."""
+        """The DHCPv6 leases of all nodes that the subject refers to, of any state."""
         return [] if self.address else ipv6_leases(self._daemon, self._subject)
 
     def device(self, *, prefer_reservation: bool = False) -> Device:
         """Return the one matching device. Raises :class:`CtlError` for none or several.
 
-        A reserved host name outranks one that a client sent; an address's current holder outranks its reservation.
+        A reserved host name wins over a name that a client sent. An address means the client that has leased it, or
+        with ``prefer_reservation`` the device for which it is reserved.
         """
         devices = self._devices(prefer_reservation=prefer_reservation)
         if not devices:
@@ -122,52 +135,87 @@ class ClientLookup:
         if client_ids.read_identifier(device[0]) is None:
             return device
         macs = {self._own_mac(row) for row in self.leases_of(device[0])} or {row["mac"] for row in self.leases6}
-        return tuple(filter(None, macs)) if len(macs) == 1 and all(macs) else device
+        only_mac = macs.pop() if len(macs) == 1 else None
+        return (only_mac,) if only_mac else device
 
-    def _devices(self, *, prefer_reservation: bool) -> dict[Device, str | None]:
+    def _devices(self, *, prefer_reservation: bool) -> Candidates:
+        """Return all devices that the subject may mean, from the first source that knows any."""
         if self.mac:
             return {(self.mac,): None}
         if self.identifier:
-            return {(self._identified(self.identifier),): None}
-        devices = {device: row["address"] for row in self.reservations if (device := reserved_device(row))}
-        if not devices or (self.address and not prefer_reservation):
-            leases = self._leases(self.address or self._subject)
-            rows = [row for row in leases if self._matches(row["address"], [], row["hostname"])]
-            rows = [row for row in rows if row["state"] == "leased"] or ([] if devices else rows)
-            devices = self._holders(rows) or devices
-            self.name = next((row["hostname"] for row in rows), None)
-        if not devices:
-            macs = [row["mac"] for row in self.leases6 if row["mac"]]
-            devices = {(each,): None for each in macs or [row["duid"] for row in self.leases6 if row["duid"]]}
-        if not devices and not self.address:
-            with contextlib.suppress(CtlError):  # the daemon also knows the names of devices without an address
-                mac = self._daemon.ask(commands.EXPLAIN, subject=self._subject.strip()).get("mac")
-                return {(mac,): None} if mac else {}
-        return devices
+            return {(self._identifier_text(self.identifier),): None}
+        reserved = self._devices_by_reservation()
+        is_holder_meant = self.address is not None and not prefer_reservation
+        if reserved and not is_holder_meant:
+            return reserved
+        if holders := self._devices_by_ipv4_lease(may_have_ended=not reserved):
+            return holders
+        return reserved or self._devices_by_ipv6_lease() or self._devices_without_address()
 
-    def _identified(self, identifier: bytes) -> str:
-        """Spell an identifier as a DUID or ``id:HEX``. Plain hexadecimal is a DUID, unless a lease shows otherwise."""
+    def _devices_by_reservation(self) -> Candidates:
+        return {reserved_device(host): host["address"] for host in self.reservations if reserved_device(host)}
+
+    def _devices_by_ipv4_lease(self, *, may_have_ended: bool) -> Candidates:
+        """Return the holders of the matching leases, and set ``name``.
+
+        If no matching lease is active, ``may_have_ended`` admits the leases in other states.
+        """
+        leases = self._leases(self.address or self._subject)
+        matching = [lease for lease in leases if self._matches(lease["address"], [], lease["hostname"])]
+        chosen = [lease for lease in matching if lease["state"] == "leased"]
+        if not chosen and may_have_ended:
+            chosen = matching
+        self.name = chosen[0]["hostname"] if chosen else None
+        return self._holders(chosen)
+
+    def _devices_by_ipv6_lease(self) -> Candidates:
+        macs = [lease["mac"] for lease in self.leases6 if lease["mac"]]
+        names = macs or [lease["duid"] for lease in self.leases6 if lease["duid"]]
+        return {(name,): None for name in names}
+
+    def _devices_without_address(self) -> Candidates:
+        """Let the daemon look the name up: it also knows the names of denied and refused devices."""
+        if self.address:
+            return {}
+        try:
+            mac = self._daemon.ask(commands.EXPLAIN, subject=self._subject.strip()).get("mac")
+        except CtlError:
+            return {}
+        return {(mac,): None} if mac else {}
+
+    def _identifier_text(self, identifier: bytes) -> str:
+        """Spell an identifier as a DUID or as ``id:HEX``.
+
+        Plain hexadecimal is read as a DUID. But if a lease has those bytes as its client identifier or hardware
+        address, the client identifier of that lease is returned.
+        """
         for row in self.leases_of(self.duid) if self.duid else ():
             client_id, duid, _ = client_ids.identifiers_of(row)
             if identifier != duid:
                 return client_ids.id_text(client_id)
         return self.duid or client_ids.id_text(identifier)
 
-    def _holders(self, leases: list[replies.Lease]) -> dict[Device, str | None]:
+    def _holders(self, leases: list[replies.Lease]) -> Candidates:
+        """Return the devices that hold ``leases``. One client may hold several, in different subnets."""
         by_mac: dict[str, list[replies.Lease]] = {}
-        for row in leases:
-            by_mac.setdefault(row["mac"], []).append(row)
-        devices: dict[Device, str | None] = {(device_id(x, by_mac[x["mac"]]),): x["address"] for x in leases}
+        for lease in leases:
+            by_mac.setdefault(lease["mac"], []).append(lease)
+        devices: Candidates = {(device_id(lease, by_mac[lease["mac"]]),): lease["address"] for lease in leases}
         is_one_client = len(devices) == 1 and len(set(map(client_ids.client_id_of, leases))) == 1
-        return {(self._holder(leases[0]),): leases[0]["address"]} if is_one_client else devices
+        if is_one_client:  # a command will act on this device, so its exact name is worth further requests
+            return {(self._holder(leases[0]),): leases[0]["address"]}
+        return devices
 
     def _holder(self, lease: replies.Lease) -> str:
         """Name a lease's client as its reservation does, or else as the list of devices does."""
         if any(lease["mac"] in host["macs"] for host in self.reservations):
             return lease["mac"]
-        reserved = (x for x in lease_identifiers(lease) if self._reserved_for(client_ids.read_identifier(x) or b""))
-        return next(reserved, None) or device_id(lease, self.leases_of(lease["mac"]))
+        for identifier in lease_identifiers(lease):
+            if self._reserved_for(client_ids.read_identifier(identifier) or b""):
+                return identifier
+        return device_id(lease, self.leases_of(lease["mac"]))
 
     def _own_mac(self, lease: replies.Lease) -> str | None:
+        """Return the MAC address of a lease's client; None if the client has none, or shares it with another."""
         mac = lease["mac"]
         return mac if device_id(lease, self.leases_of(mac)) == mac else None

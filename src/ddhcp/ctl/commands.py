@@ -1,6 +1,9 @@
 """Subcommands that inspect or control one node.
 
 A handler prints its result unless ``--json`` is given, and returns what ``--json`` prints.
+
+The socket may also belong to the classic C daemon ddhcpd, which knows no JSON commands. A request then raises
+:class:`UnsupportedByClassic`, and several handlers fall back on that daemon's text commands.
 """
 
 from __future__ import annotations
@@ -36,15 +39,16 @@ if TYPE_CHECKING:
 
 Handler = Callable[[Daemon, argparse.Namespace], Printed | None]
 
-POLL_INTERVAL_S = 0.5  # polling interval
+POLL_INTERVAL_S = 0.5  # between the requests of events --follow
 DEFAULT_ROWS = 1000  # default of --limit
-MAP_CELLS = 1024
+MAP_CELLS = 1024  # characters of the map of block owners, at most
 STATUS_SUBNETS = 8  # with more subnets than this, the status only counts them
 EXIT_FAILURE = 2
 
 
 def run(options: argparse.Namespace) -> int:
     """Run one ddhcpctl subcommand; returns the exit status. Raises :class:`CtlError`."""
+    # A subcommand that needs no daemon, such as ``key``, has an ``offline_handler`` in place of a ``handler``.
     answer = options.offline_handler(options) if options.handler is None else _run_online(options)
     if options.json and answer is not None:
         print_json(answer)
@@ -67,16 +71,16 @@ def status(daemon: Daemon, options: argparse.Namespace) -> Printed:
     from . import views
 
     try:
-        found = daemon.status()
+        reply = daemon.status()
     except UnsupportedByClassic:
         table = daemon.classic_blocks()
         show(options, lambda: views.classic_status(table))
         return table
-    has_few = "addresses" in found and found["addresses"]["subnets"] <= STATUS_SUBNETS
-    is_brief = sys.stdout.isatty() and not options.verbose and "devices" in found
+    has_few_subnets = "addresses" in reply and reply["addresses"]["subnets"] <= STATUS_SUBNETS
+    is_brief = sys.stdout.isatty() and not options.verbose and "devices" in reply
     render = views.brief_status if is_brief else views.status
-    show(options, lambda: render(found, daemon.ask(commands.SUBNETS)["subnets"] if has_few else ()))
-    return found
+    show(options, lambda: render(reply, daemon.ask(commands.SUBNETS)["subnets"] if has_few_subnets else ()))
+    return reply
 
 
 def check(daemon: Daemon, options: argparse.Namespace) -> Printed:
@@ -84,9 +88,9 @@ def check(daemon: Daemon, options: argparse.Namespace) -> Printed:
 
     if sys.stderr.isatty() and not options.json:
         print("Checking, which takes a few seconds ...", file=sys.stderr)
-    found = daemon.ask(commands.CHECK)
-    show(options, lambda: views_check.check(found))
-    return found
+    reply = daemon.ask(commands.CHECK)
+    show(options, lambda: views_check.check(reply))
+    return reply
 
 
 def blocks(daemon: Daemon, options: argparse.Namespace) -> Printed | None:
@@ -99,24 +103,24 @@ def blocks(daemon: Daemon, options: argparse.Namespace) -> Printed | None:
             return None
         network = status["pool"]["network"]
         block_size = status["pool"]["block_size"]
-        pool = daemon.map(MAP_CELLS)
+        owner_map = daemon.map(MAP_CELLS)
         source = iter(()) if options.map else daemon.blocks()
     except UnsupportedByClassic:
         table = daemon.classic_blocks()
         network = table.get("network", "0.0.0.0/0")
         block_size = table.get("block_size", 1)
-        pool = map_of_blocks(table, MAP_CELLS)
+        owner_map = map_of_blocks(table, MAP_CELLS)
         source = iter(() if options.map else table["blocks"])
     wanted = (row for row in source if not options.ours or row["state_name"] == "ours")
     limited = islice(wanted, options.limit or None)
     if options.json:
-        return {"network": network, "block_size": block_size, "map": pool, "blocks": list(limited)}
+        return {"network": network, "block_size": block_size, "map": owner_map, "blocks": list(limited)}
     if not options.ours:
-        show(options, lambda: views.pool_map(pool, network, block_size))
+        show(options, lambda: views.pool_map(owner_map, network, block_size))
         print(flush=True)
     if not options.map:
         shown = show_rows(
-            limited, lambda few: show(options, lambda: views.blocks(few)), views.BLOCK_COLUMNS, views.block_cells
+            limited, lambda rows: show(options, lambda: views.blocks(rows)), views.BLOCK_COLUMNS, views.block_cells
         )
         warn_limit(options, shown)
     return None
@@ -137,35 +141,35 @@ def leases(daemon: Daemon, options: argparse.Namespace) -> Printed | None:
 def subnets(daemon: Daemon, options: argparse.Namespace) -> Printed:
     from . import views
 
-    found = daemon.ask(commands.SUBNETS)
-    show(options, lambda: views.subnets(found["subnets"], found.get("subnets6", ())))
-    return found
+    reply = daemon.ask(commands.SUBNETS)
+    show(options, lambda: views.subnets(reply["subnets"], reply.get("subnets6", ())))
+    return reply
 
 
 def peers(daemon: Daemon, options: argparse.Namespace) -> Printed:
     from . import views
 
     try:
-        found = daemon.ask(commands.PEERS)
+        reply = daemon.ask(commands.PEERS)
     except UnsupportedByClassic:
         table = daemon.classic_blocks()
         show(options, lambda: views.classic_peers(table))
         return {"owners": sorted({row["owner"] for row in table["blocks"]})}
-    show(options, lambda: views.peers(found["peers"]))
-    if found.get("left_out"):
-        print(f"ddhcpctl: {found['left_out']} more, inactive for longer, are not shown", file=sys.stderr)
-    return found
+    show(options, lambda: views.peers(reply["peers"]))
+    if reply.get("left_out"):
+        print(f"ddhcpctl: {reply['left_out']} more, inactive for longer, are not shown", file=sys.stderr)
+    return reply
 
 
 def stats(daemon: Daemon, options: argparse.Namespace) -> Printed:
     from . import views
 
     try:
-        found = daemon.ask(commands.STATISTICS)
+        reply = daemon.ask(commands.STATISTICS)
     except UnsupportedByClassic:
-        found = daemon.classic_statistics()
-    show(options, lambda: views.statistics(found["statistics"]))
-    return found
+        reply = daemon.classic_statistics()
+    show(options, lambda: views.statistics(reply["statistics"]))
+    return reply
 
 
 def events(daemon: Daemon, options: argparse.Namespace) -> Printed | None:
@@ -173,11 +177,11 @@ def events(daemon: Daemon, options: argparse.Namespace) -> Printed | None:
     from .formatting import console
 
     try:
-        found = daemon.ask(commands.EVENTS, limit=max(1, min(MAX_PAGE_SIZE, options.lines)))
+        reply = daemon.ask(commands.EVENTS, limit=max(1, min(MAX_PAGE_SIZE, options.lines)))
     except UnsupportedByClassic:
         raise UnsupportedByClassic("a classic daemon reports no events; see its log (syslog, or ddhcpd -D)") from None
     if options.json and not options.follow:
-        return found
+        return reply
     screen = console()
 
     def emit(answer: replies.Events) -> None:
@@ -188,51 +192,51 @@ def events(daemon: Daemon, options: argparse.Namespace) -> Printed | None:
                 screen.print(views.event(event), soft_wrap=True)
         sys.stdout.flush()
 
-    emit(found)
-    if not found["events"] and not options.follow:
+    emit(reply)
+    if not reply["events"] and not options.follow:
         screen.print("No events yet.")
     if options.follow:
-        _follow(daemon, found, emit)
+        _follow(daemon, reply, emit)
     return None
 
 
-def _follow(daemon: Daemon, found: replies.Events, emit: Callable[[replies.Events], None]) -> NoReturn:
+def _follow(daemon: Daemon, reply: replies.Events, emit: Callable[[replies.Events], None]) -> NoReturn:
     """Print new log events until interrupted, across restarts of the daemon."""
-    instance = found["instance"]
-    latest = found["latest"]
-    is_away = False
+    instance = reply["instance"]  # changes when the daemon restarts and numbers its events from 1 again
+    latest = reply["latest"]
+    is_unreachable = False
     while True:
         time.sleep(POLL_INTERVAL_S)
         output.require_reader()
         try:
-            found = daemon.ask(commands.EVENTS, after=latest, limit=MAX_PAGE_SIZE)
-            if found["instance"] != instance:
+            reply = daemon.ask(commands.EVENTS, after=latest, limit=MAX_PAGE_SIZE)
+            if reply["instance"] != instance:
                 print("ddhcpctl: the daemon was restarted", file=sys.stderr)
-                instance = found["instance"]
+                instance = reply["instance"]
                 latest = 0
-                found = daemon.ask(commands.EVENTS, after=latest, limit=MAX_PAGE_SIZE)
+                reply = daemon.ask(commands.EVENTS, after=latest, limit=MAX_PAGE_SIZE)
         except CtlError as error:
-            if not is_away:
+            if not is_unreachable:
                 print(f"ddhcpctl: {error}; waiting for it", file=sys.stderr)
-            is_away = True
+            is_unreachable = True
             continue
-        is_away = False
-        if found["missed"]:
-            print(f"ddhcpctl: {found['missed']} events were missed", file=sys.stderr)
-        emit(found)
-        latest = found["events"][-1]["seq"] if found["events"] else latest
+        is_unreachable = False
+        if reply["missed"]:
+            print(f"ddhcpctl: {reply['missed']} events were missed", file=sys.stderr)
+        emit(reply)
+        latest = reply["events"][-1]["seq"] if reply["events"] else latest
 
 
 def explain(daemon: Daemon, options: argparse.Namespace) -> Printed:
     from . import views
 
-    found: replies.LocalExplanation
+    reply: replies.LocalExplanation
     try:
-        found = explained(daemon, options.subject)
+        reply = explained(daemon, options.subject)
     except UnsupportedByClassic:
-        found = _explain_classic(daemon, options.subject)
-    show(options, lambda: views.explanation(found))
-    return found
+        reply = _explain_classic(daemon, options.subject)
+    show(options, lambda: views.explanation(reply))
+    return reply
 
 
 def _explain_classic(daemon: Daemon, subject: str) -> replies.LocalExplanation:
@@ -276,56 +280,58 @@ def top(daemon: Daemon, options: argparse.Namespace) -> Printed | None:
 
 
 def _say(options: argparse.Namespace, *lines: str | None) -> None:
+    """Print the lines that are not empty, unless ``--json`` is given."""
     if not options.json:
         print_lines(*filter(None, lines))
 
 
 def peer_down(daemon: Daemon, options: argparse.Namespace) -> Printed:
     """Declare a peer down, so that its free addresses can be taken over."""
-    found = daemon.ask(commands.PEER_DOWN, node=options.node)
-    _say(options, f"Server {found['name'] or found['address']} is declared down.")
-    if takeover := found.get("takeover"):
+    reply = daemon.ask(commands.PEER_DOWN, node=options.node)
+    _say(options, f"Server {reply['name'] or reply['address']} is declared down.")
+    if takeover := reply.get("takeover"):
         _say(options, takeover)
-    elif wait_s := found.get("wait_s", found["lead_time_s"]):
+    # An older daemon has no text about the takeover, so the sentence is built here.
+    elif wait_s := reply.get("wait_s", reply["lead_time_s"]):
         _say(
             options, f"Its free addresses are taken over in {duration(wait_s)}, by this server's lease and lead times."
         )
-    if needed := found.get("needs"):
+    if needed := reply.get("needs"):
         _say(options, f"That also needs {', '.join(needed)} back or declared down, which may store its leases.")
-    return found
+    return reply
 
 
 def retire(daemon: Daemon, options: argparse.Namespace) -> Printed:
     """Remove a server that will not return from all nodes."""
-    found = daemon.ask(commands.RETIRE, node=options.node)
-    _say(options, f"{found['name'] or found['address']} is retired on all servers.", found.get("takeover"))
-    return found
+    reply = daemon.ask(commands.RETIRE, node=options.node)
+    _say(options, f"{reply['name'] or reply['address']} is retired on all servers.", reply.get("takeover"))
+    return reply
 
 
 def end_wait(daemon: Daemon, options: argparse.Namespace) -> Printed:
-    """Stop waiting for leases that this node may not know."""
-    found = daemon.ask(commands.END_WAIT)
+    """Have this node lease the addresses that it withholds because a lost server may have leased them."""
+    reply = daemon.ask(commands.END_WAIT)
     _say(options, "This server no longer waits for unknown leases.")
-    if others := found.get("others"):
+    if others := reply.get("others"):
         _say(options, f"Each server has its own waits. Run this on {', '.join(others)} too, unless you have.")
-    return found
+    return reply
 
 
 def drain(daemon: Daemon, options: argparse.Namespace) -> Printed:
-    found = daemon.ask(commands.DRAIN)
-    _say(options, f"The daemon is copying its leases to other servers and stopping. Blocks: {found['blocks']}.")
-    if found["blocks"] and found.get("takers") == 0:
+    reply = daemon.ask(commands.DRAIN)
+    _say(options, f"The daemon is copying its leases to other servers and stopping. Blocks: {reply['blocks']}.")
+    if reply["blocks"] and reply.get("takers") == 0:
         _say(options, "No other ddhcp server is known: its leases stay in this server's store.")
-    return found
+    return reply
 
 
 def reload(daemon: Daemon, options: argparse.Namespace) -> Printed:
-    found = daemon.ask(commands.RELOAD)
-    _say(options, "The configuration was reloaded.", f"in force now: {', '.join(found['applied']) or 'nothing new'}")
-    if found["needs_restart"]:
-        _say(options, f"needs a restart: {', '.join(found['needs_restart'])}")
-    _say(options, *(f"warning: {each}" for each in found.get("warnings", ())))
-    return found
+    reply = daemon.ask(commands.RELOAD)
+    _say(options, "The configuration was reloaded.", f"in force now: {', '.join(reply['applied']) or 'nothing new'}")
+    if reply["needs_restart"]:
+        _say(options, f"needs a restart: {', '.join(reply['needs_restart'])}")
+    _say(options, *(f"warning: {warning}" for warning in reply.get("warnings", ())))
+    return reply
 
 
 def dhcp_options(daemon: Daemon, options: argparse.Namespace) -> Printed:
@@ -342,7 +348,7 @@ def dhcp_options(daemon: Daemon, options: argparse.Namespace) -> Printed:
     if options.change is not None and options.option is None:
         example = "dns-servers=10.0.0.53" if options.change == "set" else "dns-servers"
         raise CtlError(f"which option? for example: ddhcpctl options {options.change} {example}")
-    request = None
+    request = None  # the same change as ``command``, for a classic daemon
     command = commands.OPTIONS
     arguments = {}
     if options.change == "set":
@@ -356,15 +362,15 @@ def dhcp_options(daemon: Daemon, options: argparse.Namespace) -> Printed:
         command = commands.REMOVE_OPTION
         arguments = {"code": code}
     try:
-        found = daemon.ask(command, **arguments)
+        reply = daemon.ask(command, **arguments)
     except UnsupportedByClassic:
-        found = cast("replies.Options", daemon.classic_options(request))  # like that of an older daemon
-    show(options, lambda: views.options(found))
+        reply = cast("replies.Options", daemon.classic_options(request))  # has the fields of an older ddhcp
+    show(options, lambda: views.options(reply))
     if options.change is not None and not options.json:
         permanent = f"ddhcpctl config {'set NAME=VALUE' if options.change == 'set' else 'unset NAME'}"
         print("\nThis change is local and temporary: it applies to this server until it restarts.")
         print(f"To change all servers permanently: {permanent}")
-    return found
+    return reply
 
 
 def _option_names(options: argparse.Namespace) -> Printed:
@@ -374,11 +380,14 @@ def _option_names(options: argparse.Namespace) -> Printed:
     if options.ipv6:
         from ..dhcp6 import options as known6
 
-        known = [(code, x.name, known6.option_aliases(code), x.kind.value) for code, x in known6.OPTIONS.items()]
+        known = [
+            (code, option.name, known6.option_aliases(code), option.kind.value)
+            for code, option in known6.OPTIONS.items()
+        ]
     else:
         from ..dhcp import OPTIONS, option_aliases
 
-        known = [(code, x.name, option_aliases(code), x.kind.value) for code, x in OPTIONS.items()]
+        known = [(code, option.name, option_aliases(code), option.kind.value) for code, option in OPTIONS.items()]
     wanted = (options.option or "").lower()
     rows: list[Object] = [
         {"code": code, "name": name, "also": list(aliases), "value": kind}

@@ -1,4 +1,8 @@
-"""``ddhcpctl config``: shows, changes and rolls back the shared configuration."""
+"""``ddhcpctl config``: shows, changes and rolls back the shared configuration.
+
+The shared configuration holds the subnets, options, classes and reservations that apply on all servers. The local
+daemon validates each change, passes it to the other servers, and reports which of them have confirmed it.
+"""
 
 from __future__ import annotations
 
@@ -69,13 +73,14 @@ def ask(question: str) -> str:
 
 
 def _send(daemon: Daemon, command: Command[Change], *, dry_run: bool, **arguments: object) -> Change:
+    """Send a change to the daemon, with a notice on the terminal if the reply takes long."""
     try:
         with showing_wait("Checking the change" if dry_run else "Applying the change on all servers"):
             return daemon.ask(command, dry_run=dry_run, **arguments)
     except CtlError as error:
         if (source := arguments.get("source")) is None:
             raise
-        # The control protocol has one line for all problems of a file.
+        # The daemon joins all errors in a file into one line. Give each error a line of its own again.
         raise CtlError(str(error).replace(f"; {source}:", f"\nddhcpctl: {source}:")) from None
 
 
@@ -94,7 +99,10 @@ def change(
     is_previewed: bool = False,
     **arguments: object,
 ) -> Change:
-    """Send a configuration change and print its diff and the nodes that confirmed it."""
+    """Send a configuration change and print its diff and the nodes that confirmed it.
+
+    ``is_previewed``: the user has just seen the diff, so it is not printed again.
+    """
     reply = _send(daemon, command, dry_run=options.dry_run, **arguments)
     if options.json:
         return reply
@@ -114,22 +122,27 @@ def _confirmed_change(
     is_previewed = False
     if is_interactive(options):
         planned = _send(daemon, command, dry_run=True, **arguments)
-        if is_previewed := any(losses(planned)) or any(warnings(planned)):
+        is_previewed = any(losses(planned)) or any(warnings(planned))
+        if is_previewed:
             print_lines(*consequences(planned, MAX_CHANGES))
             if ask("Apply on all servers? [y/N]") != "y":
                 raise CtlError("cancelled; nothing was changed")
+            # The daemon then refuses the change if somebody else has edited the configuration since the preview.
             arguments["base_version"] = planned["version"]
     return change(daemon, options, command, is_previewed=is_previewed, **arguments)
 
 
 def _upload(options: argparse.Namespace) -> dict[str, object]:
+    """Return the arguments that carry a file: its text, and its name for error messages."""
     source = "input" if options.file == "-" else options.file.encode(errors="replace").decode()
     return {"toml": read_toml(options.file), "source": source}
 
 
 def apply(daemon: Daemon, options: argparse.Namespace) -> Printed:
-    """Replace the DHCP policy of all nodes with a file's."""
+    """Replace the shared configuration with the DHCP settings of a file."""
     reply = _confirmed_change(daemon, options, commands.CONFIG_APPLY, prune=options.prune, **_upload(options))
+    # The file lists no subnets or devices, so the daemon has kept those, but it has removed other settings. The user
+    # probably meant to merge a fragment.
     if reply.get("kept") and reply["counts"]["removed"] and not options.json:
         undo = "" if options.dry_run else "ddhcpctl config rollback, then "
         print_lines(f"To add the file and remove nothing: {undo}ddhcpctl config merge FILE")
@@ -137,7 +150,7 @@ def apply(daemon: Daemon, options: argparse.Namespace) -> Printed:
 
 
 def merge(daemon: Daemon, options: argparse.Namespace) -> Printed:
-    """Add a file's DHCP policy to that of all nodes."""
+    """Add the DHCP settings of a file to the shared configuration."""
     return _confirmed_change(daemon, options, commands.CONFIG_MERGE, **_upload(options))
 
 
@@ -161,7 +174,8 @@ def _value(text: str) -> object:
     """Read a value as ``config show`` prints it, or else leave it as text."""
     if text == "false" or text.lstrip().startswith(("[", "{", '"')):
         with suppress(ValueError, TypeError, RecursionError):
-            return json.loads(json.dumps(tomllib.loads(f"value = {text}")["value"]))  # no request can hold a date
+            value = tomllib.loads(f"value = {text}")["value"]
+            return json.loads(json.dumps(value))  # raises TypeError for a TOML date, which a JSON request cannot hold
     return text
 
 
@@ -175,7 +189,7 @@ def log(daemon: Daemon, options: argparse.Namespace) -> Printed:
     reply = daemon.ask(commands.CONFIG_LOG, version=options.log_version)
     if not options.json:
         lines = [line for entry in reply["log"] for line in log_entry(entry)]
-        print_lines(*(lines[:-1] or ["No change is recorded."]))
+        print_lines(*(lines[:-1] or ["No change is recorded."]))  # without the last entry's empty line
     return reply
 
 

@@ -30,7 +30,8 @@ def edit_in_editor(daemon: Daemon, options: argparse.Namespace) -> Printed:
     try:
         reply = _edit_and_apply(daemon, options, path, current["version"])
     except (CtlError, KeyboardInterrupt) as error:
-        if path.exists() and path.read_bytes().strip() not in (b"", original.strip().encode()):
+        has_edits = path.exists() and path.read_bytes().strip() not in (b"", original.strip().encode())
+        if has_edits:
             raise CtlError(f"{str(error) or 'interrupted'}\nddhcpctl: your edit is kept in {path}") from None
         path.unlink(missing_ok=True)
         raise
@@ -39,6 +40,7 @@ def edit_in_editor(daemon: Daemon, options: argparse.Namespace) -> Printed:
 
 
 def _edit_and_apply(daemon: Daemon, options: argparse.Namespace, path: Path, version: int) -> Printed:
+    """Run the editor and preview the result, until the user applies or cancels. ``version``: where the edit began."""
     while True:
         _run_editor(path)
         toml = read_toml(str(path))
@@ -50,6 +52,7 @@ def _edit_and_apply(daemon: Daemon, options: argparse.Namespace, path: Path, ver
         try:
             planned = preview(daemon, commands.CONFIG_APPLY, **request)
         except CtlError as error:
+            # If somebody else has changed the configuration meanwhile, no further editing can make this file apply.
             if daemon.ask(commands.STATUS)["config"]["version"] != version:
                 raise
             print(f"ddhcpctl: {error}", file=sys.stderr)

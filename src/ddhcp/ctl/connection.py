@@ -11,7 +11,7 @@ from pathlib import Path
 
 from ..control_protocol.protocol import ERROR_PREFIX, RUNTIME_DIR_VARIABLE, Command, Request, default_socket_path
 
-TIMEOUT_S = 10.0  # without data, after which the daemon counts as stuck
+TIMEOUT_S = 10.0  # a daemon that sends nothing for this long counts as stuck
 MAX_ANSWER = 1 << 28  # bytes read for --json; a block table of four million rows stays below
 CHUNK = 1 << 16
 CLASSIC_SOCKET_PATH = Path("/tmp/ddhcpd_ctl")
@@ -89,6 +89,7 @@ def collect(chunks: Iterator[bytes]) -> bytes:
 
 
 def _error_line(connection: socket.socket, received: bytes) -> str:
+    """Read the rest of an error reply that begins with ``received``, and return its message."""
     while len(received) < CHUNK and b"\n" not in received and (chunk := connection.recv(CHUNK)):
         received += chunk
     line = received[len(ERROR_PREFIX) :].split(b"\n", 1)[0]

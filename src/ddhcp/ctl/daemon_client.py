@@ -1,4 +1,8 @@
-"""A client for the JSON commands of ddhcp and the text commands of the classic (ddhcpd) daemon."""
+"""A client for the JSON commands of ddhcp and the text commands of the classic (ddhcpd) daemon.
+
+Long lists come in pages, so that one request never occupies the daemon for long. A page's ``next`` is the cursor that
+the following request passes as ``after``. ``everywhere`` asks for the leases of all servers.
+"""
 
 from __future__ import annotations
 
@@ -24,6 +28,7 @@ Printed = Mapping[str, object]  # what a subcommand returns for --json
 MAX_PAGE_SIZE = 1000  # the daemon's maximum page size
 STREAMING_PAGE_SIZE = 250  # page size for long lists, so that DHCP clients are not delayed
 LONG_TIMEOUT_S = 120.0
+# The commands whose names begin like this may wait for other servers or a thread, and get LONG_TIMEOUT_S.
 _SLOW_PREFIXES = (
     "check",
     "reload",
@@ -87,27 +92,28 @@ class Daemon:
     def leases(self, limit: int | None = None, **arguments: object) -> Iterator[replies.AnyLease]:
         """Yield up to ``limit`` leases."""
         after = None
-        left = limit
-        while left is None or left > 0:
+        remaining = limit
+        while remaining is None or remaining > 0:
             answer = self.ask(
                 commands.LEASES,
                 after=after,
-                limit=STREAMING_PAGE_SIZE if left is None else min(STREAMING_PAGE_SIZE, left),
+                limit=STREAMING_PAGE_SIZE if remaining is None else min(STREAMING_PAGE_SIZE, remaining),
                 **arguments,
             )
             if answer.get("family") != arguments.get("family"):  # an older daemon, which has answered for IPv4
                 return
             rows = answer["leases"]
             yield from rows
-            left = None if left is None else left - len(rows)
+            remaining = None if remaining is None else remaining - len(rows)
             after = answer.get("next")
             if after is None:
                 return
 
     def clients_about(self, subject: str, family: int | None = None) -> Iterator[replies.AnyLease]:
-        """Yield the clients with this MAC address or host name from the last query. Older daemons yield all.
+        """Yield the leases with this MAC address, identifier or host name. An older daemon yields all leases.
 
-        With ``family`` 6, the DHCPv6 leases; ``subject`` may then also be a DUID, an address or a prefix.
+        The other servers are not asked again: the daemon answers from its last query, see ``query_all_nodes``. With
+        ``family`` 6, yield DHCPv6 leases; ``subject`` may then also be a DUID, an address or a prefix.
         """
         first = FIRST_CURSORS[family or 4]
         for answer in self._pages(
@@ -119,16 +125,16 @@ class Daemon:
 
     def reservations(self, about: str | None = None) -> replies.Reservations:
         """Fetch all host reservations from the daemon, page by page, or at least those ``about`` one host."""
-        found = self.ask(commands.RESERVATIONS, about=about, limit=STREAMING_PAGE_SIZE)
-        while (following := found.get("next")) is not None:
-            page = self.ask(commands.RESERVATIONS, skip=following, about=about, limit=STREAMING_PAGE_SIZE)
-            found = {
+        joined = self.ask(commands.RESERVATIONS, about=about, limit=STREAMING_PAGE_SIZE)
+        while (next_row := joined.get("next")) is not None:
+            page = self.ask(commands.RESERVATIONS, skip=next_row, about=about, limit=STREAMING_PAGE_SIZE)
+            joined = {
                 **page,
-                "hosts": found["hosts"] + page["hosts"],
-                "shared": found.get("shared", []) + page.get("shared", []),
-                "denied": found.get("denied", []) + page.get("denied", []),
+                "hosts": joined["hosts"] + page["hosts"],
+                "shared": joined.get("shared", []) + page.get("shared", []),
+                "denied": joined.get("denied", []) + page.get("denied", []),
             }
-        return found
+        return joined
 
     def count_clients(self, first: str) -> int:
         """Count the leases of all nodes, starting at IP address ``first``."""
@@ -148,18 +154,20 @@ class Daemon:
         size = table.get("block_size", 1)
         for row in table["blocks"]:
             first = int(network.network_address) + row["index"] * size
-            row["first"], row["last"] = (str(IPv4Address(at & 0xFFFFFFFF)) for at in (first, first + size - 1))
-            row["owner"], row["owner_address"] = row["owner"].lower(), None
+            row["first"] = str(IPv4Address(first & 0xFFFFFFFF))
+            row["last"] = str(IPv4Address((first + size - 1) & 0xFFFFFFFF))
+            row["owner"] = row["owner"].lower()
+            row["owner_address"] = None
         return table
 
     def classic_options(self, request: Request | None = None) -> Object:
         """Fetch the DHCP options in ddhcpd's format, after sending ``request`` if one is given."""
         if request is not None:
             self._request(request)
-        found = parse_options(self._text(Command.SHOW_OPTIONS))
-        options: Any = found["options"]
+        parsed = parse_options(self._text(Command.SHOW_OPTIONS))
+        options: Any = parsed["options"]
         return {
-            "lease_time_s": found.get("lease_time_s"),
+            "lease_time_s": parsed.get("lease_time_s"),
             "options": [{"code": row["code"], "value": bytes(row["payload"]).hex()} for row in options],
         }
 
@@ -181,21 +189,28 @@ class Daemon:
 
 
 def map_of_blocks(table: Object, cells: int) -> replies.Map:
-    """Build the ownership map (see :meth:`Daemon.map`) from a classic (ddhcpd) address block table."""
-    count = max(1, table.get("block_count", 1))
-    cell_size = 1 << (max(1, -(-count // cells)) - 1).bit_length()
-    own = str(table.get("node_id", "")).lower()
-    owners: dict[str, int] = {}
-    found: dict[int, dict[tuple[int, int], int]] = {}
+    """Build the ownership map (see :meth:`Daemon.map`) from a classic (ddhcpd) address block table.
+
+    A cell of the map covers ``cell_size`` consecutive blocks, and counts them by owner and state.
+    """
+    block_count = max(1, table.get("block_count", 1))
+    least_cell_size = max(1, -(-block_count // cells))  # the division rounds up
+    cell_size = 1 << (least_cell_size - 1).bit_length()  # rounded up to a power of two
+    own_id = str(table.get("node_id", "")).lower()
+    owners: dict[str, int] = {}  # by node ID, the position in the map's "owners"
+    counts_by_cell: dict[int, dict[tuple[int, int], int]] = {}
     for row in table["blocks"]:
-        key = (owners.setdefault(row["owner"], len(owners)), row["state"])
-        into = found.setdefault(row["index"] // cell_size, {})
-        into[key] = into.get(key, 0) + 1
+        owner_and_state = (owners.setdefault(row["owner"], len(owners)), row["state"])
+        counts = counts_by_cell.setdefault(row["index"] // cell_size, {})
+        counts[owner_and_state] = counts.get(owner_and_state, 0) + 1
     return {
         "first": 0,
-        "end": count,
+        "end": block_count,
         "cell_size": cell_size,
-        "owners": [{"address": None, "name": None, "node_id": owner, "self": owner == own} for owner in owners],
-        "cells": [[cell, [[slot, state, n] for (slot, state), n in at.items()]] for cell, at in sorted(found.items())],
+        "owners": [{"address": None, "name": None, "node_id": owner, "self": owner == own_id} for owner in owners],
+        "cells": [
+            [cell, [[position, state, blocks] for (position, state), blocks in counts.items()]]
+            for cell, counts in sorted(counts_by_cell.items())
+        ],
         "next": None,
     }

@@ -1,4 +1,8 @@
-"""Run ``explain`` over the control socket. Its steps are in ``control_protocol/explanation.py``."""
+"""Run ``ddhcpctl explain`` over the control socket.
+
+The steps are in ``control_protocol/explanation.py``. They form a coroutine, because the HTTP server runs them too. This
+module supplies the data that the steps ask for, and runs the coroutine without an event loop.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +20,7 @@ if TYPE_CHECKING:
 
 
 class _Source:
-    """Answers the questions of ``explain`` by blocking requests. ``nodes``: which peers have replied."""
+    """Implements ``explanation.Source`` by blocking requests. ``nodes``: which servers have reported their leases."""
 
     def __init__(self, daemon: Daemon) -> None:
         self._daemon = daemon
@@ -37,23 +41,25 @@ class _Source:
         return list(map(with_vendor, answer["leases"]))
 
     async def leases_about(self, subject: str, family: int) -> list[Object]:
-        asked = None if family == 4 else family  # older daemons know no family
-        nodes = query_all_nodes(self._daemon, asked)
-        if asked and not nodes:
+        family_argument = None if family == 4 else family  # older daemons know no family
+        nodes = query_all_nodes(self._daemon, family_argument)
+        if family_argument and not nodes:  # the daemon is too old for DHCPv6
             return []
         self.nodes = less_complete(self.nodes, nodes)
-        return list(map(with_vendor, self._daemon.clients_about(subject, asked)))
+        return list(map(with_vendor, self._daemon.clients_about(subject, family_argument)))
 
 
 def explained(daemon: Daemon, subject: str) -> replies.Explanation:
     """Explain an address or client. If no lease is found, warn about the servers that have not replied."""
     source = _Source(daemon)
     try:
-        explain(source, subject).send(None)  # nothing suspends, so this needs no asyncio, which small systems lack
+        # No request suspends the coroutine, so one send() runs it to its end, and StopIteration carries the result.
+        # This avoids asyncio, which small systems lack.
+        explain(source, subject).send(None)
     except AmbiguousName as error:
         raise CtlError(str(error)) from None
     except StopIteration as end:
-        found: replies.Explanation = end.value
-    if not found["clients"] and not found["clients6"]:
+        explanation: replies.Explanation = end.value
+    if not explanation["clients"] and not explanation["clients6"]:
         warn_missing(source.nodes)
-    return found
+    return explanation

@@ -1,4 +1,8 @@
-"""Read the client identifiers in the exports of other DHCP servers. Windows omits their type byte."""
+"""Read the client identifiers in the exports of other DHCP servers, for an import of reservations or leases.
+
+A client identifier (option 61) begins with a type byte. Windows exports it without that byte, and in the same column as
+MAC addresses. So the original has to be guessed, and there may be several candidates.
+"""
 
 from __future__ import annotations
 
@@ -20,11 +24,13 @@ def from_cell(text: str) -> tuple[bytes, list[bytes]]:
         raise ValueError(f"{text[:40]!r} is no MAC address or client identifier; write it as 02:00:5e:10:00:01")
     data = bytes(int(each, 16) for each in re.split("[:-]", text))
     mac, client_ids = from_windows(data)
-    return (mac, client_ids) if mac or "-" in text else (b"", [data])
+    if mac or "-" in text:
+        return mac, client_ids
+    return b"", [data]
 
 
 def from_windows(data: bytes) -> tuple[bytes, list[bytes]]:
-    """Return a client's MAC address, or else the values that its option 61 may have, the most likely first.
+    """Return ``(mac, [])`` for a MAC address, else ``(b"", the possible values of option 61)``, the likeliest first.
 
     The MAC address within a DUID is not used, as cloned machines share it. Raises ValueError.
     """
@@ -32,9 +38,10 @@ def from_windows(data: bytes) -> tuple[bytes, list[bytes]]:
         raise ValueError("the client identifier is too long")
     if len(data) == _MAC_BYTES or (len(data) == _MAC_BYTES + 1 and data.startswith(_ETHERNET)):
         return data[-_MAC_BYTES:], []
-    if data[4:6] in _DUID_TYPES:
+    if data[4:6] in _DUID_TYPES:  # a DUID follows four bytes of IAID, and only the type byte is missing
         return b"", [_IAID_AND_DUID + data]
-    if data.startswith(_IAID_AND_DUID) and data[5:7] in _DUID_TYPES:
+    if data.startswith(_IAID_AND_DUID) and data[5:7] in _DUID_TYPES:  # the same, with the type byte
         return b"", [data]
-    candidates = (data if data.startswith(_TEXT) else _TEXT + data), _ETHERNET + data, data
+    as_text = data if data.startswith(_TEXT) else _TEXT + data
+    candidates = as_text, _ETHERNET + data, data
     return b"", list(dict.fromkeys(candidates))

@@ -1,4 +1,8 @@
-"""The token of ``ddhcp join``: the swarm key as one word, with its key ID to catch copying errors."""
+"""The token that ``ddhcp init`` prints on the first server, and ``ddhcp join`` reads on each further server.
+
+The token is the swarm key, the secret with which the servers authenticate each other, written as one word:
+``ddhcp1.KEY.ID``, with the key in Base64. The ID is derived from the key, and so reveals copying errors.
+"""
 
 from __future__ import annotations
 
@@ -14,8 +18,8 @@ from ..swarm import Key
 
 MAX_TOKEN_BYTES = 8192  # enough for the largest key file
 _PREFIX = "ddhcp1"
-_ARG_START = 48  # the field of /proc/PID/stat, counted from 1 (proc(5))
-_FIELDS_UP_TO_NAME = 2
+_ARG_START = 48  # the field of /proc/PID/stat with the command line's address, counted from 1 (proc(5))
+_FIELDS_UP_TO_NAME = 2  # the PID and "(name)"; the name may contain spaces, so splitting begins after it
 
 
 def encode(secret: bytes) -> str:
@@ -35,7 +39,7 @@ def decode(text: str) -> bytes:
 
 
 def is_in(text: bytes) -> bool:
-    """Return whether text has a join token or the start of one, in any case and also in UTF-16."""
+    """Return whether ``text`` contains a join token or the start of one, in upper or lower case, and also in UTF-16."""
     return f"{_PREFIX}.".encode() in text.replace(b"\0", b"").lower()
 
 

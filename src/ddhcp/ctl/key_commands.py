@@ -21,7 +21,7 @@ DEFAULT_PATH = "/etc/ddhcp/swarm.key"
 SERVICE_GROUP = "ddhcp"
 _KEY_BYTES = 32
 _MAX_INPUT_BYTES = 4096
-_ADVICE = """\
+_NEXT_STEPS = """\
 A server with the key ignores servers without it, and both would lease the same
 addresses. So never let both kinds run at once:
 
@@ -54,7 +54,7 @@ def key(options: argparse.Namespace) -> Object:
     if not options.json:
         print(f"Wrote key {key_id} to {path}.")
         if is_new:
-            print(_ADVICE.format(path=shlex.quote(str(path)), value=json.dumps(str(path), ensure_ascii=False)))
+            print(_NEXT_STEPS.format(path=shlex.quote(str(path)), value=json.dumps(str(path), ensure_ascii=False)))
     return {"file": str(path), "id": key_id}
 
 

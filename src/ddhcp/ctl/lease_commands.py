@@ -1,4 +1,9 @@
-"""Lists and exports the leases of all nodes."""
+"""List and export leases for ``ddhcpctl leases``.
+
+The daemon collects the leases of all servers in one query (:func:`query_all_nodes`), and then hands them out page by
+page. Searching and sorting that list happen here, to spare the daemon. ``nodes`` is the query's summary of which
+servers have replied. A ``family`` of None means IPv4, since older daemons do not know that argument.
+"""
 
 from __future__ import annotations
 
@@ -34,21 +39,21 @@ def _families(options: argparse.Namespace) -> tuple[bool, bool]:
     return options.ipv4 or not options.ipv6, options.ipv6 or not options.ipv4
 
 
-def _ranked(rows: Iterable[replies.AnyLease], options: argparse.Namespace, most: int | None) -> Ranking:
+def _filtered_and_sorted(rows: Iterable[replies.AnyLease], options: argparse.Namespace, limit: int | None) -> Ranking:
     """Filter and sort leases as the command line says."""
-    ranking = Ranking(options.sort, most, is_descending=options.reverse)
+    ranking = Ranking(options.sort, limit, is_descending=options.reverse)
     matches = matcher(options.search or "")
     ranking.add(row for row in map(with_vendor, rows) if matches(row) and options.state in (None, row["state"]))
     return ranking
 
 
-def _lowest_ipv6(daemon: Daemon, most: int) -> Ranking:
-    """Return the first ``most`` DHCPv6 leases by address.
+def _lowest_ipv6(daemon: Daemon, limit: int) -> Ranking:
+    """Return the first ``limit`` DHCPv6 leases by address.
 
-    The daemon lists them in no order. To keep the pages small, each request names the highest address that can still be
-    among the first, and the daemon only counts the leases above it.
+    The daemon lists DHCPv6 leases in no order. To keep the pages small, each request names in ``up_to`` the highest
+    address that can still be among the first ``limit``. The daemon only counts the leases above that address.
     """
-    ranking = Ranking("address", most)
+    ranking = Ranking("address", limit)
     after: str | None = FIRST_CURSORS[6]
     while after is not None:
         up_to = ranking.last_wanted and ranking.last_wanted["address"]
@@ -66,48 +71,53 @@ def show_swarm_leases(daemon: Daemon, options: argparse.Namespace) -> Object | N
     from . import views
 
     is_search = bool(options.search or options.state)
+    # The daemon lists IPv4 leases by address. Without a search or another order, only the first rows need fetching.
     is_presorted = not is_search and is_in_order(options.sort, is_descending=options.reverse)
-    most, (ipv4, ipv6) = options.limit or None, _families(options)
+    limit = options.limit or None
+    ipv4, ipv6 = _families(options)
     try:
         nodes = query_all_nodes(daemon) if ipv4 else {}
-        rows = daemon.leases(most if is_presorted else None, everywhere=True) if ipv4 else ()
-        ranking = _ranked(rows, options, most)
+        rows = daemon.leases(limit if is_presorted else None, everywhere=True) if ipv4 else ()
+        ranking = _filtered_and_sorted(rows, options, limit)
         nodes6 = query_all_nodes(daemon, 6) if ipv6 else {}
-        if nodes6 and is_presorted and most:
-            ranking6 = _lowest_ipv6(daemon, most)
+        if nodes6 and is_presorted and limit:
+            ranking6 = _lowest_ipv6(daemon, limit)
         else:
             rows6 = daemon.leases(everywhere=True, family=6) if nodes6 else ()
-            ranking6 = _ranked(rows6, options, most)
+            ranking6 = _filtered_and_sorted(rows6, options, limit)
     except UnsupportedByClassic:
         raise classic_leases_error() from None
-    found = ranking.rows()
-    found6 = ranking6.rows()
+    shown = ranking.rows()
+    shown6 = ranking6.rows()
     nodes = less_complete(nodes, nodes6)
     if options.json:  # "leases" keeps its meaning from version 0.1: this node only
-        own = daemon.leases(most, search=options.search, state=options.state) if ipv4 else ()
-        return {"leases": list(own), "clients": found, "clients6": found6, "nodes": nodes}
-    if found or not found6:
+        local = daemon.leases(limit, search=options.search, state=options.state) if ipv4 else ()
+        return {"leases": list(local), "clients": shown, "clients6": shown6, "nodes": nodes}
+    if shown or not shown6:
         show_rows(
-            iter(found), lambda few: show(options, lambda: views.clients(few, is_search)), views.CLIENT_COLUMNS,
+            iter(shown), lambda page: show(options, lambda: views.clients(page, is_search)), views.CLIENT_COLUMNS,
             views.client_cells,
         )  # fmt: skip
-    _show_ipv6(options, found6, is_below=bool(found))
-    is_cut = is_presorted and len(found) == most
-    more = daemon.count_clients(found[-1]["address"]) - 1 if is_cut else ranking.total - len(found)
-    if more := more + ranking6.total - len(found6):
+    _show_ipv6(options, shown6, is_below=bool(shown))
+    is_cut = is_presorted and len(shown) == limit
+    # If only the first rows were fetched, the daemon counts the rest. Its count includes the last row shown.
+    more4 = daemon.count_clients(shown[-1]["address"]) - 1 if is_cut else ranking.total - len(shown)
+    more6 = ranking6.total - len(shown6)
+    if more := more4 + more6:
         print(f"ddhcpctl: {more} more are not shown; --limit 0 shows all", file=sys.stderr)
     warn_missing(nodes)
     return None
 
 
 def _show_ipv6(options: argparse.Namespace, rows: Sequence[Printed], *, is_below: bool) -> None:
+    """Print the table of DHCPv6 leases, if there are any. ``is_below``: an IPv4 table precedes it."""
     if not rows:
         return
     from . import views6
 
     if is_below:
         print(flush=True)
-    show_rows(iter(rows), lambda few: show(options, lambda: views6.leases(few)), views6.COLUMNS, views6.lease_cells)
+    show_rows(iter(rows), lambda page: show(options, lambda: views6.leases(page)), views6.COLUMNS, views6.lease_cells)
 
 
 def show_local_leases(daemon: Daemon, options: argparse.Namespace) -> Object | None:
@@ -120,9 +130,9 @@ def show_local_leases(daemon: Daemon, options: argparse.Namespace) -> Object | N
     if options.json:
         return {"leases": list(rows), "leases6": rows6}
 
-    def table(few: Sequence[replies.Lease]) -> None:
-        if few or not rows6:
-            show(options, lambda: views.leases(few, bool(options.search or options.state)))
+    def table(table_rows: Sequence[replies.Lease]) -> None:
+        if table_rows or not rows6:
+            show(options, lambda: views.leases(table_rows, bool(options.search or options.state)))
 
     shown = show_rows(rows, table, views.LEASE_COLUMNS, views.lease_cells)
     _show_ipv6(options, rows6, is_below=bool(shown))
@@ -140,16 +150,20 @@ def _local_leases(daemon: Daemon, options: argparse.Namespace, family: int | Non
 
 
 def export_leases(daemon: Daemon, options: argparse.Namespace) -> None:
-    """Print all matching leases as CSV. Programs read it, so IPv6 is there only on request."""
+    """Print all matching leases as CSV. Programs may expect IPv4 only, so DHCPv6 leases need ``-6``."""
     from .spreadsheet import write_leases
 
     is_local = options.here or options.copies
     nodes: Object = {}
     rows: list[replies.AnyLease] = []
-    for family in [None] * _families(options)[0] + [6] * options.ipv6:
+    wants_ipv4, _ = _families(options)
+    families: list[int | None] = [None] if wants_ipv4 else []
+    if options.ipv6:
+        families.append(6)
+    for family in families:
         nodes = {} if is_local else less_complete(nodes, query_all_nodes(daemon, family))
         rows += daemon.leases(everywhere=not is_local, copies=options.copies, family=family)
-    write_leases(sys.stdout, _ranked(rows, options, None).rows(), ipv6=options.ipv6)
+    write_leases(sys.stdout, _filtered_and_sorted(rows, options, None).rows(), ipv6=options.ipv6)
     if not (options.ipv4 or options.ipv6) and sys.stderr.isatty() and daemon.ask(commands.STATUS).get("ipv6"):
         print("ddhcpctl: DHCPv6 leases are left out; -6 exports them, and -4 -6 both", file=sys.stderr)
     warn_missing(nodes)
@@ -183,11 +197,13 @@ def query_all_nodes(daemon: Daemon, family: int | None = None) -> Object:
     """
     shows_progress = False
     while True:
+        # A request without a cursor starts the query. The daemon replies after a short time, even if it still waits for
+        # some servers, so the request is repeated.
         answer = daemon.ask(commands.LEASES, everywhere=True, limit=1, family=family)
         nodes: Object = dict(answer.get("nodes", {})) if answer.get("family") == family else {}
         if not nodes.get("waiting"):
             if shows_progress:
-                print("\r\x1b[K", end="", file=sys.stderr, flush=True)
+                print("\r\x1b[K", end="", file=sys.stderr, flush=True)  # erases the progress line
             return nodes
         if sys.stderr.isatty():
             shows_progress = True

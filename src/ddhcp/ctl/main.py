@@ -1,4 +1,9 @@
-"""Entry point of ``ddhcpctl``, and the flags of the classic (ddhcpd) tool."""
+"""Entry point of ``ddhcpctl``, and the flags of the classic (ddhcpd) tool.
+
+A command line has either a subcommand, such as ``status``, or one *action*: a flag such as ``-b`` that the control tool
+of the C daemon has too. Subcommands are run by ``commands.py``. An action is one request, whose reply is printed as it
+comes, or parsed for ``--json``.
+"""
 
 from __future__ import annotations
 
@@ -65,8 +70,8 @@ def build_parser() -> argparse.ArgumentParser:
         allow_abbrev=False,
     )
     add_subcommands(parser, _common_options())
-    asks = parser.add_argument_group("actions of the classic tool (exactly one, if no command is given)")
-    actions = asks.add_mutually_exclusive_group()
+    classic_group = parser.add_argument_group("actions of the classic tool (exactly one, if no command is given)")
+    actions = classic_group.add_mutually_exclusive_group()
     actions.add_argument("-b", "--blocks", action="store_true", help="show blocks in use and their owners")
     actions.add_argument("-d", "--dhcp-options", action="store_true", help="show the options for clients")
     actions.add_argument("-s", "--statistics", action="store_true", help="show packet and block counters")
@@ -82,18 +87,18 @@ def build_parser() -> argparse.ArgumentParser:
     actions.add_argument("-v", "--log-level", metavar="LEVEL", help="set the log level (0 is the quietest)")
     actions.add_argument("--status", action="store_true", help="show server information (not on a classic daemon)")
 
-    how = parser.add_argument_group("options")
+    general = parser.add_argument_group("options")
     default = str(default_socket_path()).replace("%", "%%")  # argparse formats its help texts
-    how.add_argument(
+    general.add_argument(
         "-C",
         "--socket",
         metavar="PATH|NAME",
         help=f"control socket, or the NAME of ddhcp@NAME (default: {default}, else that of the only ddhcp@NAME, else a "
         f"classic daemon's {CLASSIC_SOCKET_PATH})",
     )
-    how.add_argument("--json", action="store_true", help="print JSON instead of the daemon's own text")
-    how.add_argument("-V", "--version", action="version", version=f"ddhcpctl {__version__}")
-    how.add_argument("-h", "--help", action="help", help="show this help and exit")
+    general.add_argument("--json", action="store_true", help="print JSON instead of the daemon's own text")
+    general.add_argument("-V", "--version", action="version", version=f"ddhcpctl {__version__}")
+    general.add_argument("-h", "--help", action="help", help="show this help and exit")
     return parser
 
 
@@ -163,7 +168,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
         print(f"ddhcpctl: cannot write the answer: {error.strerror or error}", file=sys.stderr)
         return EXIT_FAILURE
     except KeyboardInterrupt:
-        return 128 + 2
+        return 128 + 2  # as a shell reports SIGINT
 
 
 def _run(options: argparse.Namespace) -> int:
@@ -174,10 +179,16 @@ def _run(options: argparse.Namespace) -> int:
                 f"--{given.replace('_', '-')} and {options.subcommand} exclude each other; give one of them"
             )
         return run(options)
+    return _run_action(options)
+
+
+def _run_action(options: argparse.Namespace) -> int:
+    """Run an action of the classic tool. An action that only changes something has no parser, and needs no reply."""
     request, parser = build_request(options)
     path = find_socket(options.socket)
     chunks = ask(path, request)
-    if not options.json and parser is not _parse_json:
+    is_verbatim = not options.json and parser is not _parse_json  # --status always prints JSON
+    if is_verbatim:
         answered = False
         for chunk in chunks:
             answered = True

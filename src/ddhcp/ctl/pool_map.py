@@ -1,4 +1,9 @@
-"""Draws address block ownership as text, with one letter per owner so that it works without colour."""
+"""Draws address block ownership as text, with one letter per owner so that it works without colour.
+
+The pool is divided into blocks of addresses, and each block in use has one server as its owner. A *cell*, one character
+of the map, stands for one or more consecutive blocks. For each cell the daemon lists ``[owner, state, number of
+blocks]``, where ``owner`` is a position in the map's list of owners.
+"""
 
 from __future__ import annotations
 
@@ -17,72 +22,81 @@ OTHERS = "*"
 OURS, FREE, TENTATIVE, CLAIMING, BLOCKED = "#", "·", "?", "+", "x"
 COLOURS = ("cyan", "yellow", "magenta", "blue", "red", "bright_cyan", "bright_yellow", "bright_magenta", "bright_blue")
 
+# By the numbers of the block states, which ``ddhcpctl -h`` lists.
 _STATE_SYMBOLS = {1: TENTATIVE, 3: CLAIMING, 5: BLOCKED}
+_OWNED_STATES = (2, 4)  # owned by another server, and by this server
 
 
 class PoolMap:
     """The daemon's address block ownership map, with a symbol and colour per owner."""
 
-    def __init__(self, found: replies.Map, network: IPv4Network, block_size: int) -> None:
-        self._found = found
+    def __init__(self, reply: replies.Map, network: IPv4Network, block_size: int) -> None:
+        self._map = reply
         self._network = network
         self._block_size = block_size
-        self.blocks = [0] * len(found["owners"])
-        for _, owners in found["cells"]:
-            for slot, state, blocks in owners:
-                if state in (2, 4):
-                    self.blocks[slot] += blocks
-        self.symbols: dict[int, tuple[str, str]] = {}
-        rank = 0
-        for slot in sorted(range(len(self.blocks)), key=lambda slot: -self.blocks[slot]):
-            if found["owners"][slot]["self"]:
-                self.symbols[slot] = OURS, "bold green"
-            elif self.blocks[slot]:
-                letter = LETTERS[rank] if rank < len(LETTERS) else OTHERS
-                self.symbols[slot] = letter, COLOURS[rank % len(COLOURS)]
-                rank += 1
+        self.blocks = [0] * len(reply["owners"])  # how many blocks each owner has
+        for _, counts in reply["cells"]:
+            for owner, state, blocks in counts:
+                if state in _OWNED_STATES:
+                    self.blocks[owner] += blocks
+        self.symbols: dict[int, tuple[str, str]] = {}  # each owner's character and style
+        letters_used = 0
+        largest_first = sorted(range(len(self.blocks)), key=lambda owner: -self.blocks[owner])
+        for owner in largest_first:
+            if reply["owners"][owner]["self"]:
+                self.symbols[owner] = OURS, "bold green"
+            elif self.blocks[owner]:
+                letter = LETTERS[letters_used] if letters_used < len(LETTERS) else OTHERS
+                self.symbols[owner] = letter, COLOURS[letters_used % len(COLOURS)]
+                letters_used += 1
 
     def rows(self) -> list[Text]:
         """Render the rows of the block ownership map, each labelled with its first address."""
-        size = self._found["cell_size"]
-        cells = -(-(self._found["end"] - self._found["first"]) // size)
+        cell_size = self._map["cell_size"]
+        cells = -(-(self._map["end"] - self._map["first"]) // cell_size)  # the division rounds up
         symbols = [(FREE, "dim")] * cells
-        for cell, owners in self._found["cells"]:
+        for cell, counts in self._map["cells"]:
             if cell < cells:
-                symbols[cell] = self._symbol(owners)
+                symbols[cell] = self._symbol(counts)
         rows = []
-        base = int(self._network.network_address) + self._found["first"] * self._block_size
+        base = int(self._network.network_address) + self._map["first"] * self._block_size
         for start in range(0, cells, COLUMNS):
-            row = Text(f"{IPv4Address(base + start * size * self._block_size)!s:15} ", style="default", no_wrap=True)
+            first_address = IPv4Address(base + start * cell_size * self._block_size)
+            row = Text(f"{first_address!s:15} ", style="default", no_wrap=True)
             for symbol, style in symbols[start : start + COLUMNS]:
                 row.append(symbol, style=style)
             rows.append(row)
         return rows
 
-    def _symbol(self, owners: list[list[int]]) -> tuple[str, str]:
-        """Choose the character for one cell of the pool map: that of the node that owns most of its address blocks."""
-        slot, state, _ = max(owners, key=lambda row: (row[1] in (2, 4), row[2]))
+    def _symbol(self, counts: list[list[int]]) -> tuple[str, str]:
+        """Choose a cell's character and style: those of its largest owner, or of a state if no block is owned."""
+
+        def precedence(count: list[int]) -> tuple[bool, int]:
+            _, state, blocks = count
+            return state in _OWNED_STATES, blocks
+
+        owner, state, _ = max(counts, key=precedence)
         if state in _STATE_SYMBOLS:
             return _STATE_SYMBOLS[state], "dim"
-        return self.symbols.get(slot, (OTHERS, "default"))
+        return self.symbols.get(owner, (OTHERS, "default"))
 
     def legend(self) -> list[Text]:
         """Return one legend line of the pool map per owning node, largest first."""
         lines = []
-        for slot, (symbol, style) in sorted(self.symbols.items(), key=lambda item: -self.blocks[item[0]])[
-            : len(LETTERS)
-        ]:
-            owner = self._found["owners"][slot]
+        largest_first = sorted(self.symbols, key=lambda position: -self.blocks[position])
+        for position in largest_first[: len(LETTERS)]:
+            symbol, style = self.symbols[position]
+            owner = self._map["owners"][position]
             who = owner.get("name") or owner["address"] or owner["node_id"]
             line = Text(f"{symbol} ", style=style)
             line.append(f"{safe(who)}{' (this server)' if owner['self'] else ''}  ", style="default")
-            line.append(f"{self.blocks[slot]} block{'' if self.blocks[slot] == 1 else 's'}", style="dim")
+            line.append(f"{self.blocks[position]} block{'' if self.blocks[position] == 1 else 's'}", style="dim")
             lines.append(line)
-        size = self._found["cell_size"]
-        one = "one block" if size == 1 else f"{size} blocks"
+        size = self._map["cell_size"]
+        cell_text = "one block" if size == 1 else f"{size} blocks"
         lines.append(
             Text(
-                f"{FREE} free   {TENTATIVE} being claimed   {CLAIMING} being claimed here   cell: {one}",
+                f"{FREE} free   {TENTATIVE} being claimed   {CLAIMING} being claimed here   cell: {cell_text}",
                 style="dim",
             )
         )

@@ -19,11 +19,11 @@ if TYPE_CHECKING:
 
 def refused(daemon: Daemon, options: argparse.Namespace) -> replies.Refused:
     """Print the refused devices, grouped by their reason."""
-    found = daemon.ask(commands.REFUSED)
-    show(options, lambda: _view(found["refused"]))
-    if found["left_out"]:
-        print(f"ddhcpctl: {found['left_out']} more, which asked earlier, are not shown", file=sys.stderr)
-    return found
+    reply = daemon.ask(commands.REFUSED)
+    show(options, lambda: _view(reply["refused"]))
+    if reply["left_out"]:
+        print(f"ddhcpctl: {reply['left_out']} more, which asked earlier, are not shown", file=sys.stderr)
+    return reply
 
 
 def _view(rows: Sequence[replies.Refusal]) -> RenderableType:
@@ -39,4 +39,4 @@ def _view(rows: Sequence[replies.Refusal]) -> RenderableType:
             asked = f"{duration(row['heard_ago_s'])} ago"
             devices.add_row(text(row["mac"] or row["duid"]), text(name), text(row["network"]), text(asked))
         parts += [text(""), text(f"{why[:1].upper()}{why[1:]}:", "yellow"), devices]
-    return Group(*parts[1:])
+    return Group(*parts[1:])  # without the empty line before the first reason

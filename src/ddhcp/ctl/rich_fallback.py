@@ -79,13 +79,14 @@ class Table:
         columns = zip(*rows, strict=True)
         widths = [max(len(line) for cell in column for line in _text(cell).lines(width)) for column in columns]
         room = width - len(self._gap) * (len(widths) - 1)
+        # Narrow the widest column until the table fits. A cell then wraps into several lines.
         while sum(widths) > room and max(widths) > _MIN_WIDTH:
             widths[widths.index(max(widths))] -= 1
         is_right = self._is_right or [False] * len(widths)
         for row in rows:
             cells = [list(_text(cell).lines(size)) for cell, size in zip(row, widths, strict=True)]
-            for at in range(max(map(len, cells))):
-                parts = [cell[at] if at < len(cell) else "" for cell in cells]
+            for line_number in range(max(map(len, cells))):
+                parts = [cell[line_number] if line_number < len(cell) else "" for cell in cells]
                 sized = zip(parts, widths, is_right, strict=True)
                 yield self._gap.join(f"{part:{'>' if right else '<'}{size}}" for part, size, right in sized).rstrip()
 
@@ -103,4 +104,5 @@ class Console:
 
 
 def _text(what: object) -> Any:
+    """Return an object with the method ``lines``, by wrapping a plain string."""
     return Text(what) if isinstance(what, str) else what

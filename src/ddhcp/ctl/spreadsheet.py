@@ -1,4 +1,11 @@
-"""Reads reservations from, and writes tables to, CSV as spreadsheet programs use it."""
+"""Reads reservations from, and writes tables to, CSV as spreadsheet programs use it.
+
+A list of hosts may come from any program or person, so reading guesses much: the encoding, the delimiter, where the
+table begins below its title, and which column holds what. Columns are recognised by their headings, in several
+languages, or else by their content. Only a column of MAC addresses is required.
+
+Clients choose their own host names. So on writing, text that a spreadsheet program would run as a formula is escaped.
+"""
 
 from __future__ import annotations
 
@@ -21,13 +28,13 @@ from ..settings.toml_syntax import decode
 from .connection import CtlError
 from .exported_ids import from_cell
 
-MAX_ROWS = 32_768  # the entries of the shared configuration
+MAX_ROWS = 32_768  # the shared configuration holds no more entries
 MAX_ERRORS = 20  # bad rows that are listed
 _MAX_HEADING = 40  # characters quoted
-_MAX_TITLE_ROWS = 100
+_MAX_TITLE_ROWS = 100  # rows that are searched for the start of the table
 _MAX_LABEL = 64  # characters of a name that becomes a label
 _DELIMITERS = ",;\t|"
-# Column headings, lower-cased and without accents or punctuation. Earlier patterns win.
+# For each field, patterns of its column heading in lower case, without accents or punctuation. Earlier patterns win.
 _HEADINGS = {
     "mac": (r"(client|device|host)?(mac|hw|hardware|ethernet|physical)(ad+r(es+e?)?|id)?|adressemac", "clientid"),
     "client_id": ("clientid(entifier)?",),
@@ -44,24 +51,27 @@ _HEADINGS = {
     "server_name": ("bootservername",),
     "classes": ("(client)?classes",),
 }
-# The further columns of an export, each only if a host has a value for it.
+# The optional columns of an export, as field and heading. A column is written only if some host has a value for it.
 _DETAILS = {
     "label": "label", "subnet": "subnet", "boot_file": "boot-file", "next_server": "next-server",
     "server_name": "boot-server-name", "classes": "classes",
 }  # fmt: skip
-_OPTION = "option "  # with an option's name, the heading of its column
-_SUPPRESSED = "(none)"  # an option that the host does not inherit; an empty cell changes nothing
-_ENDED = ("released", "expired", "kept")  # states in an export of leases
+_OPTION = "option "  # the heading of an option's column is this and the option's name
+_SUPPRESSED = "(none)"  # the cell of an option that the host must not inherit; an empty cell changes nothing
+# An export of leases can be imported as reservations. It is recognised by its headings, and has these states.
 _LEASE_HEADINGS = ("address", "mac", "name", "state", "node", "vendor", "expires")
+_ENDED = ("released", "expired", "kept")
 _UNUSED = ("declined", "offered")
 _HOST_NAME = re.compile(r"[!-~]{0,63}")
+# What people and programs write in place of a missing name, such as "-" or "n/a".
 _PLACEHOLDER = re.compile(
     r"[*?._/\u2013\u2014-]+|[(<\[]?(#?n/a|n\.a\.|none|null|unknown|no name)[)>\]]?", re.IGNORECASE
 )
 _MAC_IN_TEXT = re.compile(r"\b[0-9a-f]{2}([:-][0-9a-f]{2}){5}\b", re.IGNORECASE)
 _JOINERS = "\u200c\u200d"  # invisible, but part of Persian words and of emoji
 _FORMULA_START = "=+-@\uff1d\uff0b\uff0d\uff20"  # also in full width
-# A program that splits at another delimiter than ours starts a new cell there.
+# Where a formula may begin: at the start of a cell, and after any delimiter, since a program that splits at another
+# delimiter starts a new cell there. _ESCAPE finds the apostrophes that were inserted after delimiters.
 _FORMULA = re.compile(f'(^|[{_DELIMITERS}])(?=[\\s"]*[{re.escape(_FORMULA_START)}])')
 _ESCAPE = re.compile(f"([{_DELIMITERS}])'(?=[\\s\"]*[{re.escape(_FORMULA_START)}])")
 
@@ -86,18 +96,14 @@ class _Layout:
 
 def read_reservations(data: bytes, source: str) -> Sheet:
     """Parse CSV rows of MAC address, IP address, name and more. Raises :class:`CtlError` naming the bad rows."""
-    layout, rows, outside = _find_table(_text(data, source), source)
-    columns = layout.columns
-    if (at := columns.get("subnet")) is not None and not any("/" in _cell(cells, at) for _, cells in rows):
-        del columns["subnet"]  # many spreadsheets have a mask or a VLAN's name there
-    if "client_id" in columns and all(read_mac(_cell(cells, columns["mac"])) for _, cells in rows):
-        del columns["client_id"]  # needed only by hosts without a MAC address
+    layout, rows, macs_outside_table = _find_table(_text(data, source), source)
+    _drop_useless_columns(layout.columns, rows)
     hosts = []
     errors = []
-    unread = {*outside, *(number for number, _ in rows)}
-    first_use: dict[str, int] = {}
-    for number, cells in _current(layout, rows):
-        fields = {name: _cell(cells, at) for name, at in columns.items()}
+    unread = {*macs_outside_table, *(number for number, _ in rows)}  # the numbers of the rows to report as left out
+    row_of_address: dict[str, int] = {}
+    for number, cells in _without_stale_leases(layout, rows):
+        fields = {name: _cell(cells, column) for name, column in layout.columns.items()}
         if not any(fields.values()):
             if _has_mac(cells):
                 errors.append(
@@ -107,9 +113,11 @@ def read_reservations(data: bytes, source: str) -> Sheet:
         unread.remove(number)
         try:
             host = _host(fields)
-            if host["address"] and (other := first_use.setdefault(host["address"], number)) != number:
-                raise ValueError(f"{host['address']} is also in row {other}")
-            hosts.append(host | {"place": f"row {number}"})
+            address = host["address"]
+            if address and address in row_of_address:
+                raise ValueError(f"{address} is also in row {row_of_address[address]}")
+            row_of_address[address] = number
+            hosts.append(host | {"place": f"row {number}"})  # the daemon names the place in its errors
         except ValueError as error:
             errors.append(f"{source}: row {number}: {error}")
     if errors:
@@ -117,8 +125,15 @@ def read_reservations(data: bytes, source: str) -> Sheet:
     return Sheet(hosts, _ignored_columns(layout, rows), _shortened(list(map(str, sorted(unread)))))
 
 
-def _cell(cells: list[str], at: int) -> str:
-    return cells[at] if at < len(cells) else ""
+def _drop_useless_columns(columns: dict[str, int], rows: list[Row]) -> None:
+    if "subnet" in columns and not any("/" in _cell(cells, columns["subnet"]) for _, cells in rows):
+        del columns["subnet"]  # many spreadsheets have a mask or a VLAN's name there
+    if "client_id" in columns and all(read_mac(_cell(cells, columns["mac"])) for _, cells in rows):
+        del columns["client_id"]  # needed only by hosts without a MAC address
+
+
+def _cell(cells: list[str], column: int) -> str:
+    return cells[column] if column < len(cells) else ""
 
 
 def _has_mac(cells: list[str]) -> bool:
@@ -126,35 +141,42 @@ def _has_mac(cells: list[str]) -> bool:
 
 
 def _shortened(names: list[str]) -> list[str]:
-    return [*names[:MAX_ERRORS], f"{len(names) - MAX_ERRORS} more"] if names[MAX_ERRORS:] else names
+    return [*names[:MAX_ERRORS], f"{len(names) - MAX_ERRORS} more"] if len(names) > MAX_ERRORS else names
 
 
-def _current(layout: _Layout, rows: list[Row]) -> list[Row]:
-    """If the rows are an export of leases, keep the running leases, and the last of each device without one."""
+def _without_stale_leases(layout: _Layout, rows: list[Row]) -> list[Row]:
+    """If the rows are an export of leases, keep the running leases, and the last lease of each device without any."""
     if tuple(layout.headings[: len(_LEASE_HEADINGS)]) != _LEASE_HEADINGS:
         return rows
     running: list[Row] = []
-    ended: dict[tuple[str, bool], Row] = {}
-    served = set()
+    last_ended: dict[tuple[str, bool], Row] = {}
+    has_running = set()
     for row in rows:
-        address, mac, _, state = (*row[1], "", "", "")[:4]
+        _, cells = row
+        address, mac, _name, state = (_cell(cells, column) for column in range(4))
+        is_ipv6 = ":" in address
+        device = (mac, is_ipv6)  # a device counts once in each family
+        if state in _UNUSED:
+            continue
         if state in _ENDED:
-            ended[mac, ":" in address] = row
-        elif state not in _UNUSED and (mac or ":" not in address):  # a DHCPv6 client's MAC address may be unknown
+            if mac:
+                last_ended[device] = row
+        elif mac or not is_ipv6:  # a DHCPv6 client's MAC address may be unknown, and then nothing can be reserved
             running.append(row)
-            served.add((mac, ":" in address))
-    return sorted((*running, *(row for device, row in ended.items() if device[0] and device not in served)))
+            has_running.add(device)
+    return sorted((*running, *(row for device, row in last_ended.items() if device not in has_running)))
 
 
 def _ignored_columns(layout: _Layout, rows: list[Row]) -> list[str]:
-    filled = {at for _, cells in rows for at, cell in enumerate(cells) if cell}
+    """Name the columns that have content but are not read."""
+    filled = {column for _, cells in rows for column, cell in enumerate(cells) if cell}
     headings = dict(enumerate(layout.headings))
     ignored = sorted(filled - set(layout.columns.values()))
-    return _shortened([headings.get(at, "")[:_MAX_HEADING] or f"column {at + 1}" for at in ignored])
+    return _shortened([headings.get(column, "")[:_MAX_HEADING] or f"column {column + 1}" for column in ignored])
 
 
 def _text(data: bytes, source: str) -> str:
-    if data.startswith((b"PK\x03\x04", b"\xd0\xcf\x11\xe0")):
+    if data.startswith((b"PK\x03\x04", b"\xd0\xcf\x11\xe0")):  # the signatures of .xlsx or .ods, and of .xls
         raise CtlError(f"{source} is a spreadsheet document; save it as CSV first")
     try:
         return decode(data)
@@ -167,7 +189,10 @@ def _rows(text: str, delimiter: str, source: str) -> Iterator[Row]:
     reader = csv.reader(io.StringIO(text, newline=""), delimiter=delimiter, skipinitialspace=True)
     try:
         for number, cells in enumerate(reader, 1):
-            if any(cells) and any(stripped := [_unescape_formula(cell.strip()) for cell in cells]):
+            if not any(cells):
+                continue
+            stripped = [_unescape_formula(cell.strip()) for cell in cells]
+            if any(stripped):
                 yield number, stripped
     except csv.Error as error:
         raise CtlError(f"{source}: line {reader.line_num}: {error}; is a quote missing?") from None
@@ -179,7 +204,8 @@ def _find_table(text: str, source: str) -> tuple[_Layout, list[Row], list[int]]:
     Return the layout, the data rows, and the numbers of the titles and comments that mention a MAC address.
     """
     layouts = {each: _layout(list(islice(_rows(text, each, source), _MAX_TITLE_ROWS))) for each in _DELIMITERS}
-    delimiter, layout = max(layouts.items(), key=lambda each: len(each[1].columns))
+    delimiter = max(layouts, key=lambda each: len(layouts[each].columns))  # the right delimiter reveals most columns
+    layout = layouts[delimiter]
     if not layout.columns:
         raise CtlError(f"{source}: found no column of MAC addresses; use the headings mac, address and name")
     body = (row for row in _rows(text, delimiter, source) if _is_data(row, layout))
@@ -194,30 +220,41 @@ def _find_table(text: str, source: str) -> tuple[_Layout, list[Row], list[int]]:
 
 
 def _is_data(row: Row, layout: _Layout) -> bool:
-    return row[0] >= layout.first_row and not _is_comment(row)
+    number, cells = row
+    return number >= layout.first_row and not _is_comment(cells)
 
 
-def _is_comment(row: Row) -> bool:
-    first = row[1][0]
-    return first.startswith("#") and not first[1:].isdigit() and "\n" not in "".join(row[1])
+def _is_comment(cells: list[str]) -> bool:
+    """Return whether a row is a comment. "#12" only numbers a row, and a row with a line break may hide others."""
+    first = cells[0]
+    return first.startswith("#") and not first[1:].isdigit() and "\n" not in "".join(cells)
 
 
 def _layout(rows: list[Row]) -> _Layout:
-    """Identify CSV columns by heading, or else by the first data row."""
-    layout = _Layout({}, [], 0)
+    """Identify the columns by the last row of headings above the first MAC address, or else by that address's row."""
+    layout = _Layout(columns={}, headings=[], first_row=0)
     for position, (number, cells) in enumerate(rows):
         by_content = _columns_by_content(cells)
-        if "mac" in by_content:
-            if not layout.columns:  # an earlier row with an address in the same column is a data row with a bad MAC
-                at = by_content.get("address", -1)
-                earlier = (n for n, above in rows[:position] if _columns_by_content(above).get("address") == at)
-                return _Layout(by_content, [], next(earlier, number))
-            if "address" in by_content and by_content["address"] not in layout.columns.values():
-                layout.columns.setdefault("address", by_content["address"])
-            break
-        if "mac" in (by_heading := _columns_by_heading(cells)):
-            layout = _Layout(by_heading, cells, number + 1)
+        if "mac" not in by_content:
+            by_heading = _columns_by_heading(cells)
+            if "mac" in by_heading:
+                layout = _Layout(by_heading, headings=cells, first_row=number + 1)
+            continue
+        address_column = by_content.get("address")
+        if not layout.columns:
+            first_row = _first_row_with_address(rows[:position], address_column) or number
+            return _Layout(by_content, headings=[], first_row=first_row)
+        if address_column is not None and address_column not in layout.columns.values():
+            layout.columns.setdefault("address", address_column)  # its heading was not recognised
+        break
     return layout
+
+
+def _first_row_with_address(rows: list[Row], column: int | None) -> int | None:
+    """Return the number of the first row with an IP address in ``column``: a data row whose MAC address is bad."""
+    if column is None:
+        return None
+    return next((number for number, cells in rows if _columns_by_content(cells).get("address") == column), None)
 
 
 def _columns_by_heading(cells: Sequence[str]) -> dict[str, int]:
@@ -225,26 +262,30 @@ def _columns_by_heading(cells: Sequence[str]) -> dict[str, int]:
     columns: dict[str, int] = {}
     for name, patterns in _HEADINGS.items():
         for pattern in patterns:
-            for at, heading in enumerate(headings):
+            for column, heading in enumerate(headings):
                 if re.fullmatch(pattern, heading):
-                    columns.setdefault(name, at)
-    for at, cell in enumerate(cells):
-        if (found := re.fullmatch(r"option[ :_-]+(\S+)", cell.lower())) and is_option(found[1]):
-            columns.setdefault(_OPTION + found[1], at)
+                    columns.setdefault(name, column)
+    for column, cell in enumerate(cells):
+        if (option := re.fullmatch(r"option[ :_-]+(\S+)", cell.lower())) and is_option(option[1]):
+            columns.setdefault(_OPTION + option[1], column)
     return columns
 
 
 def _columns_by_content(cells: Sequence[str]) -> dict[str, int]:
+    """Return the first column of a row that looks like an IP address, a MAC address and a name."""
     columns: dict[str, int] = {}
-    for at, cell in enumerate(cells):
-        is_address = re.fullmatch(r"\d+(\.\d+){3}", cell) or read_prefix(cell)
-        kind = "address" if is_address else "mac" if read_mac(cell) else "name"
-        if kind != "name" or not cell.isdigit():
-            columns.setdefault(kind, at)
+    for column, cell in enumerate(cells):
+        if re.fullmatch(r"\d+(\.\d+){3}", cell) or read_prefix(cell):
+            columns.setdefault("address", column)
+        elif read_mac(cell):
+            columns.setdefault("mac", column)
+        elif not cell.isdigit():
+            columns.setdefault("name", column)
     return columns
 
 
 def _host(fields: Mapping[str, str]) -> dict[str, Any]:
+    """Convert the cells of a row to the arguments of the daemon's command ``reserve-host``. Raises ValueError."""
     identifiers = _identifiers(fields["mac"], fields.get("client_id", ""))
     address = fields.get("address", "")
     name = fields.get("name", "")
@@ -255,12 +296,13 @@ def _host(fields: Mapping[str, str]) -> dict[str, Any]:
     if address and ipv4 is None and ipv6 is None:
         raise ValueError(f"{address[:40]!r} is not an {'IPv6' if ':' in address else 'IPv4'} address")
     host: dict[str, Any] = {each: fields[each] for each in _DETAILS if fields.get(each)}
-    if not _HOST_NAME.fullmatch(name):
+    if not _HOST_NAME.fullmatch(name):  # such as "Living room TV", which can serve as the label
         host = {"label": name[:_MAX_LABEL]} | host
         name = ""
     if "classes" in host:
         host["classes"] = [each.strip() for each in re.split("[,;]", host["classes"]) if each.strip()]
-    if options := {key.removeprefix(_OPTION): x for key, x in fields.items() if x and key.startswith(_OPTION)}:
+    options = {key.removeprefix(_OPTION): cell for key, cell in fields.items() if cell and key.startswith(_OPTION)}
+    if options:
         host["set_options"] = {key: "" if value == _SUPPRESSED else value for key, value in options.items()}
     return host | identifiers | {"address": prefix_text(ipv6) if ipv6 else str(ipv4 or ""), "name": name}
 
@@ -271,13 +313,15 @@ def _identifiers(text: str, client_id: str) -> dict[str, object]:
     macs = [mac.hex(":") for each in parts if not read_ipv4(each) and (mac := read_mac(each))]
     if macs and len(macs) == len(parts):
         return _device(macs)
-    if not client_id or text not in ("", client_id):
+    is_identifier_meant = bool(client_id) and text in ("", client_id)
+    if not is_identifier_meant:
         raise ValueError(f"{text[:40]!r} is not a MAC address; write it as 02:00:5e:10:00:01")
     hardware, client_ids = from_cell(client_id)
     return {"mac": hardware.hex(":")} if hardware else _device([each.hex(":") for each in client_ids], PREFIX)
 
 
 def _device(names: list[str], prefix: str = "") -> dict[str, object]:
+    """Return the arguments that name a device: its first identifier as ``mac``, and any others as ``also``."""
     first, *others = (prefix + each for each in names)
     return {"mac": first, "also": others} if others else {"mac": first}
 
@@ -288,25 +332,38 @@ def write_reservations(file: TextIO, hosts: Iterable[Mapping[str, Any]], familie
     Each address and prefix of one of ``families`` has a row. Return what was left out, for a warning.
     """
     rows: list[dict[str, str | None]] = []
-    unfit = unasked = 0
+    omitted_hosts = omitted_ipv6 = 0
     for host in hosts:
         if not host["macs"] or host["deny"]:
-            unfit += 1
+            omitted_hosts += 1
             continue
-        ipv6 = [host[name] for name in ("address6", "prefix") if host.get(name)]
-        by_family = {4: [host["address"]] if host["address"] or not ipv6 else [], 6: ipv6}
+        addresses = _addresses_by_family(host)
         cells = {"mac": host["macs"][0], "name": host.get("hostname"), **_details(host)}
-        rows += [cells | {"address": address} for each in families for address in by_family[each]]
-        unasked += 0 if 6 in families else len(ipv6)
-    used = {heading for row in rows for heading, cell in row.items() if cell}
-    options = sorted(each for each in used if each.startswith(_OPTION))
-    headings = ("mac", "address", "name", *(each for each in _DETAILS.values() if each in used), *options)
+        rows += [cells | {"address": address} for family in families for address in addresses[family]]
+        if 6 not in families:
+            omitted_ipv6 += len(addresses[6])
+    headings = _headings_for(rows)
     write(file, headings, sorted((tuple(map(row.get, headings)) for row in rows), key=str))
     omitted = {
-        "host(s) that are denied or have no MAC address": unfit,
-        "IPv6 reservation(s), as not asked for": unasked,
+        "host(s) that are denied or have no MAC address": omitted_hosts,
+        "IPv6 reservation(s), as not asked for": omitted_ipv6,
     }
     return [f"{number} {what}" for what, number in omitted.items() if number]
+
+
+def _addresses_by_family(host: Mapping[str, Any]) -> dict[int, list[str | None]]:
+    """Return the address of each row of a host. A host without any address gets an IPv4 row with an empty cell."""
+    ipv6 = [host[name] for name in ("address6", "prefix") if host.get(name)]
+    is_ipv6_only = bool(ipv6) and not host["address"]
+    return {4: [] if is_ipv6_only else [host["address"]], 6: ipv6}
+
+
+def _headings_for(rows: list[dict[str, str | None]]) -> tuple[str, ...]:
+    """Return the three fixed headings, and those of the optional columns that some row fills."""
+    used = {heading for row in rows for heading, cell in row.items() if cell}
+    details = [heading for heading in _DETAILS.values() if heading in used]
+    options = sorted(heading for heading in used if heading.startswith(_OPTION))
+    return ("mac", "address", "name", *details, *options)
 
 
 def _details(host: Mapping[str, Any]) -> dict[str, str | None]:
@@ -322,7 +379,9 @@ def write_leases(file: TextIO, leases: Iterable[Mapping[str, Any]], *, ipv6: boo
     now = time.time()
     fields = ("address", "mac", "hostname", "state", "node", "maker")
     leases = list(leases)
-    more = ("duid", "iaid") * ipv6 + ("label",) * any(row.get("label") for row in leases)
+    more = ["duid", "iaid"] if ipv6 else []
+    if any(row.get("label") for row in leases):
+        more.append("label")
     rows = ([*map(row.get, fields), date_and_time(now + row["expires_in_s"]), *map(row.get, more)] for row in leases)
     write(file, (*_LEASE_HEADINGS, *more), rows)
 
@@ -336,6 +395,7 @@ def write(file: TextIO, headings: Sequence[str], rows: Iterable[Sequence[object]
 
 def _escape_formula(text: str) -> str:
     escaped = _FORMULA.sub(r"\1'", "".join(char if char.isprintable() or char in _JOINERS else "?" for char in text))
+    # Reading removes one leading apostrophe, so an apostrophe that belongs to the text is doubled.
     return "'" + escaped if text.startswith("'") else escaped
 
 

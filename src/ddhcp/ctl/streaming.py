@@ -1,4 +1,8 @@
-"""Streams long lists as text lines or indented JSON."""
+"""Print long lists as text lines or as indented JSON.
+
+A formatted table needs all rows before it prints the first, and is slow. So a long list is printed row by row, in
+columns of fixed width.
+"""
 
 from __future__ import annotations
 
@@ -25,14 +29,14 @@ def show_rows(
 
     Short lists go to ``table``. Long ones are streamed as ``cells``, under the headings and widths in ``columns``.
     """
-    typed = cast("Iterator[Row]", rows)  # as the command declares them
-    found = list(islice(typed, TABLE_ROWS + 1))
-    if len(found) <= TABLE_ROWS:
-        table(found)
-        return len(found)
+    typed = cast("Iterator[Row]", rows)  # the caller's callbacks say what type the rows have
+    first_rows = list(islice(typed, TABLE_ROWS + 1))
+    if len(first_rows) <= TABLE_ROWS:
+        table(first_rows)
+        return len(first_rows)
     _print_line([name for name, _ in columns], columns)
     count = 0
-    for row in chain(found, typed):
+    for row in chain(first_rows, typed):
         _print_line(cells(row), columns)
         count += 1
     return count
@@ -47,8 +51,8 @@ def print_json(answer: Printed) -> None:
     """Print the same as ``json.dumps(answer, indent=2)``, but much faster for long lists."""
     write = sys.stdout.write
     write("{")
-    for place, (key, value) in enumerate(answer.items()):
-        write(f"{',' if place else ''}\n  {json.dumps(key)}: ")
+    for position, (key, value) in enumerate(answer.items()):
+        write(f"{',' if position else ''}\n  {json.dumps(key)}: ")
         if isinstance(value, list) and value and all(map(_is_flat, value)):
             write("[\n" + ",\n".join(_lines_of(value)) + "\n  ]")
         else:
@@ -62,5 +66,6 @@ def _is_flat(row: object) -> bool:
 
 
 def _lines_of(rows: Iterable[Object]) -> Iterator[str]:
+    """Encode flat objects with the indentation of a list's items. The separator supplies the line breaks."""
     encode = json.JSONEncoder(separators=(",\n      ", ": ")).encode  # indent= would disable the C encoder
     return (f"    {{\n      {encode(row)[1:-1]}\n    }}" for row in rows)

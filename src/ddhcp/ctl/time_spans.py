@@ -8,7 +8,7 @@ from datetime import date, datetime, time, timedelta
 
 _WEEKDAYS = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday")
 _UNITS_S = {"seconds": 1, "minutes": 60, "hours": 3600, "days": 86400, "weeks": 604800}
-_CLOCK = re.compile(r"(?:(.+?)[ ,]+(?:at )?)?(\d{1,2}):(\d\d)(?::(\d\d))?", re.ASCII)
+_CLOCK = re.compile(r"(?:(.+?)[ ,]+(?:at )?)?(\d{1,2}):(\d\d)(?::(\d\d))?", re.ASCII)  # [DAY [at]] HH:MM[:SS]
 _AGO = re.compile(r"(\d{1,9}) ?([a-z]+) ago", re.ASCII)
 
 
@@ -29,14 +29,15 @@ def _span(text: str, now: datetime) -> tuple[datetime, datetime]:
     if text == "now":
         at = now
     elif match := _AGO.fullmatch(text):
-        units = [size for name, size in _UNITS_S.items() if name.startswith(match[2].removesuffix("s") or "s")]
-        if not units:
-            raise ValueError(text)
-        at = datetime.fromtimestamp(now.timestamp() - int(match[1]) * units[0])
+        amount, unit = match.groups()
+        at = datetime.fromtimestamp(now.timestamp() - int(amount) * _unit_s(unit))
     elif (match := _CLOCK.fullmatch(text)) and (day := _day(match[1] or "today", now.date())):
-        at = datetime.combine(day, time(int(match[2]), int(match[3]), int(match[4] or 0)))
-        if at > now and (not match[1] or match[1] in _WEEKDAYS):
-            at -= timedelta(days=7 if match[1] else 1)
+        day_name, hour, minute, second = match.groups()
+        at = datetime.combine(day, time(int(hour), int(minute), int(second or 0)))
+        if at > now and not day_name:
+            at -= timedelta(days=1)
+        elif at > now and day_name in _WEEKDAYS:
+            at -= timedelta(days=7)
     elif day := _day(text, now.date()):
         return datetime.combine(day, time.min), datetime.combine(day, time(23, 59, 59))
     else:
@@ -44,9 +45,20 @@ def _span(text: str, now: datetime) -> tuple[datetime, datetime]:
     return at, at
 
 
+def _unit_s(unit: str) -> int:
+    """Return the seconds of a unit, which may be abbreviated, as in "h" or "mins". Raises ValueError."""
+    abbreviation = unit.removesuffix("s") or "s"
+    for name, seconds in _UNITS_S.items():
+        if name.startswith(abbreviation):
+            return seconds
+    raise ValueError(unit)
+
+
 def _day(text: str, today: date) -> date | None:
-    if text in ("today", "yesterday"):
-        return today - timedelta(days=text == "yesterday")
+    if text == "today":
+        return today
+    if text == "yesterday":
+        return today - timedelta(days=1)
     if text in _WEEKDAYS:
         return today - timedelta(days=(today.weekday() - _WEEKDAYS.index(text)) % 7)
     try:

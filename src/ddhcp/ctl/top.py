@@ -32,13 +32,15 @@ if TYPE_CHECKING:
 
 MAP_CELLS = 256  # four rows of the map
 EVENTS = 100  # fetched; the screen may show fewer
-PEERS = 6
+PEERS = 6  # rows of the table of other servers
+FINDINGS = 2  # shown below the header
+FIXED_LINES = 10  # an estimate for the header, gauges, rates, rules and table heading
 BAR = 24  # characters
 _RATES = (
     ("requests", ("dhcp.recv_pkg", "dhcp6.recv_pkg")), ("replies", ("dhcp.send_pkg", "dhcp6.send_pkg")),
     ("from servers", ("mcast.recv_pkg", "direct.recv_pkg")), ("to servers", ("mcast.send_pkg", "direct.send_pkg")),
 )  # fmt: skip
-_QUIT = frozenset("qQ\x03\x1b")
+_QUIT = frozenset("qQ\x03\x1b")  # also Ctrl-C and Escape
 
 
 @dataclass
@@ -70,13 +72,15 @@ def render(now: Snapshot, before: Snapshot | None, height: int) -> RenderableTyp
     pool_map: list[RenderableType] = []
     if not views.is_ipv6_only(status):
         pool_map = [Rule(style="dim"), *drawn.rows(), *drawn.legend()[:4]]
+    findings = views.problem_lines(status["problems"])[:FINDINGS]
     parts: list[RenderableType] = [
-        _header(status), Text(""), _gauges(status), _rates(now, before), *pool_map, Rule(style="dim"),
+        _header(status), *findings, Text(""), _gauges(status), _rates(now, before), *pool_map, Rule(style="dim"),
         views.peers(now.peers), Rule(style="dim"),
     ]  # fmt: skip
-    parts[1:1] = views.problem_lines(status["problems"])[:2]
-    used = len(pool_map) + len(now.peers) + 10 + 2 * len(status["problems"][:2])
-    room = max(3, height - used - bool(status.get("ipv6")))
+    # The newest events fill the rest of the screen. A finding is assumed to take two lines.
+    ipv6_gauge = 1 if status.get("ipv6") else 0
+    lines_used = FIXED_LINES + ipv6_gauge + len(pool_map) + len(now.peers) + 2 * len(findings)
+    room = max(3, height - lines_used)
     lines = [views.event(event) for event in now.events[-room:][::-1]] or [Text("No events yet.", "dim")]
     for line in lines:
         line.no_wrap = True
@@ -98,13 +102,15 @@ def _header(status: replies.Status) -> Text:
 
 
 def _gauges(status: replies.Status) -> RenderableType:
+    """Draw one bar for the pool's address blocks that some server has taken, and one for the leases of each family."""
     pool = status["pool"]
     blocks = status["blocks"]
     result = table("", "", "")
     result.show_header = False
     taken = pool["blocks"] - blocks["free"]
     leased4, leased6 = count_leases(status)
-    families = {"IPv6": (leased6, ipv6["leases"])} if (ipv6 := status.get("ipv6")) else {}
+    ipv6 = status.get("ipv6")
+    families = {"IPv6": (leased6, ipv6["leases"])} if ipv6 else {}
     if not views.is_ipv6_only(status):
         families = {"leases": (leased4, status["leases"])} | families
         result.add_row(
@@ -122,7 +128,7 @@ def _gauges(status: replies.Status) -> RenderableType:
 
 def _bar(part: int, whole: int, ours: int) -> Text:
     """Draw a utilisation bar with this node's share in green."""
-    full = 0 if not whole else max(1, round(BAR * part / whole)) if part else 0
+    full = max(1, round(BAR * part / whole)) if part and whole else 0
     green = min(full, round(BAR * ours / whole) if whole else 0)
     bar = Text("█" * green, "green")
     bar.append("█" * (full - green), "blue")
@@ -133,6 +139,7 @@ def _rates(now: Snapshot, before: Snapshot | None) -> Text:
     line = Text.assemble(("per s   ", "dim"))
     for name, counters in _RATES:
         rate = "-"
+        # The instance changes when the daemon restarts, which resets the counters.
         if before is not None and before.status["instance"] == now.status["instance"]:
             difference = sum(_counter(now, counter) - _counter(before, counter) for counter in counters)
             rate = f"{max(0.0, difference / (now.at - before.at)):.1f}"
@@ -159,7 +166,10 @@ def _cbreak_mode() -> Iterator[None]:
 def _wait_for_quit(seconds: float) -> bool:
     """Wait up to ``seconds``; return whether a quit key was pressed."""
     ready, _, _ = select.select([sys.stdin], [], [], seconds)
-    return bool(ready) and not _QUIT.isdisjoint(os.read(sys.stdin.fileno(), 64).decode("latin-1") or "q")
+    if not ready:
+        return False
+    keys = os.read(sys.stdin.fileno(), 64).decode("latin-1")
+    return not keys or not _QUIT.isdisjoint(keys)  # the end of the input quits too
 
 
 def run_top(daemon: Daemon, interval_s: float, *, once: bool) -> None:

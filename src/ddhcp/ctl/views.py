@@ -1,4 +1,9 @@
-"""Renders the daemon's replies as tables and text."""
+"""Render the daemon's replies as tables and text, with one public function for each subcommand's output.
+
+``control_protocol/replies.py`` describes the fields. Older daemons lack some, which is why many are read with ``get``.
+A *finding* is a fault that the status reports; the JSON calls findings ``problems``. A *partner* is a server that
+serves the same clients and stores their leases too. A *block* is a run of pool addresses that one server owns.
+"""
 
 from __future__ import annotations
 
@@ -49,60 +54,68 @@ def pairs(rows: Iterable[tuple[str, RenderableType]]) -> RenderableType:
     return result
 
 
-def status(found: replies.Status, subnets: Sequence[replies.Subnet] = ()) -> RenderableType:
+def status(reply: replies.Status, subnets: Sequence[replies.Subnet] = ()) -> RenderableType:
     """Render the whole status, as scripts read it: servers, subnets and leases first, and the protocol last."""
-    rows = [*_server_rows(found), *_subnet_rows(found, subnets), *_lease_rows(found), ("", ""), *_detail_rows(found)]
-    if "devices" in found:
-        rows.insert(0, ("devices", found["devices"]["text"]))
-    return Group(_status_table(found, rows), *problem_lines(found["problems"]))
+    rows = [*_server_rows(reply), *_subnet_rows(reply, subnets), *_lease_rows(reply), ("", ""), *_detail_rows(reply)]
+    if "devices" in reply:
+        rows.insert(0, ("devices", reply["devices"]["text"]))
+    return Group(_status_table(reply, rows), *problem_lines(reply["problems"]))
 
 
-def brief_status(found: replies.Status, subnets: Sequence[replies.Subnet]) -> RenderableType:
+def brief_status(reply: replies.Status, subnets: Sequence[replies.Subnet]) -> RenderableType:
     """Render the status for a person: what devices get, one entry for each cause, and then servers and subnets."""
-    devices = found["devices"]
+    devices = reply["devices"]
     lines: list[RenderableType] = [text(devices["text"], HEALTH_STYLES.get(devices["level"], "")), Text("")]
-    for entry in found["attention"]:
+    for entry in reply["attention"]:
         lines.append(text(f"{entry['level']}: {entry['title']}", HEALTH_STYLES.get(entry["level"], "")))
         lines += map(text, entry["text"].splitlines())
         if titles := dict.fromkeys(each["title"] for each in entry["consequences"]):
             lines.append(text(f"Same cause (see --verbose): {'; '.join(titles)}.", "dim"))
         lines.append(Text(""))
-    failover = found["failover"]
+    failover = reply["failover"]
     rows = [("failover", f"{failover['headline']}. {failover['text']}")]
-    rows += [(name, value) for name, value in _server_rows(found) if name]  # the entries explain a partner's state
-    if not is_ipv6_only(found):
-        rows += _titled("subnets", list(map(_brief_usage, subnets)) or [_pool(found)])
-    leased4, leased6 = count_leases(found)
-    leased = f"{count(leased4)} IPv4, {count(leased6)} IPv6" if found["ipv6"] else count(leased4)
-    partners = sum(peer["partner"] for peer in _replica_peers(found))
-    is_mesh = not partners and any(peer["state"] == "up" for peer in _replica_peers(found))
+    # A row without a name explains a partner's state, which the entries above have done already.
+    rows += [(name, value) for name, value in _server_rows(reply) if name]
+    if not is_ipv6_only(reply):
+        rows += _titled("subnets", list(map(_brief_usage, subnets)) or [_pool(reply)])
+    leased4, leased6 = count_leases(reply)
+    leased = f"{count(leased4)} IPv4, {count(leased6)} IPv6" if reply["ipv6"] else count(leased4)
+    partners = sum(peer["partner"] for peer in _replica_peers(reply))
+    # In a mesh, each server has clients of its own. So it has no partners, but other servers keep copies of its leases.
+    is_mesh = not partners and any(peer["state"] == "up" for peer in _replica_peers(reply))
     rows.append(("leases", f"{leased} in this server's blocks" if is_mesh else leased))
-    rows += _detail_rows(found) if is_mesh else [("config", summary(found["config"]))]
-    return Group(*lines, _status_table(found, rows))
+    rows += _detail_rows(reply) if is_mesh else [("config", summary(reply["config"]))]
+    return Group(*lines, _status_table(reply, rows))
 
 
-def _status_table(found: replies.Status, rows: Iterable[tuple[str, str]]) -> RenderableType:
-    health = Text(found["health"], HEALTH_STYLES.get(found["health"], ""))
+def _status_table(reply: replies.Status, rows: Iterable[tuple[str, str]]) -> RenderableType:
+    health = Text(reply["health"], HEALTH_STYLES.get(reply["health"], ""))
     return pairs([("health", health), *((name, text(value)) for name, value in rows)])
 
 
-def _server_rows(found: replies.Status) -> Rows:
-    if called := " at ".join(filter(None, (found.get("name"), found.get("client_address")))):
-        yield "server", called
-    state = "stopping" if found["stopping"] else _startup_state(found) or "serving"
-    yield "state", f"{state}, up {duration(found['uptime_s'])}, ddhcp {_software(found)}"
-    for peer in _replica_peers(found):
+def _server_rows(reply: replies.Status) -> Rows:
+    if name_and_address := " at ".join(filter(None, (reply.get("name"), reply.get("client_address")))):
+        yield "server", name_and_address
+    state = "stopping" if reply["stopping"] else _startup_state(reply) or "serving"
+    yield "state", f"{state}, up {duration(reply['uptime_s'])}, ddhcp {_software(reply)}"
+    for peer in _replica_peers(reply):
         if peer["partner"] or peer["state"] != "up":
-            yield from _partner_rows(peer, is_muted=peer["partner"] and found["store_error"] is not None)
-    if stop := found.get("stop"):
+            yield from _partner_rows(peer, is_muted=peer["partner"] and reply["store_error"] is not None)
+    if stop := reply.get("stop"):
         yield "to stop", f"{'safe' if stop['safe'] else 'not safe'}. {stop['reason']}"
 
 
-def _replica_peers(found: replies.Status) -> list[replies.ReplicaPeer]:
-    return found["redundancy"]["peers"] if "redundancy" in found else []
+def _replica_peers(reply: replies.Status) -> list[replies.ReplicaPeer]:
+    """Return the partners, and the other servers with which this server shares copies of leases."""
+    return reply["redundancy"]["peers"] if "redundancy" in reply else []
 
 
 def _partner_rows(peer: replies.ReplicaPeer, *, is_muted: bool) -> Rows:
+    """Describe another server's state, and what the state means for clients.
+
+    ``is_muted``: this server cannot write to its disk, and so sends nothing to its partners. A sound partner then seems
+    unreachable, so its state is not shown.
+    """
     address = peer.get("client_address") or peer.get("reached_at", peer["address"])
     label = " at ".join(filter(None, (peer["name"], address)))
     if is_muted:
@@ -118,11 +131,13 @@ def _partner_rows(peer: replies.ReplicaPeer, *, is_muted: bool) -> Rows:
         yield "", f"{peer['phase']}: {peer['meaning']}{ends}"
 
 
-def _subnet_rows(found: replies.Status, subnets: Sequence[replies.Subnet]) -> Rows:
-    counts = found.get("subnet_redundancy", {}).items()
+def _subnet_rows(reply: replies.Status, subnets: Sequence[replies.Subnet]) -> Rows:
+    """Count the subnets by their redundancy, and then give the usage of each."""
+    counts = reply.get("subnet_redundancy", {}).items()
     states = ", ".join(f"{count(number)} {_REDUNDANCY_WORDS.get(state, state)}" for state, number in counts if number)
-    lacks_only_evidence = dict(counts).get("unproven") and not found.get("subnets_lacking_redundancy")
-    if lacks_only_evidence and any(peer["partner"] for peer in _replica_peers(found)):
+    # A subnet is "unproven" while nothing has shown that its clients can reach a second server.
+    lacks_only_evidence = dict(counts).get("unproven") and not reply.get("subnets_lacking_redundancy")
+    if lacks_only_evidence and any(peer["partner"] for peer in _replica_peers(reply)):
         states += " (until a client asks, or `ddhcpctl check`)"
     yield from _titled("subnets", filter(None, (states, *map(_usage_line, subnets))))
 
@@ -141,6 +156,7 @@ def _brief_usage(subnet: replies.Subnet) -> str:
 
 
 def _titled(title: str, lines: Iterable[str]) -> Rows:
+    """Return status rows of which only the first has a name."""
     for number, line in enumerate(lines):
         yield "" if number else title, line
 
@@ -149,61 +165,64 @@ def _subnet_name(network: str, name: str | None) -> str:
     return network if name in (None, "", network) else f"{network} {name}"
 
 
-def _lease_rows(found: replies.Status) -> Rows:
-    leases, (leased4, leased6) = found["leases"], count_leases(found)
-    if not is_ipv6_only(found):
+def _lease_rows(reply: replies.Status) -> Rows:
+    leases = reply["leases"]
+    leased4, leased6 = count_leases(reply)
+    if not is_ipv6_only(reply):
         waiting = "1 client" if leases["waiting"] == 1 else f"{count(leases['waiting'])} clients"
         here = f"{count(leases['offered'])} offered, {count(leases['free'])} free on this server, {waiting} waiting"
-        yield "pool", _pool(found)
+        yield "pool", _pool(reply)
         yield "leases", f"{count(leased4)} leased, {here}"
-    if ipv6 := found.get("ipv6"):
+    if ipv6 := reply.get("ipv6"):
         from . import views6
 
         yield from views6.status(ipv6, leased6)
-    if redundancy := found.get("redundancy"):
+    if redundancy := reply.get("redundancy"):
         yield "copies", _replicas(redundancy)
         if redundancy["lease_cap_s"]:
             yield "lease cap", f"{duration(redundancy['lease_cap_s'])} while classic or older servers are present"
 
 
-def _replicas(found: replies.Redundancy) -> str:
-    if not found["peers"]:
+def _replicas(redundancy: replies.Redundancy) -> str:
+    """Say how many leases this server stores, and how many of them lack a copy on another server."""
+    if not redundancy["peers"]:
         return "none on other servers"
-    leases = found["leases"] + found.get("leases6", 0)
-    lacking = found["unreplicated"] + found.get("unreplicated6", 0)
+    leases = redundancy["leases"] + redundancy.get("leases6", 0)
+    lacking = redundancy["unreplicated"] + redundancy.get("unreplicated6", 0)
     stored = "1 lease stored" if leases == 1 else f"{count(leases)} leases stored"
     if not lacking:
         return f"{stored}, no copy is missing" if leases else stored
-    if any(peer["state"] == "up" for peer in found["peers"]):  # they may have one replica
+    if any(peer["state"] == "up" for peer in redundancy["peers"]):  # then the leases may have a copy, but too few
         return f"{stored}, {count(lacking)} on fewer servers than intended"
     return f"{stored}, {count(lacking)} on no other reachable server"
 
 
-def _detail_rows(found: replies.Status) -> Rows:
-    if "config" in found:
-        key = found["key"]
-        yield "config", summary(found["config"])
+def _detail_rows(reply: replies.Status) -> Rows:
+    if "config" in reply:
+        key = reply["key"]
+        yield "config", summary(reply["config"])
         yield "key", f"{key['id']}, {key['mode']} mode" if key else "none: other servers are not authenticated"
-    yield "store", found["store"]
-    clients = ", ".join(found["client_interfaces"]) or "none"
-    yield "links", f"server {found['server_interface']} ({found['server_link']}), clients {clients}"
-    yield "ID", " ".join(filter(None, (found.get("name"), found["node_id"], "at", safe(found["address"]))))
-    peers = found["peers"]
-    blocks = found["blocks"]
+    yield "store", reply["store"]
+    clients = ", ".join(reply["client_interfaces"]) or "none"
+    yield "links", f"server {reply['server_interface']} ({reply['server_link']}), clients {clients}"
+    yield "ID", " ".join(filter(None, (reply.get("name"), reply["node_id"], "at", safe(reply["address"]))))
+    peers = reply["peers"]
+    blocks = reply["blocks"]
     others = peers["known"] - peers["ddhcp"] - peers["classic"]  # known from others, or from before a restart
     unclear = f", {others} unidentified" if others > 0 else ""
     known = "1 server" if peers["known"] == 1 else f"{count(peers['known'])} servers"
     yield "others", f"{known} known: {peers['ddhcp']} ddhcp, {peers['classic']} classic{unclear}"
-    if registry := found.get("registry"):
+    if registry := reply.get("registry"):
         state = f"has not answered for {duration(registry['away_s'])}" if registry["is_away"] else "answers"
         yield "registry", f"{state}; registration valid for {duration(registry['left_s'])}"
-    if not is_ipv6_only(found):
+    if not is_ipv6_only(reply):
         yield (
             "blocks",
             f"{count(blocks['ours'])} ours, {count(blocks['claimed'])} of others, {count(blocks['free'])} free",
         )
-    if found["promise_margin_s"] is not None:
-        yield "claims", f"valid for at least another {duration(found['promise_margin_s'])}"
+    # A server owns a block only for as long as its last announcement, the claim, is valid.
+    if reply["promise_margin_s"] is not None:
+        yield "claims", f"valid for at least another {duration(reply['promise_margin_s'])}"
 
 
 def is_ipv6_only(status: replies.Status) -> bool:
@@ -211,22 +230,22 @@ def is_ipv6_only(status: replies.Status) -> bool:
     return bool(status.get("ipv6")) and not status["addresses"]["subnets"]
 
 
-def _startup_state(found: replies.Status) -> str:
+def _startup_state(reply: replies.Status) -> str:
     """Describe what the node waits for before it can serve clients; empty if nothing."""
-    waits = found.get("waits")
+    waits = reply.get("waits")
     if not waits:
-        return "learning existing claims" if found["learning"] else ""
+        return "learning existing claims" if reply["learning"] else ""
     what = "learning existing claims" if waits["reason"] == "learning" else "claiming its first addresses"
     return f"{what}, for another {at_most(waits['seconds'])}"
 
 
-def _software(found: replies.Status) -> str:
+def _software(reply: replies.Status) -> str:
     """Format the daemon's version and build type."""
-    return ", ".join(filter(None, (found.get("version"), found.get("build"))))
+    return ", ".join(filter(None, (reply.get("version"), reply.get("build"))))
 
 
 def problem_lines(problems: Iterable[replies.Problem]) -> list[RenderableType]:
-    """Render one line per health problem."""
+    """Render one line per finding, after an empty line."""
     lines: list[RenderableType] = []
     for problem in problems:
         line = Text("\n" if not lines else "")
@@ -236,24 +255,24 @@ def problem_lines(problems: Iterable[replies.Problem]) -> list[RenderableType]:
     return lines
 
 
-def classic_status(found: Object) -> RenderableType:
+def classic_status(reply: Object) -> RenderableType:
     """Render a classic (ddhcpd) daemon's status from its address block table."""
-    own = str(found.get("node_id", "")).lower()
-    ours = [row for row in found["blocks"] if row["state_name"] == "ours"]
-    others = {row["owner"] for row in found["blocks"] if row["state_name"] == "claimed"} - {own}
+    own_id = str(reply.get("node_id", "")).lower()
+    ours = [row for row in reply["blocks"] if row["state_name"] == "ours"]
+    others = {row["owner"] for row in reply["blocks"] if row["state_name"] == "claimed"} - {own_id}
     rows: list[tuple[str, RenderableType]] = [
-        ("node", text(own or "-")),
-        ("pool", text(f"{found.get('network')}, {found.get('block_count')} blocks of {found.get('block_size')}")),
-        ("blocks", text(f"{len(ours)} ours, {found.get('blocks_in_use', len(found['blocks']))} in use")),
+        ("node", text(own_id or "-")),
+        ("pool", text(f"{reply.get('network')}, {reply.get('block_count')} blocks of {reply.get('block_size')}")),
+        ("blocks", text(f"{len(ours)} ours, {reply.get('blocks_in_use', len(reply['blocks']))} in use")),
         ("leases", text(f"{sum(row['leased'] or 0 for row in ours)} leased in our blocks")),
         ("others", text(f"{len(others)} node ids own blocks")),
     ]
     return Group(pairs(rows), Text("\nA classic daemon does not report its health, links, store and partners.", "dim"))
 
 
-def pool_map(found: replies.Map, network: str, block_size: int) -> RenderableType:
+def pool_map(reply: replies.Map, network: str, block_size: int) -> RenderableType:
     """Render the address block map with its legend."""
-    drawn = PoolMap(found, IPv4Network(network, strict=False), block_size)
+    drawn = PoolMap(reply, IPv4Network(network, strict=False), block_size)
     return Group(*drawn.rows(), Text(""), *drawn.legend())
 
 
@@ -282,18 +301,16 @@ def block_cells(row: replies.Block) -> tuple[str, ...]:
 
 
 def _owner(node_id: str) -> str:
+    """Return a node ID, or "-" for the zeros of a block without an owner."""
     return node_id if node_id.strip("0") else "-"
 
 
 def leases(rows: Sequence[replies.Lease], is_search: bool) -> RenderableType:
     """Render leases as a table."""
     if not rows:
-        return Text(
-            "No lease matches."
-            if is_search
-            else "This server has no leases in its blocks. Leave out --here to see all.",
-            "dim",
-        )
+        if is_search:
+            return Text("No lease matches.", "dim")
+        return Text("This server has no leases in its blocks. Leave out --here to see all.", "dim")
     result = table("address", "MAC address", "state", "expires", "server", "name", right=("expires",))
     for row in rows:
         address, mac, state, left, where, name = lease_cells(row)
@@ -311,20 +328,11 @@ LEASE_COLUMNS = (("address", 15), ("MAC address", 17), ("state", 8), ("expires",
 def lease_cells(row: replies.Lease) -> tuple[str, ...]:
     """Format a lease's table cells, including the node that last renewed or granted it."""
     left = expiry(row["expires_in_s"]) if row["state"] in ("leased", "offered", "kept", "declined") else None
+    # "at" is the server at which the client last renewed, and "lessor" the server that owns the lease's block.
     where = row.get("at_name") or row.get("at") or row.get("lessor_name") or row.get("lessor") or HERE
-    return tuple(
-        map(
-            safe,
-            (
-                row["address"],
-                row.get("hardware_address", row["mac"]),
-                row["state"],
-                left,
-                where,
-                _called(row.get("label"), row["hostname"]),
-            ),
-        )
-    )
+    hardware_address = row.get("hardware_address", row["mac"])
+    name = _display_name(row.get("label"), row["hostname"])
+    return tuple(map(safe, (row["address"], hardware_address, row["state"], left, where, name)))
 
 
 CLIENT_COLUMNS = (
@@ -338,7 +346,7 @@ CLIENT_COLUMNS = (
     ("connected", 0),
 )
 VENDOR_CHARACTERS = 12  # width of the vendor column
-_WIDTHS = (100, 115)  # terminal widths from which each of the last columns is shown
+_WIDTHS = (100, 115)  # the terminal widths that the last but one column and the last column need
 
 
 def clients(rows: Sequence[replies.Lease], is_search: bool) -> RenderableType:
@@ -357,10 +365,10 @@ def client_cells(row: replies.Lease) -> tuple[str, ...]:
     """Format a client's columns, with the MAC address in place of a missing name."""
     is_running = row["state"] == "leased"
     left = expiry(row["expires_in_s"]) if is_running else row["state"]
-    there = duration(row["there_s"] if is_running else None)
-    maker = row["maker"] and row["maker"][:VENDOR_CHARACTERS].strip()
-    cells = (row["address"], row.get("label") or row["hostname"] or device_of(row), maker, row["node"], left)
-    return tuple(map(safe, (*cells, duration(row["heard_ago_s"]), row.get("hardware_address", row["mac"]), there)))
+    connected = duration(row["there_s"] if is_running else None)
+    vendor = row["maker"] and row["maker"][:VENDOR_CHARACTERS].strip()
+    cells = (row["address"], row.get("label") or row["hostname"] or device_of(row), vendor, row["node"], left)
+    return tuple(map(safe, (*cells, duration(row["heard_ago_s"]), row.get("hardware_address", row["mac"]), connected)))
 
 
 _WHY_MISSING = {
@@ -392,27 +400,31 @@ def subnets(rows: Sequence[replies.Subnet], rows6: Sequence[replies.Subnet6] = (
         result.add_row(*(text(count(cell)) for cell in cells))
     parts: list[RenderableType] = [result]
     if pools := [(row["network"], pool) for row in rows6 for pool in row["prefix_pools"]]:
-        below = table("prefix pool", "length", *numbers[:3], "subnet", right=("length", *numbers))
+        pool_table = table("prefix pool", "length", *numbers[:3], "subnet", right=("length", *numbers))
         for network, pool in pools:
-            below.add_row(*(text(count(x)) for x in (pool["prefix"], f"/{pool['length']}", *_usage(pool), network)))
-        parts += [Text(""), below]
+            pool_cells = (pool["prefix"], f"/{pool['length']}", *_usage(pool), network)
+            pool_table.add_row(*(text(count(cell)) for cell in pool_cells))
+        parts += [Text(""), pool_table]
     return Group(*parts, *_redundancy_notes([*rows, *rows6])) if rows or rows6 else Text("No subnet is served.", "dim")
 
 
 def _servers(row: replies.SubnetFields) -> str | None:
-    """List a subnet's servers that clients reach or may reach. Older daemons do not judge that."""
-    judged = row.get("redundancy", {}).get("servers")
-    names = [x["name"] for x in judged if x["state"] in ("proven", "unproven")] if judged else row["servers"]
-    names = names or [x["name"] for x in judged or () if x["state"] == "unready"]  # they still renew leases
-    return _abbreviate(names, row["redundancy"]["possible"] if judged else 0) or None
+    """List the servers that a subnet's clients are known to reach ("proven") or may reach ("unproven")."""
+    assessed = row.get("redundancy", {}).get("servers")
+    if not assessed:  # older daemons only list the servers
+        return _abbreviate(row["servers"]) or None
+    names = [server["name"] for server in assessed if server["state"] in ("proven", "unproven")]
+    if not names:  # an "unready" server could not serve the subnet alone, but still renews leases
+        names = [server["name"] for server in assessed if server["state"] == "unready"]
+    return _abbreviate(names, row["redundancy"]["possible"]) or None
 
 
 def _redundancy_notes(rows: Sequence[replies.SubnetFields]) -> Iterator[RenderableType]:
     """Say which subnets are redundant, and why the others are not. Those with the same cause share a paragraph."""
     groups: dict[tuple[str, str], list[str]] = {}
     for row in rows:
-        if (found := row.get("redundancy")) and found["state"] != "unused":
-            groups.setdefault((found["state"], found["text"]), []).append(row["network"])
+        if (redundancy := row.get("redundancy")) and redundancy["state"] != "unused":
+            groups.setdefault((redundancy["state"], redundancy["text"]), []).append(row["network"])
     for number, ((state, cause), networks) in enumerate(groups.items()):
         line = Text("" if number else "\n")
         line.append(f"{safe(_REDUNDANCY_WORDS.get(state, state))}: ", REDUNDANCY_STYLES.get(state, ""))
@@ -421,12 +433,13 @@ def _redundancy_notes(rows: Sequence[replies.SubnetFields]) -> Iterator[Renderab
 
 
 def _usage(row: replies.Usage) -> tuple[int, int, str | None]:
+    """Return the cells "used", "free" and "full"."""
     return row["used"], row["free"], f"{100 * (row['size'] - row['free']) // row['size']} %" if row["size"] else None
 
 
-def _pool(found: replies.Status) -> str:
-    pool = found["pool"]
-    usage = found.get("addresses")
+def _pool(reply: replies.Status) -> str:
+    pool = reply["pool"]
+    usage = reply.get("addresses")
     if usage is None:  # a daemon before version 0.3
         blocks = f"{count(pool['blocks'])} blocks of {pool['block_size']}"
         return f"{pool['network']}, {count(pool['addresses'])} addresses in {blocks}"
@@ -444,7 +457,7 @@ def peers(rows: Sequence[replies.Peer]) -> RenderableType:
     for row in rows:
         loss = "-" if row["loss"] is None else f"{100 * row['loss']:.0f} %"
         address = row.get("reached_at") or row["address"] or row["node_id"]
-        if address.startswith("fe80:"):
+        if address.startswith("fe80:"):  # people know a server better by its address on the client network
             address = row.get("client_address", address)
         result.add_row(
             text(row.get("name")), text(address),
@@ -460,14 +473,17 @@ def _last_seen(row: replies.Peer) -> Text:
     state = row.get("state", "up")
     if state == "unheard":
         return Text("never", "yellow")
-    said = {"silent": f"silent for {ago}", "stopped": f"stopped {ago} ago"}.get(state, f"{ago} ago")
-    return Text(said, {"silent": "red", "stopped": "dim"}.get(state, ""))
+    if state == "silent":
+        return Text(f"silent for {ago}", "red")
+    if state == "stopped":
+        return Text(f"stopped {ago} ago", "dim")
+    return Text(f"{ago} ago")
 
 
-def classic_peers(found: Object) -> RenderableType:
+def classic_peers(block_table: Object) -> RenderableType:
     """Render the nodes that own blocks in a classic (ddhcpd) address block table."""
     owned: dict[str, int] = {}
-    for row in found["blocks"]:
+    for row in block_table["blocks"]:
         if row["state_name"] == "claimed":
             owned[row["owner"]] = owned.get(row["owner"], 0) + 1
     result = table("node id", "blocks", right=("blocks",))
@@ -477,44 +493,46 @@ def classic_peers(found: Object) -> RenderableType:
     return Group(result if owned else Text("No other server owns a block.", "dim"), note)
 
 
-def statistics(found: dict[str, int]) -> RenderableType:
+def statistics(counters: dict[str, int]) -> RenderableType:
     """Render the nonzero counters as a table."""
     result = table("counter", "value", right=("value",))
-    for name, value in found.items():
+    for name, value in counters.items():
         if value:
             result.add_row(text(name), text(count(value)))
-    left_out = sum(not value for value in found.values())
+    left_out = sum(not value for value in counters.values())
     return Group(result, Text(f"\n{left_out} more are 0.", "dim")) if left_out else result
 
 
-def options(found: replies.Options) -> RenderableType:
+def options(reply: replies.Options) -> RenderableType:
     """Render each network's DHCP options and their sources."""
-    parts: list[RenderableType] = [text(line) for line in _lease_times(found)]
-    if not (found.get("networks") or found.get("networks6")):
-        parts += [Text(""), _option_rows(found["options"])]
-    for link in found.get("networks", ()):
+    parts: list[RenderableType] = [text(line) for line in _lease_times(reply)]
+    if not (reply.get("networks") or reply.get("networks6")):
+        parts += [Text(""), _option_rows(reply["options"])]
+    for link in reply.get("networks", ()):
         title = f"Clients on {link['interface']}, in {link['network']}, get"
         parts += [Text(""), text(title, "bold"), _option_rows(link["options"])]
-    for each in found.get("networks6", ()):
+    for subnet6 in reply.get("networks6", ()):
         from . import views6
 
-        title = f"DHCPv6 clients in {each['network']} get leases of {_lease_time(each['lease_time_s'])}"
-        parts += [Text(""), text(title + " and" * bool(each["options"]), "bold"), *views6.options(each["options"])]
+        title = f"DHCPv6 clients in {subnet6['network']} get leases of {_lease_time(subnet6['lease_time_s'])}"
+        if subnet6["options"]:
+            title += " and"
+        parts += [Text(""), text(title, "bold"), *views6.options(subnet6["options"])]
     return Group(*parts)
 
 
-def _lease_times(found: replies.Options) -> list[str]:
+def _lease_times(reply: replies.Options) -> list[str]:
     """Say how long leases last, in one line for each lease time that a served subnet has."""
     networks: dict[int, list[str]] = {}
-    for network, seconds in found.get("lease_times", {}).items():
+    for network, seconds in reply.get("lease_times", {}).items():
         networks.setdefault(seconds, []).append(network)
     if len(networks) > 1:
         return [f"Leases last {_lease_time(seconds)} in {_abbreviate(names)}." for seconds, names in networks.items()]
-    default_s = found["lease_time_s"]
+    default_s = reply["lease_time_s"]
     seconds = next(iter(networks), default_s)
-    note = (
-        "" if seconds == default_s else f", as set for each subnet; the global {_lease_time(default_s)} is not in use"
-    )
+    note = ""
+    if seconds != default_s:
+        note = f", as set for each subnet; the global {_lease_time(default_s)} is not in use"
     return [f"Leases last {_lease_time(seconds)}{note}."]
 
 
@@ -543,10 +561,10 @@ def option_names(rows: list[Object]) -> RenderableType:
     return result if rows else Text("No option matches. Unnamed options are set by code.")
 
 
-def reservations(found: replies.Reservations) -> RenderableType:
+def reservations(reply: replies.Reservations) -> RenderableType:
     """Render local reservations, shared reservations and addresses excluded by the operator."""
     parts: list[RenderableType] = []
-    hosts = [host for host in found["hosts"] if not host.get("shared")]
+    hosts = [host for host in reply["hosts"] if not host.get("shared")]
     if hosts:
         result = table("host", "address", "MAC addresses")
         for host in hosts:
@@ -554,30 +572,32 @@ def reservations(found: replies.Reservations) -> RenderableType:
             result.add_row(text(host["name"]), text(what), text(_matched_by(host)))
             _add_settings(result, host)
         parts += [Text("Local reservations:", "bold"), result, Text("")]
-    without_mac = [host for host in found["hosts"] if host.get("shared") and not host["macs"]]
-    if found.get("shared") or without_mac:
+    # The reply's list "shared" has only the shared reservations with a MAC address. The others are among "hosts".
+    without_mac = [host for host in reply["hosts"] if host.get("shared") and not host["macs"]]
+    if reply.get("shared") or without_mac:
         result = table("device", "address", "name", "")
-        for row in found.get("shared", ()):
+        for row in reply.get("shared", ()):
             why = "" if row["in_force"] else f"not at this server: {row['why_not']}"
-            name = _called(row.get("label"), row["name"]) or row.get("device_name")
+            name = _display_name(row.get("label"), row["name"]) or row.get("device_name")
             result.add_row(text(row["mac"]), text(_reserved(row)), text(name), text(why, "yellow"))
             _add_settings(result, row)
         for host in without_mac:
-            name = _called(host.get("label"), host["hostname"])
+            name = _display_name(host.get("label"), host["hostname"])
             result.add_row(text(_matched_by(host)), text(_reserved(host)), text(name))
             _add_settings(result, host)
         parts += [Text("Shared reservations:", "bold"), result, Text("")]
-    held = Text("Held back: " + (", ".join(map(safe, (*found["held"], *found.get("held6", ())))) or "nothing") + ".")
+    held = Text("Held back: " + (", ".join(map(safe, (*reply["held"], *reply.get("held6", ())))) or "nothing") + ".")
     return Group(*(parts or [Text("No host is reserved.", "dim")]), held)
 
 
 def _matched_by(host: replies.Host) -> str:
+    """Say how a reservation recognises its device."""
     others = [*host.get("duids", ()), *(PREFIX + each for each in host.get("client_ids", ()))]
     others += [f"called {name}" for name in host.get("called", ())]
     return ", ".join(host["macs"] or others) or "by name or port"
 
 
-def _called(label: str | None, hostname: str | None) -> str | None:
+def _display_name(label: str | None, hostname: str | None) -> str | None:
     return f"{label} ({hostname})" if label and hostname and label != hostname else label or hostname
 
 
@@ -586,7 +606,8 @@ def _add_settings(result: Table, host: replies.HostFields) -> None:
     given = {name.replace("_", "-"): host.get(name) for name in ("boot_file", "next_server", "server_name")}
     given["classes"] = ", ".join(host.get("classes", ()))
     given["subnets"] = "" if host["address"] else ", ".join(host.get("subnets", ()))
-    for name, value in (given | {name: x or "(none)" for name, x in host.get("options", {}).items()}).items():
+    given |= {name: value or "(none)" for name, value in host.get("options", {}).items()}
+    for name, value in given.items():
         if value:
             result.add_row("", text(f"  {name}", "dim"), text(value, "dim"))
 
@@ -607,7 +628,8 @@ def history(rows: Sequence[replies.Past], rows6: Sequence[replies.Past6] = ()) -
     result = table("address", "client", "served by", "from", "to")
     for row in rows:
         ended = row["ended_at"]
-        port = [f"{label} {x}" for label, x in (("port", row.get("circuit_id")), ("of", row.get("remote_id"))) if x]
+        relay_ids = (("port", row.get("circuit_id")), ("of", row.get("remote_id")))
+        port = [f"{word} {value}" for word, value in relay_ids if value]
         client = "\n".join(safe(each) for each in (row["mac"], row.get("hostname")) if each)
         result.add_row(
             text(row["address"]), Text(client), Text("\n".join(map(safe, (row.get("node"), *port)))),
@@ -616,12 +638,12 @@ def history(rows: Sequence[replies.Past], rows6: Sequence[replies.Past6] = ()) -
     return result
 
 
-def event(found: replies.Event) -> Text:
+def event(log_event: replies.Event) -> Text:
     """Render a log event as one line."""
-    line = Text.assemble((f"{clock(found['time'])} ", "dim"))
-    line.append(f"{safe(found['level']):7} ", LEVEL_STYLES.get(found["level"], "dim"))
-    line.append(f"{safe(found['event'])}", "bold")
-    for name, value in found["fields"].items():
+    line = Text.assemble((f"{clock(log_event['time'])} ", "dim"))
+    line.append(f"{safe(log_event['level']):7} ", LEVEL_STYLES.get(log_event["level"], "dim"))
+    line.append(f"{safe(log_event['event'])}", "bold")
+    for name, value in log_event["fields"].items():
         line.append(f"  {safe(name)}=", "dim")
         line.append(safe(_abbreviate(value) if isinstance(value, list) else value))
     return line
@@ -633,19 +655,20 @@ def _abbreviate(values: Sequence[object], total: int = 0) -> str:
     return ", ".join(map(str, values[:_MAX_LISTED])) + (f" and {more} more" if more > 0 else "")
 
 
-def explanation(found: replies.LocalExplanation) -> RenderableType:
+def explanation(reply: replies.LocalExplanation) -> RenderableType:
     """Render the output of ``ddhcpctl explain`` for an address or client."""
-    subject = found.get("address") or found.get("address6") or found.get("duid") or found.get("mac")
-    rows: list[replies.Decision | replies.Decision6] = [*found.get("decisions", ()), *found.get("decisions6", ())]
+    subject = reply.get("address") or reply.get("address6") or reply.get("duid") or reply.get("mac")
+    rows: list[replies.Decision | replies.Decision6] = [*reply.get("decisions", ()), *reply.get("decisions6", ())]
     rows.sort(key=lambda row: -row["ago_s"])
     because = Table.grid(padding=(0, 1, 0, 0))  # gives bullets a hanging indent
-    for reason in found["because"]:
+    for reason in reply["because"]:
         because.add_row("-", text(reason))
     if not rows:
         return Group(text(subject, "bold"), because)
     decisions = Table.grid(padding=(0, 2, 0, 0))
+    is_about_client = subject in (reply.get("mac"), reply.get("duid"))  # otherwise each decision names its client
     for row in reversed(rows):
-        whose = [] if subject in (found.get("mac"), found.get("duid")) else [text(row["mac"] or row.get("duid"))]
+        whose = [] if is_about_client else [text(row["mac"] or row.get("duid"))]
         decisions.add_row(text(f"{duration(row['ago_s']):>7} ago", "dim"), *whose, _decision(row))
     return Group(text(subject, "bold"), because, Text("\nRecent decisions of this server:"), decisions)
 

@@ -1,6 +1,6 @@
 """Renders DHCPv6 leases, history, options and status.
 
-An address takes half of 80 columns, so the tables have few others.
+An IPv6 address takes half of an 80-character line, so these tables have fewer columns than those for IPv4.
 """
 
 from __future__ import annotations
@@ -43,7 +43,8 @@ def history(rows: Sequence[replies.Past6]) -> RenderableType:
     result = table("address or prefix, and client", "served by", "from, to")
     for row in rows:
         names = " ".join(filter(None, (row["mac"], row["hostname"])))
-        port = [f"{label} {x}" for label, x in (("port", row["circuit_id"]), ("of", row["remote_id"])) if x]
+        relay_ids = (("port", row["circuit_id"]), ("of", row["remote_id"]))
+        port = [f"{word} {value}" for word, value in relay_ids if value]
         end = "now" if row["ended_at"] is None else date_and_time(row["ended_at"])
         client = [f"  {each}" for each in (names, f"DUID {row['duid'].replace(':', '')}") if each]
         cells = ((row["address"], *client), (row["node"], *port), (date_and_time(row["began_at"]), end))
@@ -62,16 +63,16 @@ def options(rows: Sequence[replies.Option6]) -> list[RenderableType]:
     return [result] if rows else []
 
 
-def status(found: replies.Status6, leased: int) -> list[tuple[str, str]]:
+def status(status6: replies.Status6, leased: int) -> list[tuple[str, str]]:
     """Return the status rows on DHCPv6."""
-    leases = found["leases"]
-    subnets = "1 subnet" if found["subnets"] == 1 else f"{count(found['subnets'])} subnets"
-    routes = f", {count(found['routes'])} routes to prefixes" if found["routes"] else ""
+    leases = status6["leases"]
+    subnets = "1 subnet" if status6["subnets"] == 1 else f"{count(status6['subnets'])} subnets"
+    routes = f", {count(status6['routes'])} routes to prefixes" if status6["routes"] else ""
     lines = [
-        f"{subnets}, clients {', '.join(found['interfaces']) or 'none'}{routes}",
+        f"{subnets}, clients {', '.join(status6['interfaces']) or 'none'}{routes}",
         *(
             f"{count(usage['size'])} {name}: {count(usage['used'])} used, {count(usage['free'])} free in all"
-            for name, usage in (("addresses", found["addresses"]), ("prefixes", found["prefixes"]))
+            for name, usage in (("addresses", status6["addresses"]), ("prefixes", status6["prefixes"]))
             if usage["size"]
         ),
         f"{count(leased)} leased, {count(leases['offered'])} offered here, {count(leases['waiting'])} waiting",

@@ -1,4 +1,7 @@
-"""Renders the redundancy of subnets, and the result of ``ddhcpctl check``."""
+"""Render the result of ``ddhcpctl check``: for each subnet, which servers its clients can reach.
+
+A server's state is "proven" if it has answered the check, or if real clients of the subnet have reached it.
+"""
 
 from __future__ import annotations
 
@@ -12,6 +15,7 @@ if TYPE_CHECKING:
     from ..control_protocol import replies
 
 
+# The words for the other states.
 _FAULTS = {
     "unproven": "no evidence",
     "unreached": "not reached",
@@ -22,27 +26,25 @@ _FAULTS = {
 }
 
 
-def check(found: replies.Check) -> RenderableType:
+def check(reply: replies.Check) -> RenderableType:
     """Render each subnet's servers, and then the findings."""
-    checked = ", ".join(safe(server["name"]) for server in found["servers"] if server["state"] == "checked")
-    left_out = f", but not {count(found['servers_left_out'])} other servers" if found["servers_left_out"] else ""
-    number = len(found["findings"])
+    checked = ", ".join(safe(server["name"]) for server in reply["servers"] if server["state"] == "checked")
+    left_out = f", but not {count(reply['servers_left_out'])} other servers" if reply["servers_left_out"] else ""
+    number = len(reply["findings"])
     verdict = Text(f"\nChecked {checked}{left_out}: ")
-    verdict.append(
-        "no findings" if not number else "1 finding" if number == 1 else f"{number} findings",
-        HEALTH_STYLES.get(found["result"], ""),
-    )
-    return Group(_subnets(found["subnets"]), verdict, *problem_lines(found["findings"]))
+    counted = "1 finding" if number == 1 else f"{number or 'no'} findings"
+    verdict.append(counted, HEALTH_STYLES.get(reply["result"], ""))
+    return Group(_subnets(reply["subnets"]), verdict, *problem_lines(reply["findings"]))
 
 
 def _subnets(rows: Sequence[replies.CheckedSubnet]) -> RenderableType:
     result = table("subnet", "redundancy", "server", "result")
     for row in rows:
         state = row["redundancy"]["state"]
-        first = (text(row["network"]), text(state, REDUNDANCY_STYLES.get(state, "")))
+        subnet_cells = (text(row["network"]), text(state, REDUNDANCY_STYLES.get(state, "")))
         for server in row["redundancy"]["servers"]:
-            result.add_row(*first, text(server["name"]), text(_evidence(server)))
-            first = (Text(""), Text(""))
+            result.add_row(*subnet_cells, text(server["name"]), text(_evidence(server)))
+            subnet_cells = (Text(""), Text(""))  # only a subnet's first row names it
     return result
 
 
