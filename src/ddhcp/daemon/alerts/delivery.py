@@ -13,7 +13,7 @@ from .messages import Message
 
 TIMEOUT_S: Final = 50.0  # includes the import of Apprise on a slow machine
 
-Job = tuple[str, Message | None]  # a URL, which without a message is only validated
+Job = tuple[str, Message | None]  # a URL and what to send there; with None, the URL is only validated
 
 
 def deliver(jobs: Sequence[Job]) -> list[str]:

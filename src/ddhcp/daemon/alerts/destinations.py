@@ -1,4 +1,7 @@
-"""The URLs to which messages go. They contain passwords, so no message or log line quotes one."""
+"""Read the URLs to which alerts go. The library Apprise does the sending, so they are in Apprise's syntax.
+
+The URLs contain passwords, so no message or log line quotes a URL.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +17,7 @@ from urllib.parse import parse_qs
 from ...console.errors import StartError
 from ..process.secret_files import read_secret
 
-MAX_URLS: Final = 8  # each takes a thread, and the systemd unit allows 64 tasks
+MAX_URLS: Final = 8  # each URL takes a thread, and the systemd unit allows 64 tasks
 MAX_FILE_BYTES: Final = 65536
 EXAMPLES: Final = "ntfys://HOST/TOPIC, mailtos://USER:PASSWORD@DOMAIN or a webhook's https://HOST/PATH"
 NO_TOPIC: Final = "an ntfy URL needs a host and a topic, as in ntfys://ntfy.sh/TOPIC"
@@ -37,7 +40,7 @@ class Destination:
         return hashlib.sha256(self.url.encode()).hexdigest()[:16]
 
 
-def pinned(url: str) -> str | None:
+def unambiguous_url(url: str) -> str | None:
     """Rewrite a URL so that no version of Apprise misreads it. Returns None for an ntfy URL without a topic.
 
     Apprise may take the host of an ntfy URL for a topic of the public service, so ``mode=private`` is added. Apprise
@@ -65,15 +68,15 @@ def parse_destinations(lines: Iterable[str]) -> list[Destination]:
     urls = dict.fromkeys(url for line in lines for url in _urls_in(line))
     if len(urls) > MAX_URLS:
         raise StartError(f"alerts can go to {MAX_URLS} URLs, not {len(urls)}; one URL may name several recipients")
-    found = []
+    destinations = []
     for number, url in enumerate(urls, 1):
         scheme = re.match(r"([A-Za-z0-9]{1,32})://", url)
         if scheme is None or not url.isprintable():
             raise StartError(f"alert URL {number} is no URL; write {EXAMPLES}")
-        found.append(Destination(f"URL {number} ({scheme[1].lower()})", url))
-    if found and find_spec("apprise") is None:
+        destinations.append(Destination(f"URL {number} ({scheme[1].lower()})", url))
+    if destinations and find_spec("apprise") is None:
         raise StartError("alerts need Apprise; install ddhcp with the extra `notify`, or Debian's package apprise")
-    return found
+    return destinations
 
 
 def read_destinations(path: str) -> list[Destination]:

@@ -1,4 +1,8 @@
-"""The devices that have had a lease, so that each is announced once, and their file beside the lease store."""
+"""Remember the devices that have had a lease, so that the operator is told of each new device only once.
+
+The list is saved in a file beside the lease store, together with the new devices that are still *waiting* to be
+announced. ``new_devices.py`` decides what is announced.
+"""
 
 from __future__ import annotations
 
@@ -16,12 +20,13 @@ from ...system.durable_files import replacing
 from ..runtime.files import read_text
 
 MAX_KNOWN: Final = 100_000  # the device that was seen longest ago is evicted
-KNOWN_FOR_S: Final = 90 * 86400.0  # after a device's last lease
-RESOLUTION_S: Final = 86400.0  # of a device's last lease time; coarse, so that renewals do not rewrite the file
+KNOWN_FOR_S: Final = 90 * 86400.0  # a device is forgotten this long after its last lease
+# A device's time is updated at most this often, so that most renewals cause no write to the file.
+RESOLUTION_S: Final = 86400.0
 
 
 class NewDevice(NamedTuple):
-    """A device that awaits its notice. ``id``: its MAC address, or else its client identifier or DUID."""
+    """A device that is yet to be announced. ``id``: its MAC address, or else its client identifier or DUID."""
 
     id: str
     name: str
@@ -33,7 +38,7 @@ class NewDevice(NamedTuple):
 class Sighting(NamedTuple):
     """When a device had a lease, in Unix time."""
 
-    first_at: int  # 0 once it was announced
+    first_at: int  # 0 once the device was announced, so that it counts as known since ever
     last_at: int
 
 
@@ -48,7 +53,9 @@ class KnownDevices:
         self.sightings = OrderedDict(sightings)
         self.must_rewrite = False
         self._changed: OrderedDict[str, Sighting] = OrderedDict()  # since the last write
-        self._rows = 0  # written by this process; its first write replaces the file, which may end in half a line
+        # The lines that this process has written. It is 0 at first, so the first write replaces the file, which a crash
+        # may have left with half a line.
+        self._rows = 0
 
     @property
     def is_unsaved(self) -> bool:
@@ -60,7 +67,8 @@ class KnownDevices:
         changed = self._changed
         self._changed = OrderedDict()
         is_mostly_outdated = self._rows + len(changed) > 2 * len(self.sightings)
-        if self._rows and not (self.must_rewrite or is_mostly_outdated):
+        may_append = self._rows > 0 and not self.must_rewrite and not is_mostly_outdated
+        if may_append:
             self._rows += len(changed)
             return partial(_append, path, changed)
         self.must_rewrite = False
@@ -71,12 +79,13 @@ class KnownDevices:
         """Remember that a device had a lease at a time. Returns whether it was unknown."""
         before = self.sightings.get(device)
         if before is None or at >= before.last_at + RESOLUTION_S:
-            self._set(device, Sighting(int(at) if before is None else before.first_at, int(at)))
+            first_at = int(at) if before is None else before.first_at
+            self._set(device, Sighting(first_at, last_at=int(at)))
         return before is None
 
     def note_announced(self, device: str, at: float) -> None:
         """Remember that no server has to announce a device any more."""
-        self._set(device, Sighting(0, int(at)))
+        self._set(device, Sighting(first_at=0, last_at=int(at)))
 
     def _set(self, device: str, sighting: Sighting) -> None:
         remember(self.sightings, device, sighting, MAX_KNOWN)
@@ -106,7 +115,7 @@ def _append(path: Path, sightings: Mapping[str, Sighting]) -> None:
 
 
 def _encode(sightings: Mapping[str, Sighting], waiting: Sequence[NewDevice]) -> bytes:
-    # Row by row, because one call of the encoder would keep the event loop's thread waiting.
+    # Encode row by row. One long call of the encoder would keep the GIL, and so stall the event loop's thread.
     lines = [json.dumps([device, *each]) for device, each in sightings.items()]
     return "\n".join([*map(json.dumps, waiting), *lines, ""]).encode()
 

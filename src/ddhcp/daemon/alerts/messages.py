@@ -1,4 +1,7 @@
-"""The wording of the messages."""
+"""Write the title and text of an alert message.
+
+One message covers all that is due: findings (faults that the status reports) that began or ended, and new devices.
+"""
 
 from __future__ import annotations
 
@@ -36,14 +39,17 @@ def compose(server: str, alerts: Sequence[Alert], flapping: Collection[str], ret
     ``flapping``: the findings that reach their hourly limit with this message. ``retired``: servers whose finding
     "peer-missing" has ended because they were retired, not because they returned.
     """
-    gone = [x for x in alerts if x.name == "peer-missing" and x.has_ended and x.subject in retired]
-    groups: dict[tuple[str, bool], list[Alert]] = {}
-    for each in sorted(alerts, key=lambda alert: (alert.has_ended, alert.level != FAILING)):
-        if each not in gone and each.name != NEW_DEVICE:
-            groups.setdefault((each.name, each.has_ended), []).append(each)
+    retirements = [
+        alert for alert in alerts if alert.name == "peer-missing" and alert.has_ended and alert.subject in retired
+    ]
+    groups: dict[tuple[str, bool], list[Alert]] = {}  # one paragraph covers all subjects of a finding
+    worst_first = sorted(alerts, key=lambda alert: (alert.has_ended, alert.level != FAILING))
+    for alert in worst_first:
+        if alert not in retirements and alert.name != NEW_DEVICE:
+            groups.setdefault((alert.name, alert.has_ended), []).append(alert)
     parts = [Message(_heading(group), _paragraph(group, flapping), _kind(group[0])) for group in groups.values()]
-    if gone:
-        heading = f"Server retired ({_one_line(listed([each.subject for each in gone]))})"
+    if retirements:
+        heading = f"Server retired ({_one_line(listed([each.subject for each in retirements]))})"
         parts.append(Message(heading, f"{heading}\nIf only one server is left, add another for failover.", "info"))
     if devices := [each for each in alerts if each.name == NEW_DEVICE]:
         parts.append(_new_devices(devices))
@@ -52,7 +58,7 @@ def compose(server: str, alerts: Sequence[Alert], flapping: Collection[str], ret
     return Message(title, "\n\n".join(each.body for each in parts), worst.kind)
 
 
-def framed(message: Message, dashboard: str, impact: str = "") -> Message:
+def with_impact_and_link(message: Message, dashboard: str, impact: str = "") -> Message:
     """Begin a message with the ``impact`` on devices, and end it with the dashboard's URL. Either may be empty."""
     paragraphs = (_one_line(impact), message.body, dashboard and f"Dashboard: {dashboard}")
     return message._replace(body="\n\n".join(filter(None, paragraphs)))
@@ -66,7 +72,7 @@ def device_line(device: NewDevice) -> str:
 
 def _new_devices(devices: Sequence[Alert]) -> Message:
     heading = "New device" if len(devices) == 1 else f"{len(devices):,} new devices"
-    if len(devices) == MAX_DEVICES:
+    if len(devices) == MAX_DEVICES:  # the outbox may have dropped further devices
         heading = f"At least {heading}"
     lines = [heading, *(_one_line(each.text) for each in devices[:MAX_DEVICES_LISTED])]
     if len(devices) > MAX_DEVICES_LISTED:
@@ -75,7 +81,9 @@ def _new_devices(devices: Sequence[Alert]) -> Message:
 
 
 def _kind(alert: Alert) -> str:
-    return "success" if alert.has_ended else "failure" if alert.level == FAILING else "warning"
+    if alert.has_ended:
+        return "success"
+    return "failure" if alert.level == FAILING else "warning"
 
 
 def _heading(group: Sequence[Alert]) -> str:
@@ -92,7 +100,8 @@ def _paragraph(group: Sequence[Alert], flapping: Collection[str]) -> str:
     if first.has_ended:
         lines.append(f"{first.name} began {since}, and lasted {duration(round(first.lasted_s))}.")
     else:
-        lines += map(_one_line, list(dict.fromkeys(each.text for each in group))[:MAX_NAMED])
+        distinct_texts = list(dict.fromkeys(alert.text for alert in group))
+        lines += map(_one_line, distinct_texts[:MAX_NAMED])
         lines.append(f"{first.name}, {group[0].level} since {since}.")
     if first.name in flapping:
         lines.append("This finding keeps changing, so the next message about it may be up to an hour late.")
@@ -100,5 +109,5 @@ def _paragraph(group: Sequence[Alert], flapping: Collection[str]) -> str:
 
 
 def _one_line(text: str) -> str:
-    """Keep a name from the network from adding lines or mail headers."""
+    """Replace control characters. A host name that a client has chosen could otherwise add lines or mail headers."""
     return "".join(each if each.isprintable() else " " for each in text)

@@ -2,11 +2,14 @@
 
 Every lease that this node stores, also as a replica, makes its device known. An unknown device is new only if this node
 has heard it ask for offers. That excludes imported and synchronised leases, and renewals by a former server's clients.
+So an unknown device is first a *candidate* for a few seconds. If it is new, it is then *waiting* until no further new
+devices arrive, so that one notice covers them all.
 
-Partners hear the same devices, but only one should announce each. So each server's report to its partners lists the
-devices that it is about to announce, and those on the partners' lists that it has long known. If two servers list a
-device, the one with the lower identity announces it. The other waits only while that partner lists the device, so no
-notice is lost if the partner is dead, of an older version, or without alerts.
+Partners are servers that hear the same devices, but only one of them should announce each. Partners exchange reports
+regularly (``cluster/evidence.py``). A report lists the sender's waiting devices, and those of the partners' waiting
+devices that the sender has long known. Example: A and B both list a device, and A has the lower node identity. A
+announces the device, and then reports it as known, so B drops it. B defers to A only while A lists the device, so no
+notice is lost if A is dead, of an older version, or without alerts.
 
 After each start, a server copies the devices that its partners know, one page with each report.
 """
@@ -46,10 +49,10 @@ from .known_devices import KNOWN_FOR_S, RESOLUTION_S, KnownDevices, NewDevice
 from .service import Alerts
 
 MAX_WAITING: Final = 4096  # devices; further ones become known without a notice
-LOOK_AFTER_S: Final = 2.0  # a lease may be replicated before its client's messages are handled here
-GATHER_S: Final = 30.0  # of quiet before a notice is sent; partners exchange their reports twice in this time
-LONGEST_GATHERING_S: Final = 300.0
-NEWS_FOR_S: Final = 900.0  # a device first seen this recently is not called known, so that a partner can announce it
+DECIDE_AFTER_S: Final = 2.0  # a partner's copy of a lease may arrive before the client's own messages
+GATHER_S: Final = 30.0  # without a further new device before a notice is sent; partners report twice in this time
+LONGEST_GATHERING_S: Final = 300.0  # after this long, a notice is sent even if new devices keep arriving
+NEWS_FOR_S: Final = 900.0  # a device first seen this recently is not reported as known, so a partner may announce it
 SAVE_EVERY_S: Final = 600.0  # unless the waiting devices have changed
 DEVICES_PER_PAGE: Final = 2000
 DEVICES_PER_DATAGRAM: Final = 80  # roughly; each datagram takes a round trip
@@ -77,21 +80,22 @@ class NewDevices:
         self._path = path
         sightings, waiting = ({}, []) if self._path is None else known_devices.load(self._path)
         self._known = KnownDevices(sightings)
-        self._unjudged: dict[str, tuple[StoredLease, float]] = {}  # first leases with their time, by device
+        self._candidates: dict[str, tuple[StoredLease, float]] = {}  # first leases with their time, by device
         self._waiting = {each: clock() for each in waiting}  # the devices that await their notice, and since when
         self._saved_waiting = waiting
-        self._unread: list[tuple[bool, int]] = []  # what is left to read: (of replicas, first address)
+        self._unread: list[tuple[bool, int]] = []  # cursors of the daily reading: (among replicas, next address)
         self._subnets: Sequence[IPv4Network | IPv6Network] = ()
         self._by_message = False
         self._is_on = False
         self._is_saving = False
-        self._look_at = clock()
+        self._decide_at = clock()
         self._read_at = clock()
         self._save_at = clock()
-        # the copy's cursor by partner; empty when done
+        # How far each partner's devices have been copied: a list of the last identifier, or [] once the copy is
+        # complete. A partner without an entry is asked from the beginning, [""].
         self._wanted_after: OrderedDict[NodeIdentity, list[str]] = OrderedDict()
-        evidence.device_news = self._news
-        evidence.on_device_news = self._copy
+        evidence.device_news = self._news_for
+        evidence.on_device_news = self._copy_known_devices
 
     def configure(self, settings: Settings) -> None:
         """Apply the settings. A server whose notices would reach nobody leaves them to its partners."""
@@ -105,30 +109,41 @@ class NewDevices:
         self._is_on = is_on
 
     def on_row(self, effect: StoreEffect) -> None:
-        """Note the device of a lease that is being stored. An unknown device is queued, to be judged as new or not."""
+        """Note the device of a lease that is being stored. An unknown device becomes a candidate."""
         if self._is_on and isinstance(effect, SaveLease):
             now = self._clock()
             device = self._note(effect.lease, now)
-            if device and effect.lease.state == "leased" and len(self._unjudged) + len(self._waiting) < MAX_WAITING:
-                self._unjudged[device] = (effect.lease, now)
-                self._look_at = min(self._look_at, now + LOOK_AFTER_S)
+            has_room = len(self._candidates) + len(self._waiting) < MAX_WAITING
+            if device and effect.lease.state == "leased" and has_room:
+                self._candidates[device] = (effect.lease, now)
+                self._decide_at = min(self._decide_at, now + DECIDE_AFTER_S)
 
     def _note(self, lease: StoredLease, now: float) -> str:
-        """Remember a lease's device. Returns its identifier if it was unknown, else ""."""
+        """Remember a lease's device. Returns its name for the notice if it was unknown, else "".
+
+        A device is remembered by its MAC address, and also by its client identifier unless that contains a MAC address.
+        """
         ended_ago_s = max(0.0, now - lease.expires_at)
         if lease.state not in ("leased", "released", "expired") or ended_ago_s > KNOWN_FOR_S:
             return ""
         at = time.time() - ended_ago_s
+        # A cloned machine sends another machine's client identifier, which therefore does not identify the clone.
         client_id = b"" if keys.is_clone(lease.identity) else keys.client_id(lease.identity)
+        # A Wi-Fi extender may replace chaddr, but not the MAC address within the client identifier.
         own_mac = mac_text(mac_within(client_id))
-        hardware = own_mac or holder_text(lease)  # alike in both families, where DHCPv6 reveals the MAC address
+        hardware = own_mac or holder_text(lease)  # the same for DHCPv4 and DHCPv6, if DHCPv6 reveals the MAC address
         is_new_hardware = self._known.note(hardware, at)
         identifier = id_text(client_id) if client_id and not own_mac else hardware
-        if identifier != hardware and not self._known.note(identifier, at):
+        if identifier == hardware:
+            return hardware if is_new_hardware else ""
+        is_new_identifier = self._known.note(identifier, at)
+        if not is_new_identifier:
             return ""  # a known client, on whatever hardware
         if is_new_hardware:
             return hardware
-        return identifier if identifier != hardware and self._device_id(lease) == identifier else ""
+        # A new identifier on known hardware is a new device only if it counts as a device of its own, as a container
+        # beside its host does. A reinstalled machine does not.
+        return identifier if self._device_id(lease) == identifier else ""
 
     def _device_id(self, lease: StoredLease) -> str:
         """Name the device of an IPv4 lease as the list of devices does."""
@@ -140,15 +155,15 @@ class NewDevices:
 
     def deadline(self) -> float:
         """Return when :meth:`run` is next due."""
-        return min(self._look_at, self._read_at, self._save_due_at())
+        return min(self._decide_at, self._read_at, self._save_due_at())
 
     def run(self, now: float) -> None:
         """Read the leases once a day, announce the devices that are due, and save the state."""
         if now >= self._read_at:
             self._read_leases(now)
-        if now >= self._look_at:
-            self._look_at = now + LOOK_AFTER_S if self._unjudged or self._waiting else math.inf
-            self._judge(now)
+        if now >= self._decide_at:
+            self._decide_at = now + DECIDE_AFTER_S if self._candidates or self._waiting else math.inf
+            self._pick_new(now)
             self._announce_due(now)
             if list(self._waiting) != self._saved_waiting:
                 self._known.must_rewrite = True
@@ -162,9 +177,13 @@ class NewDevices:
         A device with a long lease may not renew for months, and would otherwise be forgotten meanwhile.
         """
         if self._is_on:
-            self._unread = self._unread or [(copies, at) for at in (FIRST_SLOT, 0) for copies in (True, False)]
-            copies, at = self._unread.pop()
-            leases, following = self._node.inspect.leases(at, LEASES_PER_STEP, copies=copies, ipv6=at >= FIRST_SLOT)
+            if not self._unread:
+                # The lease table numbers IPv4 leases from 0, and DHCPv6 leases from FIRST_SLOT.
+                self._unread = [(copies, first) for first in (FIRST_SLOT, 0) for copies in (True, False)]
+            copies, first = self._unread.pop()
+            leases, following = self._node.inspect.leases(
+                first, LEASES_PER_STEP, copies=copies, ipv6=first >= FIRST_SLOT
+            )
             for lease in leases:
                 self._note(lease, now)
             if following is not None:
@@ -175,20 +194,28 @@ class NewDevices:
         self._known.expire(time.time())
         self._read_at = now + RESOLUTION_S
 
-    def _judge(self, now: float) -> None:
+    def _pick_new(self, now: float) -> None:
+        """Decide about the candidates that are due. Those that deserve a notice become waiting devices."""
         hosts = HostFinder(self._node.config.policy)
-        for device, (lease, at) in list(self._unjudged.items()):
-            if now < at + LOOK_AFTER_S:
+        for device, (lease, at) in list(self._candidates.items()):
+            if now < at + DECIDE_AFTER_S:
                 break
-            del self._unjudged[device]
+            del self._candidates[device]
             if self._has_asked_for_offers(lease, at) and not self._is_reserved(device, lease, hosts):
-                found = self._describe(device, lease)
-                if not self._subnets or (found.subnet and any(map(ip_network(found.subnet).overlaps, self._subnets))):
-                    self._waiting[found] = at
+                new_device = self._describe(device, lease)
+                if self._is_watched(new_device.subnet):
+                    self._waiting[new_device] = at
+
+    def _is_watched(self, subnet: str) -> bool:
+        """Return whether the operator wants notices for a subnet. Without a list of subnets, all are watched."""
+        if not self._subnets:
+            return True
+        return bool(subnet) and any(map(ip_network(subnet).overlaps, self._subnets))
 
     def _has_asked_for_offers(self, lease: StoredLease, leased_at: float) -> bool:
         recent = [each for each in self._node.decisions.of(lease.chaddr) if each.at >= leased_at - DISCOVERED_WITHIN_S]
-        # A DISCOVER that was left to the partner has no decision, but the selection that followed has one.
+        # If this node left the DISCOVER to its partner, it has logged no decision about that message. But it has logged
+        # the REQUEST in which the client chose the partner's offer.
         return any(each.message == "DISCOVER" or each.reason == "other-server-chosen" for each in recent)
 
     def _is_reserved(self, device: str, lease: StoredLease, hosts: HostFinder) -> bool:
@@ -199,11 +226,13 @@ class NewDevices:
         host = hosts.of_lease(lease)
         table = self._node.config.policy.hosts
         is_by_identifier = host is not None and mac_of(lease) not in host.hardware_addresses
-        return is_by_identifier or lease.address in table.by_address or bool(table.with_mac(read_mac(device) or b""))
+        if is_by_identifier or lease.address in table.by_address:
+            return True
+        return bool(table.with_mac(read_mac(device) or b""))
 
     def _describe(self, device: str, lease: StoredLease) -> NewDevice:
         slots = self._node.inspect.slots
-        binding = slots.binding(lease) if lease.address >= FIRST_SLOT else None
+        binding = slots.binding(lease) if lease.address >= FIRST_SLOT else None  # None for IPv4
         subnet = self._node.subnets.network_at(lease.address) if binding is None else slots.subnet_of(binding)
         name = lease.hostname[:MAX_NAME_BYTES].decode(errors="replace")
         return NewDevice(
@@ -215,34 +244,47 @@ class NewDevices:
         )
 
     def _announce_due(self, now: float) -> None:
-        told = self._evidence.latest
-        no_news = {device for each in told.values() for device in each.report.device_news.known}
-        self._settle([each for each in self._waiting if each.id in no_news])
-        times = self._waiting.values()
-        if not times or now < min(max(times) + GATHER_S, min(times) + LONGEST_GATHERING_S):
+        """Announce the waiting devices once gathering is over, except those that a partner knows or will announce."""
+        reports = self._evidence.latest
+        known_elsewhere = {device for dated in reports.values() for device in dated.report.device_news.known}
+        self._stop_waiting([device for device in self._waiting if device.id in known_elsewhere])
+        if not self._waiting:
             return
-        ahead = [each for peer, each in told.items() if peer < self._node.inspect.address and now < each.at + GATHER_S]
-        theirs = {device for each in ahead for device in each.report.device_news.waiting}
-        if due := [each for each, at in self._waiting.items() if now >= at + GATHER_S and each.id not in theirs]:
-            self._settle(due)
+        quiet_at = max(self._waiting.values()) + GATHER_S
+        overdue_at = min(self._waiting.values()) + LONGEST_GATHERING_S
+        if now < min(quiet_at, overdue_at):
+            return
+        left_to_partners: set[str] = set()
+        for partner, dated in reports.items():
+            has_precedence = partner < self._node.inspect.address
+            is_fresh = now < dated.at + GATHER_S
+            if has_precedence and is_fresh:
+                left_to_partners.update(dated.report.device_news.waiting)
+        gathered = [device for device, since in self._waiting.items() if now >= since + GATHER_S]
+        if due := [device for device in gathered if device.id not in left_to_partners]:
+            self._stop_waiting(due)
             self._alerts.announce(due, by_message=self._by_message)
 
-    def _settle(self, devices: Sequence[NewDevice]) -> None:
-        for each in devices:
-            del self._waiting[each]
-            self._known.note_announced(each.id, time.time())
+    def _stop_waiting(self, devices: Sequence[NewDevice]) -> None:
+        for device in devices:
+            del self._waiting[device]
+            self._known.note_announced(device.id, time.time())
 
-    def _news(self, partner: NodeIdentity) -> DeviceNews:
+    def _news_for(self, partner: NodeIdentity) -> DeviceNews:
+        """Return the part about devices of this node's next report to a partner."""
         waiting = {each.id for each in self._waiting}
-        asked = {device for each in self._evidence.latest.values() for device in each.report.device_news.waiting}
+        waiting_elsewhere = {
+            device for each in self._evidence.latest.values() for device in each.report.device_news.waiting
+        }
         before = time.time() - NEWS_FOR_S
-        known = [each for each in asked - waiting if self._known.was_known(each, before)]
+        known = [each for each in waiting_elsewhere - waiting if self._known.was_known(each, before)]
         latest = self._evidence.latest.get(partner)
-        told = NO_DEVICE_NEWS if latest is None else latest.report.device_news
-        pages = [self._page(after, self._page_size(partner), waiting) for after in told.wanted_after[:1]]
+        partners_news = NO_DEVICE_NEWS if latest is None else latest.report.device_news
+        pages = [self._page(after, self._page_size(partner), waiting) for after in partners_news.wanted_after[:1]]
         return DeviceNews(list(waiting), known, self._wanted_from(partner), pages)
 
     def _wanted_from(self, partner: NodeIdentity) -> list[str]:
+        """Return the cursor of the next page to ask a partner for, as a list of one item; [] if none is wanted."""
         return self._wanted_after.get(partner, [""]) if self._is_on else []
 
     def _page_size(self, partner: NodeIdentity) -> int:
@@ -254,18 +296,21 @@ class NewDevices:
     def _page(self, after: str, size: int, waiting: set[str]) -> DevicePage:
         """Return the next known devices for a partner to copy, in the order of their identifiers.
 
-        Devices that await their notice are left out. The partner might call them known, which would cancel the notice.
+        Devices that await their notice are left out. The partner might report them as known, which would cancel the
+        notice.
         """
         sightings = self._known.sightings
-        devices = heapq.nsmallest(size, (x for x in sightings if x > after and x not in waiting))
+        devices = heapq.nsmallest(size, (device for device in sightings if device > after and device not in waiting))
         return DevicePage(after, [KnownDevice(each, age(sightings[each].last_at, time.time())) for each in devices])
 
-    def _copy(self, partner: NodeIdentity, news: DeviceNews) -> None:
+    def _copy_known_devices(self, partner: NodeIdentity, news: DeviceNews) -> None:
+        """Take over the page of known devices in a partner's report, if it is the page that was asked for."""
         for page in news.pages:
             if page.after in self._wanted_from(partner):
-                for each in page.devices:
-                    self._known.note(each.id, time.time() - each.age / 1000)
-                remember(self._wanted_after, partner, [each.id for each in page.devices[-1:]], MAX_SERVERS)
+                for device in page.devices:
+                    self._known.note(device.id, time.time() - device.age / 1000)  # the age is in milliseconds
+                cursor = [page.devices[-1].id] if page.devices else []  # an empty page is the last
+                remember(self._wanted_after, partner, cursor, MAX_SERVERS)
                 self._save_at = self._clock()
 
     def _save_due_at(self) -> float:
@@ -274,7 +319,7 @@ class NewDevices:
     def _save(self, path: Path, now: float) -> None:
         def done(error: Exception | None) -> None:
             self._is_saving = False
-            self._known.must_rewrite |= error is not None  # a failing disk is a finding of its own
+            self._known.must_rewrite |= error is not None  # retry later; the status reports a failing disk anyway
 
         self._save_at = now + SAVE_EVERY_S
         self._saved_waiting = list(self._waiting)

@@ -1,4 +1,7 @@
-"""Queue the alerts for one destination, and decide when to send them: retries, and an hourly limit. No I/O."""
+"""Queue the alerts for one destination, and decide when to send them: retries, and an hourly limit. No I/O.
+
+An alert is a *change*: a finding (a fault that the status reports) has begun or ended, or a new device has appeared.
+"""
 
 from __future__ import annotations
 
@@ -7,9 +10,11 @@ from typing import Final
 
 from .episodes import NEW_DEVICE, Alert, Key
 
-MAX_PER_HOUR: Final = 5  # messages about one finding; odd, so that a flapping one is last reported as present
-MAX_WAITING: Final = 4096  # changes; the oldest is dropped
-MAX_DEVICES: Final = 2000  # of the waiting changes; further ones are dropped, so that new devices displace no finding
+# Messages about one finding. The number is odd, so the last message about a finding that keeps beginning and ending
+# says that it has begun.
+MAX_PER_HOUR: Final = 5
+MAX_WAITING: Final = 4096  # changes in the queue; beyond this, the oldest is dropped
+MAX_DEVICES: Final = 2000  # new devices in the queue; further ones are dropped, so that they displace no finding
 FIRST_RETRY_S: Final = 10.0
 LONGEST_RETRY_S: Final = 600.0
 _HOUR_S: Final = 3600.0
@@ -20,7 +25,7 @@ class Outbox:
 
     def __init__(self, waiting: Iterable[Alert]) -> None:
         self.waiting: dict[Key, Alert] = {}
-        self.error = ""  # of the latest attempt
+        self.error = ""  # why the latest attempt to send failed; "" if it succeeded
         self._sent_at: dict[str, list[float]] = {}  # by the finding's name
         self._retry_at = self._retry_s = 0.0
         self.add(waiting)
@@ -28,12 +33,12 @@ class Outbox:
     def add(self, alerts: Iterable[Alert]) -> None:
         """Queue changes."""
         devices = sum(name == NEW_DEVICE for name, _ in self.waiting)
-        for each in alerts:
-            if each.name == NEW_DEVICE:
+        for alert in alerts:
+            if alert.name == NEW_DEVICE:
                 devices += 1
                 if devices > MAX_DEVICES:
                     continue
-            self.waiting[each.key] = each
+            self.waiting[alert.key] = alert
             if len(self.waiting) > MAX_WAITING:
                 del self.waiting[next(iter(self.waiting))]
 
@@ -54,8 +59,8 @@ class Outbox:
         self._retry_at = now + self._retry_s
         if error:
             return
-        for name in {each.name for each in alerts}:
+        for name in {alert.name for alert in alerts}:
             self._sent_at[name] = [*self._sent_at.get(name, ()), now][-MAX_PER_HOUR:]
-        for each in alerts:
-            if self.waiting.get(each.key) is each:  # otherwise it has changed again meanwhile
-                del self.waiting[each.key]
+        for alert in alerts:
+            if self.waiting.get(alert.key) is alert:  # otherwise a newer change was queued during the sending
+                del self.waiting[alert.key]

@@ -15,7 +15,8 @@ import requests
 REDIRECTED: Final = "the server redirects the request; use the final address, which must need no login page"
 _KEEP_THE_BODY: Final = (HTTPStatus.TEMPORARY_REDIRECT, HTTPStatus.PERMANENT_REDIRECT)  # RFC 9110 15.4
 _EMPTY_BODIES: Final = (None, "null", "{}", b"null", b"{}")  # Matrix sends JSON even with a GET
-# Any other header may hold a token. requests itself keeps "authorization" and "cookie" from other hosts.
+# Any other header may hold a token, which a redirect would pass to another host. The library requests itself removes
+# "authorization" and "cookie" on a redirect to another host.
 _ORDINARY_HEADERS: Final = frozenset(
     (
         "accept",

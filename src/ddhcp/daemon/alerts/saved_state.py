@@ -20,7 +20,9 @@ SENT: Final = "sent"
 UNSENT: Final = "unsent"
 _MAX_TIME: Final = 2.0**33  # the year 2242
 
-State = dict[str, list[Alert]]  # the standing findings under SENT and UNSENT, and each outbox under its URL's digest
+# SENT and UNSENT list the findings that have begun and not ended, by whether a message was queued for them. Each other
+# key is the digest of a URL, and lists the alerts that still have to be delivered there.
+State = dict[str, list[Alert]]
 
 
 def save(path: Path, state: State) -> None:

@@ -17,11 +17,12 @@ from urllib.parse import urlsplit
 import apprise
 
 from . import safeguards
-from .destinations import NO_TOPIC, pinned
+from .destinations import NO_TOPIC, unambiguous_url
 
 SEND_TIMEOUT_S: Final = 20.0
 _INVALID: Final = "Apprise does not know this service, or a part of the URL is missing"
-# Apprise only logs why it failed, and may quote the URL there. So nothing but these patterns is passed on.
+# Apprise reports why it failed only in its log, and may quote the URL with its password there. So the log is searched
+# for these patterns, and only the text beside the first match is passed on.
 _CAUSES: Final = (
     (safeguards.REDIRECTED, safeguards.REDIRECTED),
     (r"CERTIFICATE_VERIFY_FAILED", "the server's certificate is not trusted"),
@@ -32,23 +33,25 @@ _CAUSES: Final = (
     (r"\(([45]\d\d), b", r"SMTP status \1"),
     (r"timed out", "timed out"),
 )
-_logged: ContextVar[list[str]] = ContextVar("logged")
+_logged: ContextVar[list[str]] = ContextVar("logged")  # Apprise's log lines, separately for each thread
 
 
 class _Collector(logging.Handler):
     def emit(self, record: logging.LogRecord) -> None:
-        if "Payload" not in (line := record.getMessage()):  # a finding's text may name an error too
+        # Apprise also logs the message's own text as its payload, and that text may match one of _CAUSES by chance.
+        line = record.getMessage()
+        if "Payload" not in line:
             _logged.get([]).append(line)
 
 
 def _service(url: str) -> Any:
-    """Return Apprise's service for a URL, or None. A web address that belongs to none is a webhook for JSON."""
+    """Return Apprise's service for a URL, or None. An HTTP URL of no known service is taken for a JSON webhook."""
     try:
         service = apprise.Apprise.instantiate(url)
         if service is not None or not url.lower().startswith(("http://", "https://")):
             return service
         parts = urlsplit(url)
-        query = "&".join(f"-{each}" for each in parts.query.split("&") if each)  # "-" passes a parameter on
+        query = "&".join(f"-{each}" for each in parts.query.split("&") if each)  # "-" makes Apprise pass a parameter on
         return apprise.Apprise.instantiate(
             parts._replace(scheme=parts.scheme.replace("http", "json"), query=query).geturl()
         )
@@ -77,10 +80,13 @@ def main() -> None:
     jobs = []
     errors = []
     for given, message in json.load(sys.stdin):
-        url = pinned(given)
+        url = unambiguous_url(given)
         service = None if url is None else _service(url)
         jobs.append((service, message))
-        errors.append(NO_TOPIC if url is None else _INVALID if service is None else "")
+        if url is None:
+            errors.append(NO_TOPIC)
+        else:
+            errors.append(_INVALID if service is None else "")
     logger.addHandler(_Collector())
     logger.setLevel(logging.DEBUG)
 
@@ -90,7 +96,7 @@ def main() -> None:
     threads = []
     for number, (service, message) in enumerate(jobs):
         if service is not None and message is not None:
-            errors[number] = "timed out"
+            errors[number] = "timed out"  # unless the thread finishes, and replaces this
             threads.append(threading.Thread(target=run, args=(number, service, message)))
             threads[-1].start()
     until = time.monotonic() + SEND_TIMEOUT_S

@@ -1,4 +1,9 @@
-"""Drive the alerts: look at the findings every few seconds, report their changes, and start the deliveries."""
+"""Drive the alerts: look at the findings every few seconds, report their changes, and start the deliveries.
+
+A finding is a fault that the status reports. Each beginning and end of a finding goes to the log and the hook. Those
+that deserve a message also go into one outbox per URL. Everything here runs on the event loop, except sending and
+saving, which run in threads.
+"""
 
 from __future__ import annotations
 
@@ -25,10 +30,10 @@ from ..logs.event_log import EventLog
 from ..runtime.deferred import Deferred
 from . import saved_state
 from .delivery import Job, deliver
-from .destinations import NO_TOPIC, Destination, pinned, read_destinations
+from .destinations import NO_TOPIC, Destination, read_destinations, unambiguous_url
 from .episodes import NEW_DEVICE, Alert, Episodes
 from .known_devices import NewDevice
-from .messages import compose, device_line, framed, trial_message
+from .messages import compose, device_line, trial_message, with_impact_and_link
 from .outbox import Outbox
 from .saved_state import SENT, UNSENT
 
@@ -50,7 +55,7 @@ class Alerts:
         run_in_thread: Callable[[Callable[[], Any]], Deferred[Any]],
         store: Path | None,
         clock: Callable[[], float] = boot_time,
-        dashboard: Callable[[], str] = str,
+        dashboard: Callable[[], str] = lambda: "",
     ) -> None:
         self._node = node
         self._health = health
@@ -87,8 +92,10 @@ class Alerts:
             self._file_error = str(error)
             self._log.write(logging.WARNING, "alert-failed", {"error": self._file_error})
             return
-        standing = [each for each in self._episodes.standing(is_sent=True) if each.name != "alerts-failing"]
-        self._outboxes = {x.digest: self._outboxes.get(x.digest) or Outbox(standing) for x in self._destinations}
+        ongoing = [each for each in self._episodes.ongoing(is_sent=True) if each.name != "alerts-failing"]
+        # A URL that was just added is first told of the findings that have already begun.
+        digests = [destination.digest for destination in self._destinations]
+        self._outboxes = {digest: self._outboxes.get(digest) or Outbox(ongoing) for digest in digests}
         self._file_error = ""
         self._is_unsaved = True
 
@@ -102,12 +109,13 @@ class Alerts:
         if self._file_error:
             text = f"The URLs for alerts cannot be used: {self._file_error}. Then run `ddhcpctl test-alert`."
             yield finding("alerts-failing", text)
-        for each in self._destinations:
-            outbox = self._outboxes[each.digest]
-            if error := outbox.error if pinned(each.url) else NO_TOPIC:
+        for destination in self._destinations:
+            outbox = self._outboxes[destination.digest]
+            error = outbox.error if unambiguous_url(destination.url) else NO_TOPIC
+            if error:
                 retry = " Delivery is retried." if outbox.waiting else ""
-                text = f"Alerts do not reach {each.label}: {error}.{retry} {FINDINGS['alerts-failing'].remedy}"
-                yield finding("alerts-failing", text, subjects=[each.label])
+                text = f"Alerts do not reach {destination.label}: {error}.{retry} {FINDINGS['alerts-failing'].remedy}"
+                yield finding("alerts-failing", text, subjects=[destination.label])
 
     def deadline(self) -> float:
         """Return when :meth:`run` is next due."""
@@ -118,13 +126,14 @@ class Alerts:
         if now < self._look_at:
             return
         self._look_at = now + LOOK_EVERY_S
-        found = [*self._health.findings(), *self._partners_down(now)]
-        changes = self._episodes.observe(found, self._delay_s, now, time.time())
+        findings = [*self._health.findings(), *self._partners_down(now)]
+        changes = self._episodes.observe(findings, self._delay_s, now, time.time())
         for alert in changes.all:
             self._report(alert)
         labels = {each.digest: each.label for each in self._destinations}
         for digest, outbox in self._outboxes.items():
-            outbox.add(each for each in changes.to_send if each.key != ("alerts-failing", labels.get(digest)))
+            own_failure = ("alerts-failing", labels.get(digest))  # only the other URLs are told that a URL fails
+            outbox.add(alert for alert in changes.to_send if alert.key != own_failure)
         self._is_unsaved |= bool(changes.all or changes.to_send)
         self._send(now)
         self._save()
@@ -154,19 +163,19 @@ class Alerts:
 
     def announce(self, devices: Sequence[NewDevice], *, by_message: bool) -> None:
         """Report new devices to the log and the hook, and if wanted in one message."""
-        for each in devices:
+        for device in devices:
             fields = {
-                "device": each.id,
-                "name": each.name,
-                "vendor": each.vendor,
-                "address": each.address,
-                "subnet": each.subnet,
+                "device": device.id,
+                "name": device.name,
+                "vendor": device.vendor,
+                "address": device.address,
+                "subnet": device.subnet,
             }
             self._log.write(logging.INFO, "new-device", fields)
             if self._hooks is not None:
                 self._hooks.call_for_event("new-device", fields)
         if by_message:
-            alerts = [Alert(NEW_DEVICE, each.id, "info", device_line(each), time.time()) for each in devices]
+            alerts = [Alert(NEW_DEVICE, device.id, "info", device_line(device), time.time()) for device in devices]
             for outbox in self._outboxes.values():
                 outbox.add(alerts)
             self._is_unsaved = True
@@ -194,10 +203,9 @@ class Alerts:
                 batches[destination] = due
                 flapping = {each.name for each in due if outbox.messages_left(each.name, now) == 1}
                 message = compose(self._node.config.name, due, flapping, self._retired(due, now))
-                impact = (
-                    "" if all(each.name == NEW_DEVICE for each in due) else self._health.status()["devices"]["text"]
-                )
-                jobs.append((destination.url, framed(message, self._dashboard(), impact)))
+                has_findings = any(alert.name != NEW_DEVICE for alert in due)
+                impact = self._health.status()["devices"]["text"] if has_findings else ""
+                jobs.append((destination.url, with_impact_and_link(message, self._dashboard(), impact)))
 
         def done(errors: list[str] | Exception) -> None:
             self._is_sending = False
@@ -216,7 +224,7 @@ class Alerts:
         if self._file_error:
             raise RequestError(self._file_error)
         destinations = self._destinations
-        message = framed(trial_message(self._node.config.name), self._dashboard())
+        message = with_impact_and_link(trial_message(self._node.config.name), self._dashboard())
 
         def done(errors: list[str] | Exception) -> None:
             self._is_testing = False
@@ -225,7 +233,8 @@ class Alerts:
         running = self._run_in_thread(partial(deliver, [(each.url, message) for each in destinations]))
         self._is_testing = True
         running.then(done)
-        return running.map(lambda errors: {x.label: error for x, error in zip(destinations, errors, strict=True)})
+        labels = [destination.label for destination in destinations]
+        return running.map(lambda errors: dict(zip(labels, errors, strict=True)))
 
     def _on_results(self, batches: Mapping[Destination, list[Alert]], errors: list[str] | Exception) -> None:
         if isinstance(errors, Exception):
@@ -236,7 +245,7 @@ class Alerts:
             else:
                 self._log.write(logging.INFO, "alert-sent", {"destination": destination.label})
                 self._is_unsaved = True
-            if outbox := self._outboxes.get(destination.digest):  # a reload may have removed it
+            if outbox := self._outboxes.get(destination.digest):  # a reload may have removed the URL meanwhile
                 outbox.on_result(alerts, error, self._clock())
         self._save()
 
@@ -244,11 +253,11 @@ class Alerts:
         if self._path is None or self._is_saving or not self._is_unsaved:
             return
         state = {digest: list(outbox.waiting.values()) for digest, outbox in self._outboxes.items()}
-        state |= {SENT: self._episodes.standing(is_sent=True), UNSENT: self._episodes.standing(is_sent=False)}
+        state |= {SENT: self._episodes.ongoing(is_sent=True), UNSENT: self._episodes.ongoing(is_sent=False)}
 
         def done(error: Exception | None) -> None:
             self._is_saving = False
-            self._is_unsaved |= error is not None  # a failing disk is a finding of its own, and must not stop alerts
+            self._is_unsaved |= error is not None  # retry later; a failing disk must not stop the alerts about it
 
         running = self._run_in_thread(partial(saved_state.save, self._path, state))
         self._is_saving = True
