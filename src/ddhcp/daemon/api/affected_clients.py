@@ -1,4 +1,9 @@
-"""Find the clients, on all nodes, that would lose their address through a change of the shared configuration."""
+"""Find the clients, on all nodes, that would lose their address through a change of the shared configuration.
+
+The reply to an edit, and its preview, name these clients, so that the operator can cancel a harmful edit. A client is
+*affected* if its next renewal will certainly be refused. It is *at risk* if that depends on something that its lease
+does not record, such as the options that it sends.
+"""
 
 from __future__ import annotations
 
@@ -24,6 +29,7 @@ if TYPE_CHECKING:
 
 ROWS_PER_STEP: Final = 500  # about 2 ms of the main loop
 MAX_NAMED: Final = 20  # leases of each kind in an answer; the others are only counted
+# How the keys of those entries begin that decide who gets which address. TABLES: subnets, classes, reservations.
 _DECIDING_KEYS: Final = (
     DENY,
     schema.NETWORK_SETTING.key,
@@ -48,8 +54,8 @@ def no_losses() -> replies.Losses:
 class AffectedClients:
     """Asks the core whether each running lease could be renewed ``before`` and ``after`` a change.
 
-    The event loop reads one page of leases, then a thread judges that page, and so on. So clients are served meanwhile,
-    and no two threads use this object at once.
+    The event loop reads one page of leases, then a thread examines that page, and so on. So clients are served
+    meanwhile, and no two threads use this object at once.
     """
 
     def __init__(
@@ -63,7 +69,10 @@ class AffectedClients:
         self._has_leases = False
 
     def find(self, families: Sequence[ClientList]) -> Deferred[replies.Losses]:
-        """Return the leases of these lists that could be renewed before the change, and cannot after it."""
+        """Return the leases that could be renewed before the change, and cannot after it.
+
+        ``families``: the lists of IPv4 and DHCPv6 leases. Both query the peers at once, and are then read in turn.
+        """
         asked = [(clients, clients.ask_peers(self._clock())) for clients in families]
         done: Deferred[object] = settled(None)
         for clients, answered in asked:
@@ -75,29 +84,32 @@ class AffectedClients:
         return LostLeases(self._before.trial, self._after.trial)
 
     def _read(self, clients: ClientList, _: object) -> Deferred[object]:
+        """Examine all pages of one list. The unused argument is the result of the previous step."""
         done: Deferred[object] = Deferred()
 
         def proceed(cursor: int | Exception | None) -> None:
+            """Continue at the next page, or finish: None follows the last page, and an exception ends the work."""
             if isinstance(cursor, int):
-                settled(cursor).chain(judge_page).then(proceed)
+                settled(cursor).chain(examine_page).then(proceed)
             else:
                 done.settle(cursor)
 
-        def judge_page(first: int) -> Deferred[int | None]:
+        def examine_page(first: int) -> Deferred[int | None]:
             leases, following = clients.running(first, ROWS_PER_STEP, self._clock())
-            return self._background(partial(self._judge, leases)).map(lambda _: following)
+            return self._background(partial(self._add_lost_among, leases)).map(lambda _: following)
 
         proceed(0)
         return done
 
-    def _judge(self, leases: list[StoredLease]) -> None:
+    def _add_lost_among(self, leases: list[StoredLease]) -> None:
         for lease in leases:
             self._has_leases = True
             if (lost := self._lost.judge(lease)) is not None:
                 self._add(lost)
 
     def _with_moved(self) -> replies.Losses:
-        if self._has_leases:  # without leases, there is no need to build the trials
+        """Add the clients that must move to a reserved address, which is known only after all pages, and finish."""
+        if self._has_leases:  # ``_lost`` is costly to build, and without leases it has nothing to add
             for lost in self._lost.moved():
                 self._add(lost)
         return self._losses

@@ -13,7 +13,7 @@ if TYPE_CHECKING:
 
 
 def send_test_alert(alerts: AlertSender | None) -> Deferred[AlertsTested]:
-    """Execute ``test-alert``. The daemon sends, so the test meets the same user and sandbox as a real alert."""
+    """Execute ``test-alert``. The daemon itself sends, so the test has the user and sandbox of a real alert."""
     errors: Deferred[dict[str, str]] = settled({}) if alerts is None else alerts.send_test()
     return errors.map(_reply)
 

@@ -13,7 +13,11 @@ from ..shared_config.overlay import Effective
 
 
 class AppliedConfig:
-    """One configuration, combined with the links of ``node``. Build it in the main loop; then a thread may use it."""
+    """One configuration, combined with the client interfaces of ``node`` and their present addresses.
+
+    ``effective`` is the shared configuration merged with this node's own file. ``policy`` is its DHCP part: subnets,
+    classes and reservations. Build this object on the event loop, since it reads the node; then a thread may use it.
+    """
 
     def __init__(self, effective: Effective, node: Node) -> None:
         self.effective = effective
@@ -26,11 +30,13 @@ class AppliedConfig:
         """The core's rules under this configuration, which tell whether a lease could be renewed."""
         settings = self.effective.settings
         policy = self.policy
-        if settings[schema.WAIT_FOR_POLICY] and settings[schema.NETWORK_SETTING] is None and not policy.ranges:
-            policy = replace(policy, serves_prefix=False, serves_links=False)  # a link without a subnet is closed
+        has_global_pool = settings[schema.NETWORK_SETTING] is not None or bool(policy.ranges)
+        if settings[schema.WAIT_FOR_POLICY] and not has_global_pool:
+            # Such a node serves only the configured subnets, and derives none from the addresses of its interfaces.
+            policy = replace(policy, serves_prefix=False, serves_links=False)
         return RenewalTrial(replace(self.config, policy=policy), *self._links)
 
     @property
     def plan(self) -> AddressPlan:
-        """The subnets and ranges, with those that the links imply."""
+        """The subnets and ranges, including those that follow from the addresses of the interfaces."""
         return self.trial.plan

@@ -1,4 +1,11 @@
-"""Control commands that reserve, deny and release clients across the swarm."""
+"""The control commands that reserve an address for a device, deny it service, or release its lease, on all nodes.
+
+Reservations and denials are edits of the shared configuration. Each command passes a function ``make`` to
+``ConfigCommands.change``, which calls it with the current entries and applies the changes that it returns.
+
+The argument and the field ``mac`` may also hold a DUID or a client identifier. A *label* is a name for people that is
+never sent to a client. The lease table keeps DHCPv6 leases under numbers from ``FIRST_SLOT`` on.
+"""
 
 from __future__ import annotations
 
@@ -57,44 +64,58 @@ class ClientCommands:
         old_mac = mac_argument(arguments, "old_mac") if arguments.get("old_mac") else None
         host = replace(self._host(arguments), replaces=arguments["replace"], old_mac=old_mac)
         label = label_argument(arguments)
-        only = arguments.get("only")
+        only = arguments.get("only")  # "new" forbids overwriting a reservation, and "existing" forbids creating one
         if only == "new" and any(not each.is_shared for each in self._node.config.policy.hosts.with_mac(host.mac)):
             raise RequestError(f"{mac_text(host.mac)} has a reservation in this server's own file already", "conflict")
-        device_name = "" if host.name or label or not host.has_mac else self._device_name(host.mac, arguments)
+        # A device without a name or label would be a bare MAC address in lists, so its present host name is remembered.
+        needs_name = host.has_mac and not host.name and label is None
+        device_name = self._device_name(host.mac, arguments) if needs_name else ""
         lease: Deferred[tuple[NodeIdentity, Client] | None] = settled(None)
         if isinstance(host.address, IPv4Address):
             address = Address(int(host.address))
-            taken = self._node.config.policy.hosts.by_address.get(address)
-            if taken is not None and {host.mac, old_mac}.isdisjoint(
-                (*taken.hardware_addresses, *taken.duids, *taken.client_ids)
-            ):
-                raise RequestError(f"{host.address} is reserved for {taken.name} already", "conflict")
+            self._require_not_reserved_for_another(address, host)
             lease = self._cluster.find_lease(address, self._clock())
 
         def make(shared: RecordMap) -> Changes:
-            device = old_mac or host.mac
-            exists = bool(edits.keys_in(self._entries_of(shared, device), device, host.subnet))
-            if only == "new" and exists:
-                raise RequestError(f"{_subject(device, host.subnet)} has a reservation already", "conflict")
-            if only == "existing" and not exists:
-                raise _not_reserved(device, host.subnet)
-            is_empty = not (host.address or host.name or host.options or any(host.values.values()) or only)
-            if not is_empty or (exists and not host.replaces):
-                changes = self._changes(shared, [host], [label])[0]
-            elif label is not None and not exists and host.has_mac:
-                changes = labels.give(shared, {host.mac: label})
-            elif label is not None and not exists:
-                raise RequestError("a device without a MAC address has its label in its reservation; reserve it first")
-            else:
-                raise RequestError('give an "address" or a "name" to reserve')
-            return {**labels.remember(shared, host.mac, "" if label is not None else device_name), **changes}
+            changes = self._reservation_changes(shared, host, label, only)
+            return {**labels.remember(shared, host.mac, device_name), **changes}
 
         def report(results: tuple[replies.Change, tuple[NodeIdentity, Client] | None]) -> replies.HostChange:
-            answer, found = results
-            blocker = _lease_row(found[1]) if found and not _is_named(found[1], host.mac) else None
+            answer, node_and_client = results
+            holder = None if node_and_client is None else node_and_client[1]
+            blocker = _lease_row(holder) if holder is not None and not _is_named(holder, host.mac) else None
             return {**answer, "shared": self._hosts.rows(0, shown), "blocked_by": blocker}
 
         return both(self._config.change(make, arguments), lease).map(report)
+
+    def _require_not_reserved_for_another(self, address: Address, host: edits.HostEdit) -> None:
+        taken = self._node.config.policy.hosts.by_address.get(address)
+        if taken is None:
+            return
+        identifiers = (*taken.hardware_addresses, *taken.duids, *taken.client_ids)
+        if host.mac not in identifiers and host.old_mac not in identifiers:
+            raise RequestError(f"{host.address} is reserved for {taken.name} already", "conflict")
+
+    def _reservation_changes(
+        self, shared: RecordMap, host: edits.HostEdit, label: str | None, only: str | None
+    ) -> Changes:
+        """Return the changes for one ``reserve-host``. A label alone is stored without creating a reservation."""
+        device = host.old_mac or host.mac
+        exists = bool(edits.keys_in(self._entries_of(shared, device), device, host.subnet))
+        if only == "new" and exists:
+            raise RequestError(f"{_subject(device, host.subnet)} has a reservation already", "conflict")
+        if only == "existing" and not exists:
+            raise _not_reserved(device, host.subnet)
+        has_content = bool(host.address or host.name or host.options or any(host.values.values()))
+        amends_existing = exists and not host.replaces
+        if has_content or only or amends_existing:
+            changes, _ = self._changes(shared, [host], [label])
+            return changes
+        if label is None or exists:
+            raise RequestError('give an "address" or a "name" to reserve')
+        if not host.has_mac:
+            raise RequestError("a device without a MAC address has its label in its reservation; reserve it first")
+        return labels.give(shared, {host.mac: label})
 
     def _changes(
         self, shared: RecordMap, hosts: Sequence[edits.HostEdit], given: Sequence[str | None]
@@ -105,20 +126,22 @@ class ClientCommands:
         key, labels are stored in records of their own.
         """
         keys = self._node.config.keys
-        is_strict = keys is not None and not keys.is_mixed
+        all_nodes_have_key = keys is not None and not keys.is_mixed
         labelled = []
-        apart = {}
+        apart = {}  # the labels in records of their own, by MAC address; "" removes such a record
         for host, label in zip(hosts, given, strict=True):
             text = labels.label_of(shared, host.mac) if label is None else label
             if text is not None:
-                inside, outside = (text, "") if is_strict or not host.has_mac else ("", text)
-                host, apart[host.mac] = replace(host, values={**host.values, dhcp.NAME.name: inside}), outside
+                is_in_reservation = all_nodes_have_key or not host.has_mac
+                apart[host.mac] = "" if is_in_reservation else text
+                host = replace(host, values={**host.values, dhcp.NAME.name: text if is_in_reservation else ""})
             labelled.append(host)
         devices = (device for host in hosts for device in (host.mac, host.old_mac))
         changes, entries = edits.reserve(self._entries_of(shared, *devices), labelled)
         return {**changes, **labels.give(shared, apart)}, entries
 
     def _entries_of(self, shared: RecordMap, *devices: bytes | None) -> Values:
+        """Return the shared reservations of these devices, by their configuration keys."""
         return self._config.manager.hosts_of(shared).entries_of(filter(None, devices))
 
     def _device_name(self, mac: bytes, arguments: Arguments) -> str:
@@ -126,6 +149,7 @@ class ClientCommands:
         return arguments.get("device_name") or self._hosts.name_of(mac) or ""
 
     def _host(self, arguments: Arguments) -> edits.HostEdit:
+        """Read a reservation from a request. In a subnet whose IPv6 prefix may change, only the suffix is reserved."""
         host = host_argument(arguments)
         if host.subnet is not None and not self._hosts.is_subnet(host.subnet):
             raise RequestError(f"{host.subnet} is no subnet of this swarm; see: ddhcpctl subnets")
@@ -140,24 +164,25 @@ class ClientCommands:
             raise RequestError(f'"hosts" must be a list of at most {MAX_ENTRIES} objects with mac, address and name')
         places = []
         hosts = []
-        given = []
+        row_labels = []
         for number, row in enumerate(rows, 1):
             # In version 0.4, "label" names the row in errors. It still does in a row without "place".
             place = string_argument(row, "place" if "place" in row else "label", MAX_SEARCH) or f"row {number}"
             try:
                 hosts.append(self._host(row))
-                given.append(label_argument(row) if "place" in row else None)
+                row_labels.append(label_argument(row) if "place" in row else None)
             except RequestError as error:
                 raise RequestError(f"{place}: {error}", error.kind) from None
             places.append(place)
-        place_of: dict[str, str] = {}
+        place_of: dict[str, str] = {}  # by configuration key, the row that it comes from
 
         def make(shared: RecordMap) -> Changes:
-            changes, keys = self._changes(shared, hosts, given)
+            changes, keys = self._changes(shared, hosts, row_labels)
             place_of.update(zip(keys, places, strict=True))
             return changes
 
         def name_row(error: Exception) -> Exception:
+            """Replace the configuration key at the start of an error by the name of its row."""
             key, _, reason = str(error).removeprefix(IPV6).partition(": ")
             kind = error.kind if isinstance(error, RequestError) else "bad-request"
             return RequestError(f"{place_of[key]}: {reason}", kind) if key in place_of else error
@@ -193,8 +218,9 @@ class ClientCommands:
         return self._config.change(lambda shared: {key: "true", **labels.remember(shared, mac, name)}, arguments)
 
     def allow(self, arguments: Arguments) -> Deferred[replies.Change]:
-        """Remove a device from the shared deny list."""
-        (mac, kind), current = device_argument(arguments), self._config.manager.effective
+        """Remove a device from the shared deny list, or the ``deny`` from its reservation if it has no MAC address."""
+        mac, kind = device_argument(arguments)
+        current = self._config.manager.effective
         if kind != dhcp.HOST_MAC.name and edits.allow(self._entries_of(current.shared, mac), mac):
             return self._config.change(lambda shared: edits.allow(self._entries_of(shared, mac), mac), arguments)
         key = DENY + mac.hex(":")
@@ -212,8 +238,9 @@ class ClientCommands:
         mac = mac_argument(arguments, "mac") if arguments.get("mac", "") else None
         client_id = arguments["client_id"].lower().replace(":", "") if "client_id" in arguments else None
 
-        def end(found: tuple[NodeIdentity, Client] | None) -> Deferred[replies.Released]:
-            if found is None or _released_fields(found[1])["released"] != text:  # two addresses may share a slot
+        def release_found(found: tuple[NodeIdentity, Client] | None) -> Deferred[replies.Released]:
+            # Two IPv6 addresses may map to the same number in the lease table, so compare the address itself too.
+            if found is None or _released_fields(found[1])["released"] != text:
                 raise RequestError(f"{text} is not leased by any reachable server", "not-found")
             holder, client = found
             if address < FIRST_SLOT:
@@ -233,7 +260,7 @@ class ClientCommands:
             released = self._cluster.release_lease(holder, client, self._clock())
             return released.chain(lambda is_done: self._released(holder, client, answer, is_done=is_done))
 
-        return self._cluster.find_releasable(address, self._clock()).chain(end)
+        return self._cluster.find_releasable(address, self._clock()).chain(release_found)
 
     def _released(
         self, holder: NodeIdentity, client: Client, answer: replies.Released, *, is_done: bool
@@ -242,9 +269,8 @@ class ClientCommands:
             raise RequestError(
                 f"{node_text(self._node.inspect, holder)} did not confirm; release the lease there", "conflict"
             )
-        (self._cluster.lease_query if client.address < FIRST_SLOT else self._cluster.lease_query6).forget(
-            client.address
-        )
+        lease_query = self._cluster.lease_query if client.address < FIRST_SLOT else self._cluster.lease_query6
+        lease_query.forget(client.address)  # the cached list of all leases would still show the lease
         return settled(answer)
 
 
@@ -265,10 +291,12 @@ def _has_client_id(client: Client, digits: str) -> bool:
     reported = client.client_id.hex()
     if bool(digits) == bool(reported):
         return digits == reported
-    return any(client.mac) and (digits or reported)[2:].startswith(client.mac.hex())
+    without_type_byte = (digits or reported)[2:]
+    return any(client.mac) and without_type_byte.startswith(client.mac.hex())
 
 
 def _is_named(client: Client, device: bytes) -> bool:
+    """Return whether ``device`` is the client's MAC address, DUID or client identifier."""
     return device in client_ids.identifiers(client.client_id, client.mac) or _has_client_id(client, device.hex())
 
 
@@ -276,6 +304,7 @@ def _released_fields(client: Client) -> replies.Released:
     if client.address < FIRST_SLOT:
         return {"released": dotted(client.address), "mac": mac_text(client.mac)}
     fields = binding_fields(client.binding)
+    # After a reservation is removed, its address may be set aside under a made-up DUID, which is not shown.
     duid = "" if client.state == "kept" and names_former_host(client.binding.duid) else fields["duid"]
     return {"released": fields["address"], "mac": fields["mac"], "duid": duid}
 

@@ -1,4 +1,9 @@
-"""List the clients of all nodes by merging local leases with those that the peers reported."""
+"""List the clients of all nodes by merging local leases with those that the peers reported.
+
+No node has all leases, so the list has three sources: this node's own leases; the peers' replies to the last lease
+query, which may be seconds old; and this node's *replicas*, its copies of the leases of peers. A page is merged from
+the same range of addresses in each source.
+"""
 
 from __future__ import annotations
 
@@ -31,6 +36,8 @@ if TYPE_CHECKING:
 
 MAX_NAMED: Final = 200  # unresponsive nodes listed by name
 
+AnyClient = StoredLease | ReportedLease  # a lease from this node's table, or from a peer's reply
+
 
 class ClientList:
     """Paginates the clients of all nodes in address order or, with ``ipv6``, their DHCPv6 leases in slot order.
@@ -54,8 +61,8 @@ class ClientList:
 
     def ask_peers(self, now: float) -> Deferred[float]:
         """Query the peers, and return the time at which they have replied or timed out."""
-        is_futile = self._ipv6 and not self._node.inspect.slots.is_in_use
-        asked = None if is_futile else self._cluster.query_all_leases(self._lease_query, now)
+        has_no_ipv6 = self._ipv6 and not self._node.inspect.slots.is_in_use
+        asked = None if has_no_ipv6 else self._cluster.query_all_leases(self._lease_query, now)
         return settled(now) if asked is None else asked
 
     def page(
@@ -84,15 +91,16 @@ class ClientList:
         if up_to is not None:
             page["left_out"] = count - len(shown)
         if count_only:
-            page["count"], page["states"] = len(shown), Counter(_state(chosen[each]) for each in shown)
+            page["count"] = len(shown)
+            page["states"] = Counter(_state(chosen[address]) for address in shown)
         return page
 
     def running(self, first: int, limit: int, now: float) -> tuple[list[StoredLease], int | None]:
         """Return the running leases among ``limit`` clients from address ``first``, and the next address."""
         chosen, following = self._merged(first, limit, now)
-        return [self._fullest(each) for each in chosen.values() if _state(each) == "leased"], following
+        return [self._detailed_lease(each) for each in chosen.values() if _state(each) == "leased"], following
 
-    def _fullest(self, client: StoredLease | ReportedLease) -> StoredLease:
+    def _detailed_lease(self, client: AnyClient) -> StoredLease:
         """Return a client's lease, from the local replica if possible.
 
         A peer's report has the reserved host name in place of the name that the client sent.
@@ -106,18 +114,21 @@ class ClientList:
             lease.ipv6 = self._node.inspect.slots.binding(lease)
         return lease
 
-    def _merged(self, first: int, limit: int, now: float) -> tuple[dict[int, StoredLease | ReportedLease], int | None]:
+    def _merged(self, first: int, limit: int, now: float) -> tuple[dict[int, AnyClient], int | None]:
         """Return up to ``limit`` clients by ascending address, each from its best source, and the next address."""
         leases, following = self._node.inspect.leases(first, limit, ipv6=self._ipv6)
-        found = self._lease_query.result
-        others = found.clients if found is not None else ()
-        at = bisect_left(others, first, key=lambda reported: reported.client.address)
-        chosen: dict[int, StoredLease | ReportedLease] = {
-            reported.client.address: reported for reported in others[at : at + limit]
+        result = self._lease_query.result
+        reports = result.clients if result is not None else ()
+        start = bisect_left(reports, first, key=lambda reported: reported.client.address)
+        # Begin with the peers' reports. This node's lease replaces a report, unless only the report is of a running
+        # lease. A replica fills a gap, or replaces an outdated report.
+        chosen: dict[int, AnyClient] = {
+            reported.client.address: reported for reported in reports[start : start + limit]
         }
         for lease in leases:
             reported = chosen.get(lease.address)
-            if lease.state == "leased" or not isinstance(reported, ReportedLease) or reported.client.state != "leased":
+            runs_at_peer = isinstance(reported, ReportedLease) and reported.client.state == "leased"
+            if lease.state == "leased" or not runs_at_peer:
                 chosen[lease.address] = lease
         copies, next_replica = self._replicas(first, limit, now)
         for lease in copies:
@@ -125,19 +136,21 @@ class ClientList:
                 chosen[lease.address] = lease
         # Each source is paginated, so the merged page ends at the lowest cursor.
         ends = [each for each in (following, next_replica) if each is not None]
-        ends += [reported.client.address for reported in others[at + limit : at + limit + 1]]
+        if len(reports) > start + limit:
+            ends.append(reports[start + limit].client.address)
         addresses = sorted(address for address in chosen if not ends or address < min(ends))
-        ends += addresses[limit : limit + 1]
+        if len(addresses) > limit:
+            ends.append(addresses[limit])
         return {address: chosen[address] for address in addresses[:limit]}, min(ends, default=None)
 
-    def _matcher(self, subject: str) -> Callable[[StoredLease | ReportedLease], bool]:
+    def _matcher(self, subject: str) -> Callable[[AnyClient], bool]:
         if not self._ipv6 and (identifier := client_ids.read_identifier(subject)):
             return lambda client: identifier in self._identifiers(client)
         mac = read_mac(subject)
         wanted = subject.strip().lower()
         names = self._leases.names()
 
-        def matches(client: StoredLease | ReportedLease) -> bool:
+        def matches(client: AnyClient) -> bool:
             if mac is not None:
                 return (client.chaddr if isinstance(client, StoredLease) else client.client.mac)[:ETHERNET_SIZE] == mac
             name = names.of(client) if isinstance(client, StoredLease) else client.client.name
@@ -145,7 +158,7 @@ class ClientList:
 
         return matches
 
-    def _ipv6_matcher(self, subject: str) -> Callable[[StoredLease | ReportedLease], bool]:
+    def _ipv6_matcher(self, subject: str) -> Callable[[AnyClient], bool]:
         network = read_prefix(subject)
         duid = read_duid(subject)
         mac = read_mac(subject)
@@ -156,7 +169,7 @@ class ClientList:
             return lambda client: self._binding(client).duid == duid
         return self._matcher(subject) if mac is None else lambda client: self._binding(client).mac == mac
 
-    def _binding(self, client: StoredLease | ReportedLease) -> Binding6:
+    def _binding(self, client: AnyClient) -> Binding6:
         return self._node.inspect.slots.binding(client) if isinstance(client, StoredLease) else client.client.binding
 
     def _replicas(self, first: int, limit: int, now: float) -> tuple[list[StoredLease], int | None]:
@@ -164,54 +177,56 @@ class ClientList:
 
         They stand in for nodes that do not reply, and for leases granted since the last query.
         """
-        found = self._lease_query.result
+        result = self._lease_query.result
         inspect = self._node.inspect
-        private = {node for node, why in found.missing.items() if why == "private"} if found is not None else set()
+        # A node that declines to share its leases must not have them listed through their replicas either.
+        private = {node for node, why in result.missing.items() if why == "private"} if result is not None else set()
 
         def is_listed(lease: StoredLease) -> bool:
             return lease.expires_at > now and inspect.copied_from(lease.address) not in private
 
         return inspect.leases(first, limit, is_listed, copies=True, ipv6=self._ipv6)
 
-    def _row(self, client: StoredLease | ReportedLease, now: float) -> replies.AnyLease:
+    def _row(self, client: AnyClient, now: float) -> replies.AnyLease:
         if isinstance(client, StoredLease):
             return self._leases.row(client, is_replica=self._node.inspect.lease(client.address) is None)
-        x = client.client
-        reported_at = client.at
+        report = client.client
         lease = self._lease(client)
-        seen = Sighting(x.at or client.source, _timestamp(reported_at, x.since_s), _timestamp(reported_at, x.heard_s))
+        serving_node = report.at or client.source
+        seen = Sighting(serving_node, _timestamp(client.at, report.since_s), _timestamp(client.at, report.heard_s))
         return lease_row(
-            lease, self._pool, now, name=x.name, seen=seen, owner=client.source, inspect=self._node.inspect
+            lease, self._pool, now, name=report.name, seen=seen, owner=client.source, inspect=self._node.inspect
         )
 
-    def _lease(self, client: StoredLease | ReportedLease) -> StoredLease:
+    def _lease(self, client: AnyClient) -> StoredLease:
         """Return a client's lease. Versions before 0.7 report only six bytes of chaddr, so a replica may know more."""
         if isinstance(client, StoredLease):
             return client
-        told = client.client
-        lease = lease_of(told, client.at)
-        replica = None if told.details else self._node.inspect.record(told.address)
+        report = client.client
+        lease = lease_of(report, client.at)
+        replica = None if report.details else self._node.inspect.record(report.address)
         if (
             replica
-            and replica.chaddr.startswith(told.mac)
-            and told.client_id in (b"", keys.client_id(replica.identity))
+            and replica.chaddr.startswith(report.mac)
+            and report.client_id in (b"", keys.client_id(replica.identity))
         ):
             lease.identity = replica.identity
             lease.chaddr = replica.chaddr
         return lease
 
-    def _identifiers(self, client: StoredLease | ReportedLease) -> tuple[bytes, ...]:
+    def _identifiers(self, client: AnyClient) -> tuple[bytes, ...]:
         lease = self._lease(client)
         hardware_type, hardware = keys.hardware(lease.identity, lease.chaddr)
         return client_ids.identifiers(keys.client_id(lease.identity) or bytes((hardware_type,)) + hardware, hardware)
 
     def _nodes(self, now: float) -> replies.QueriedNodes:
         """Summarise the lease query: peers asked, pending and unresponsive."""
-        found = self._lease_query.result
+        result = self._lease_query.result
         name_of = self._node.inspect.name_of
-        missing = found.missing if found is not None else {}
+        missing = result.missing if result is not None else {}
         silent = {address for address, why in missing.items() if why == "silent"}
-        awaited = {x.address for x in self._node.inspect.known_peers(now) if x.state != "down"} if silent else set()
+        peers = self._node.inspect.known_peers(now) if silent else []
+        awaited = {peer.address for peer in peers if peer.state != "down"}
         return {
             "asked": self._lease_query.nodes,
             "waiting": self._lease_query.waiting,
@@ -220,12 +235,12 @@ class ClientList:
                 for address, why in list(missing.items())[:MAX_NAMED]
             ],
             "missing_left_out": max(0, len(missing) - MAX_NAMED),
-            "taken_over": len(silent - awaited),
-            "too_many_clients": found is not None and found.is_truncated,
+            "taken_over": len(silent - awaited),  # silent, but declared down or retired
+            "too_many_clients": result is not None and result.is_truncated,
         }
 
 
-def _is_newer(replica: StoredLease, listed: StoredLease | ReportedLease | None) -> bool:
+def _is_newer(replica: StoredLease, listed: AnyClient | None) -> bool:
     """Return whether a replica has a lease that the report of its owner, which may be seconds old, lacks."""
     if not isinstance(listed, ReportedLease):
         return listed is None
@@ -233,7 +248,7 @@ def _is_newer(replica: StoredLease, listed: StoredLease | ReportedLease | None) 
     return replica.state == "leased" and not is_reported
 
 
-def _state(client: StoredLease | ReportedLease) -> str:
+def _state(client: AnyClient) -> str:
     return client.state if isinstance(client, StoredLease) else client.client.state
 
 

@@ -5,6 +5,11 @@ version, keys are only added. Lists are paginated to bound the response time (se
 with a "next" is not the last, even if it is short or empty.
 
 The larger commands are imported at their first use, which keeps the idle daemon small.
+
+Two terms recur. A *block* is a run of pool addresses that one node owns. A *slot* is the number under which the lease
+table keeps an IPv6 address or prefix; all slots are at least ``FIRST_SLOT``, and all leasable IPv4 addresses are lower.
+Despite their names, the commands ``reserve`` and ``unreserve`` only *hold* an address: this node sets it aside until it
+restarts. Host reservations are made by ``reserve-host``.
 """
 
 from __future__ import annotations
@@ -118,22 +123,12 @@ class Api:
             _serve(commands.SET_ENTRY, self._set_entry),
             _serve(commands.SUBNET_SETTINGS, lambda arguments: self._config.subnet_settings(arguments)),
             _serve(commands.SET_SUBNET, lambda arguments: self._config.set_subnet(arguments)),
-            _serve(
-                commands.PEER_DOWN,
-                lambda arguments: declare_peer_down(
-                    node, self._feed(arguments), arguments, self.cluster.evidence, clock()
-                ),
-            ),
-            _serve(
-                commands.RETIRE,
-                lambda arguments: retire_peer(node, self._feed(arguments), arguments, self.cluster.evidence, clock()),
-            ),
+            _serve(commands.PEER_DOWN, self._peer_down),
+            _serve(commands.RETIRE, self._retire),
             _serve(commands.END_WAIT, lambda arguments: end_waits(node, self._feed(arguments), clock())),
             _serve(commands.PARTNER_SETUP, self._partner_setup),
             _serve(commands.TEST_ALERT, lambda arguments: send_test_alert(health.alerts)),
-            _serve(
-                commands.ROTATE_KEY, lambda x: rotate_key(self._node, self.cluster.rotation, x["step"], self._clock())
-            ),
+            _serve(commands.ROTATE_KEY, self._rotate_key),
             _serve(commands.DRAIN, self._drain),
             _serve(commands.RELOAD, self._reload),
         )
@@ -229,16 +224,16 @@ class Api:
     def _subnets(self, arguments: Arguments) -> replies.Subnets:
         node = self._node
         now = self._clock()
-        judged = {network: each.as_json(now) for network, each in self.health.subnets.judgements(now).items()}
+        redundancy = {network: each.as_json(now) for network, each in self.health.subnets.judgements(now).items()}
         rows6 = []
         if node.config.policy.subnets6:
             from ..health.subnets6 import subnet6_rows
 
-            rows6 = subnet6_rows(node, judged, now)
-        return {"subnets": subnet_rows(node, judged, now), "subnets6": rows6}
+            rows6 = subnet6_rows(node, redundancy, now)
+        return {"subnets": subnet_rows(node, redundancy, now), "subnets6": rows6}
 
     def _blocks(self, arguments: Arguments) -> replies.Blocks:
-        first = int_argument(arguments, "after", 0, self._pool.index_limit)
+        first = int_argument(arguments, "after", default=0, maximum=self._pool.index_limit)
         limit = arguments["limit"]
         views, following = self._node.inspect.blocks(first, limit, self._clock())
         return {"blocks": [block_row(view, self._pool) for view in views], "next": following}
@@ -246,20 +241,21 @@ class Api:
     def _map(self, arguments: Arguments) -> replies.Map:
         """Return address block ownership per cell of the pool map, for ``count`` blocks starting at ``first``."""
         pool = self._pool
-        first = int_argument(arguments, "first", 0, pool.blocks_in(pool.spans)[-1][-1])
-        # A window ends with the run of adjacent blocks that it begins in.
-        count = next(extent.stop for extent in pool.blocks_in(pool.spans) if first < extent.stop)
-        end = min(count, first + int_argument(arguments, "count", count, max(count, pool.block_count), minimum=1))
-        cells = arguments["cells"]
-        cell_size = max(1, -(-(end - first) // cells))
-        cell_size = 1 << (cell_size - 1).bit_length()
+        runs = pool.blocks_in(pool.spans)  # ranges of adjacent block indices; the pool may have gaps between them
+        first = int_argument(arguments, "first", default=0, maximum=runs[-1][-1])
+        # The window of blocks that the map shows ends, at the latest, with the run in which it begins.
+        run_end = next(run.stop for run in runs if first < run.stop)
+        count = int_argument(arguments, "count", default=run_end, maximum=max(run_end, pool.block_count), minimum=1)
+        end = min(run_end, first + count)
+        least_cell_size = max(1, -(-(end - first) // arguments["cells"]))  # the division rounds up
+        cell_size = 1 << (least_cell_size - 1).bit_length()  # rounded up to a power of two
         first -= first % cell_size
-        start = int_argument(arguments, "after", first, count)
+        start = int_argument(arguments, "after", default=first, maximum=run_end)  # a large map comes in parts
         inspect = self._node.inspect
         census = inspect.census(max(first, start), end, cell_size)
-        me = inspect.address
+        own_identity = inspect.address
         owners = sorted(census.node_ids)
-        slots = {owner: slot for slot, owner in enumerate(owners)}
+        positions = {owner: position for position, owner in enumerate(owners)}
         return {
             "first": first,
             "end": end,
@@ -269,13 +265,13 @@ class Api:
                     "address": address_text(owner),
                     "name": inspect.name_of(owner) or None,
                     "node_id": census.node_ids[owner].hex(),
-                    "self": owner == me,
+                    "self": owner == own_identity,
                 }
                 for owner in owners
             ],
             # [cell number in the window, [[index in "owners", state, number of blocks], ...]]
             "cells": [
-                [cell - first // cell_size, [[slots[owner], state, n] for (owner, state), n in counts.items()]]
+                [cell - first // cell_size, [[positions[owner], state, n] for (owner, state), n in counts.items()]]
                 for cell, counts in sorted(census.cells.items())
             ],
             "next": census.next_index,
@@ -302,7 +298,7 @@ class Api:
             clients = self._clients6 if ipv6 else self.clients
             now = self._clock()
             count_only = arguments["count"]
-            if first:
+            if first:  # a later page, which continues from the peers' earlier replies
                 about = arguments["about"]
                 last = read_prefix(arguments["up_to"]) if ipv6 else None
                 up_to = None if last is None else int(last.network_address)
@@ -328,8 +324,10 @@ class Api:
         now = self._clock()
         is_silent = self.cluster.lease_query.is_silent
         peers = self._node.inspect.peers(now)
-        rows = [peer_row(peer, self._node.inspect.locator(peer.address)) for peer in reversed(peers[-limit:])]
-        for row, peer in zip(rows, reversed(peers[-limit:]), strict=True):
+        newest_first = list(reversed(peers[-limit:]))
+        rows = [peer_row(peer, self._node.inspect.locator(peer.address)) for peer in newest_first]
+        for row, peer in zip(rows, newest_first, strict=True):
+            # A peer that has not answered a lease query may have failed, although it is not overdue yet.
             if peer.state == "up" and is_silent(peer.address, now - peer.heard_ago_s):
                 row["state"] = "silent"
             if address := self._node.inspect.client_address(peer.address):
@@ -341,18 +339,19 @@ class Api:
     def _events(self, arguments: Arguments) -> replies.Events:
         limit = arguments["limit"]
         if arguments.get("after") is None:
-            found = self._recent.last(limit)
+            events = self._recent.last(limit)
             missed = 0
         else:
-            found, missed = self._recent.after(arguments["after"], limit)
+            events, missed = self._recent.after(arguments["after"], limit)
         return {
             "instance": self._recent.instance,
-            "events": [event.as_json() for event in found],
+            "events": [event.as_json() for event in events],
             "missed": missed,
             "latest": self._recent.latest,
         }
 
     def _explain(self, arguments: Arguments) -> replies.LocalExplanation:
+        """Explain the subject, tried as an IPv6 address, a DUID, a MAC address or name, and last an IPv4 address."""
         from .explain import LeaseRow, explain_address, explain_client, known_lease, with_block
 
         subject = arguments["subject"]
@@ -394,7 +393,9 @@ class Api:
         """Return the MAC address reserved under ``name``, preferring one with a local lease."""
         hosts = () if read_ipv4(name) else self._hosts.about(name)
         devices = [mac.ljust(CHADDR_SIZE, b"\0") for host in hosts for mac in host.hardware_addresses]
-        return next((each for each in devices if self._node.inspect.lease_of(each)), devices[0] if devices else None)
+        if not devices:
+            return None
+        return next((chaddr for chaddr in devices if self._node.inspect.lease_of(chaddr)), devices[0])
 
     def _reservations(self, arguments: Arguments) -> replies.Reservations:
         """Return a page of the reservations and denied devices, and the addresses that the operator has excluded.
@@ -408,13 +409,14 @@ class Api:
         end = skip + limit
         shared = self._hosts.rows(skip, limit, only_inactive=bool(about))
         denied = self._hosts.denied(skip, limit)
+        has_more = len(hosts) > end or len(shared) == limit or len(denied) == limit  # one cursor pages all three lists
         return {
             "hosts": [self._hosts.row(host) for host in hosts[skip:end]],
             "left_out": max(0, len(hosts) - end),
             **self._held(),
             "shared": shared,
             "denied": denied,
-            "next": end if len(hosts) > end or limit in (len(shared), len(denied)) else None,
+            "next": end if has_more else None,
         }
 
     # --- commands that change state -------------------------------------------------------------
@@ -449,13 +451,23 @@ class Api:
             "held6": [str(prefix) for prefix in prefixes if prefix is not None],
         }
 
+    def _peer_down(self, arguments: Arguments) -> replies.PeerDown:
+        return declare_peer_down(self._node, self._feed(arguments), arguments, self.cluster.evidence, self._clock())
+
+    def _retire(self, arguments: Arguments) -> replies.Retired:
+        return retire_peer(self._node, self._feed(arguments), arguments, self.cluster.evidence, self._clock())
+
+    def _rotate_key(self, arguments: Arguments) -> Deferred[replies.KeyRotated]:
+        return rotate_key(self._node, self.cluster.rotation, arguments["step"], self._clock())
+
     def _drain(self, arguments: Arguments) -> replies.Draining:
-        ours = self._node.inspect.totals().blocks[BlockState.OURS]
+        """Begin to stop. ``takers`` counts the peers that run ddhcp, and so could take this node's leases over."""
+        own_blocks = self._node.inspect.totals().blocks[BlockState.OURS]
         takers = sum(peer.is_ours is True for peer in self._node.inspect.peers(self._clock()))
-        is_meant = not arguments["dry_run"]
-        if is_meant:
+        is_draining = not arguments["dry_run"]
+        if is_draining:
             self._host.drain()
-        return {"draining": is_meant, "blocks": ours, "takers": takers}
+        return {"draining": is_draining, "blocks": own_blocks, "takers": takers}
 
     def _reload(self, arguments: Arguments) -> replies.Reloaded | Deferred[replies.Reloaded]:
         return self._host.reload(dry_run=arguments["dry_run"])
@@ -467,6 +479,7 @@ def _serve(command: Command[Reply], handler: Handler[Reply]) -> tuple[str, Handl
 
 
 def _declared(request: Arguments) -> Arguments:
+    """Validate a request against its command's declaration, and return its arguments with their defaults."""
     from .declarations import COMMANDS
 
     return COMMANDS[request["command"]].read(request)

@@ -1,4 +1,9 @@
-"""Control commands that show and change the shared configuration."""
+"""Control commands that show and change the shared configuration.
+
+The shared configuration holds the DHCP settings of all nodes, as *entries* such as ``subnet 10.0.5.0/24``. A node's own
+file takes precedence, so a shared entry may be *inactive* on a node. Every edit goes through
+:meth:`ConfigCommands.change`, which applies the edit here and then polls the peers until they confirm it.
+"""
 
 from __future__ import annotations
 
@@ -60,7 +65,7 @@ class ConfigCommands:
         evidence: Evidence,
     ) -> None:
         self._evidence = evidence
-        self._clients = clients  # of each family
+        self._clients = clients  # the lists of IPv4 and DHCPv6 leases
         self._node = node
         self.manager = manager
         self._confirmations = confirmations
@@ -78,6 +83,8 @@ class ConfigCommands:
     ) -> Deferred[replies.Change]:
         """Apply a configuration edit and report which nodes confirmed it. Honours ``dry_run`` and ``base_version``.
 
+        ``make`` gets the current entries, and returns the changes. ``timeout_s`` limits the wait for confirmations.
+        ``may_be_inactive`` says which changed entries are accepted although they would not be in force on this node.
         The argument ``by`` names the user for the change log. The transports set it, whatever a client has sent.
 
         ``counts_clients``: also report how many leases lose their address, which takes a query to all nodes. A dry run
@@ -86,39 +93,41 @@ class ConfigCommands:
         """
         dry_run = arguments["dry_run"]
         origin = Origin(str(arguments.get("by") or ""), str(arguments.get("command") or ""))
-        base = arguments.get("base_version")
+        base_version = arguments.get("base_version")
         is_counted = counts_clients or dry_run or arguments.get("affected")
 
         objections: list[RequestError] = []
-        heard = self._node.inspect.peers(self._clock())
+        peers = self._node.inspect.peers(self._clock())
 
         def make_on_base(shared: RecordMap) -> Changes:
-            if base not in (None, shared.version):
+            if base_version not in (None, shared.version):
                 raise RequestError(
-                    f"the shared configuration has changed since version {base}, so nothing was applied; "
+                    f"the shared configuration has changed since version {base_version}, so nothing was applied; "
                     "see: ddhcpctl config log", "conflict",
                 )  # fmt: skip
             changes = edit_rules.with_suffixes(self._node, make(shared))
-            edit_rules.require_known_to(heard, shared.values, changes)
+            edit_rules.require_known_to(peers, shared.values, changes)
             objections.extend(edit_rules.objections(self._node, shared.values, changes))
             if objections and not is_document:
                 raise objections[0]
             return changes if is_document else edit_rules.with_ranges_in_subnets(shared.values, changes)
 
         def report(edit: Edit) -> Deferred[replies.Change]:
+            """Build the reply, once the edit has been applied here or, in a dry run, tried."""
+            # The configurations before and after the edit; empty if the edit changes nothing.
             applied = [AppliedConfig(each, self._node) for each in edit.configurations or ()]
             losses = self._count_clients(edit, applied) if is_counted else None
             described = self.manager.runtime.background(partial(_describe, edit, applied))
-            confirmed = described.chain(lambda x: confirm(edit, *x))
+            confirmed = described.chain(lambda description: confirm(edit, *description))
             warnings = self._review(edit, objections, dry_run=dry_run)
-            answer: Deferred[replies.Change] = both(confirmed, warnings).map(lambda x: {**x[0], "warnings": x[1]})
-            return answer if losses is None else both(losses, answer).map(lambda x: {**x[1], **x[0]})
+            answer = both(confirmed, warnings).map(_with_warnings)
+            return answer if losses is None else both(losses, answer).map(_with_losses)
 
         def confirm(edit: Edit, difference: replies.Difference, effects: Effects | None) -> Deferred[replies.Change]:
-            answer = cast("replies.Change", difference)  # which only adds optional keys
+            answer = cast("replies.Change", difference)  # that type only adds optional keys
             done = settled(answer) if dry_run else self._poll(timeout_s).map(partial(self._with_outcome, answer, edit))
-            # Last, since a partner may fail during the poll.
-            return done.map(partial(self._with_warning, effects, has_polled=not dry_run and timeout_s > 0))
+            # The warning about delays is added last, since a partner may fail during the poll.
+            return done.map(partial(self._with_delay_warning, effects, has_polled=not dry_run and timeout_s > 0))
 
         edited = self.manager.edit(make_on_base, origin, dry_run=dry_run, may_be_inactive=may_be_inactive)
         return edited.map_error(_as_request_error).chain(report)
@@ -129,12 +138,14 @@ class ConfigCommands:
 
         if edit.configurations is None:
             return settled([])
-        (before, after), servers = edit.configurations, self._servers()
+        before, after = edit.configurations
+        servers = self._servers()
         # Only a dry run needs this: after a real edit, each server reports overrides with its confirmation.
         overridden = sorted(after.overridden.keys() & edit.changes.keys()) if dry_run else []
-        found = [*map(str, objections), *(f"{x} is not in force here: {after.overridden[x]}" for x in overridden)]
+        own_warnings = list(map(str, objections))
+        own_warnings += [f"{key} is not in force here: {after.overridden[key]}" for key in overridden]
         return self.manager.runtime.background(
-            lambda: abridged([*found, *edit_warnings(before, after, edit.changes, servers)])
+            lambda: abridged([*own_warnings, *edit_warnings(before, after, edit.changes, servers)])
         )
 
     def _servers(self) -> dict[str, list[str]]:
@@ -142,11 +153,14 @@ class ConfigCommands:
         node = self._node
         latest = self._evidence.latest
         peers = [peer.address for peer in node.inspect.known_peers(self._clock())]
-        found = {node_name(node, peer): latest[peer].report.identifiers for peer in peers if peer in latest}
-        found[node_name(node, node.inspect.address)] = self._evidence.addresses()
-        return found if len(found) == len(peers) + 1 else {}
+        addresses = {node_name(node, peer): latest[peer].report.identifiers for peer in peers if peer in latest}
+        addresses[node_name(node, node.inspect.address)] = self._evidence.addresses()
+        return addresses if len(addresses) == len(peers) + 1 else {}
 
-    def _with_warning(self, effects: Effects | None, answer: replies.Change, *, has_polled: bool) -> replies.Change:
+    def _with_delay_warning(
+        self, effects: Effects | None, answer: replies.Change, *, has_polled: bool
+    ) -> replies.Change:
+        """Add the field ``warning`` if a part of the edit cannot take effect yet."""
         unconfirmed = answer["nodes"]["unconfirmed"] if has_polled else []
         silent = [each["address"] for each in unconfirmed if each["why"] == "unreachable"]
         if effects is not None and (warning := edit_warning(self._node, effects, silent, self._clock())):
@@ -162,13 +176,15 @@ class ConfigCommands:
         return AffectedClients(before, after, self.manager.runtime.background, self._clock).find(self._clients)
 
     def _with_outcome(self, answer: replies.Change, edit: Edit, nodes: replies.Confirmations) -> replies.Change:
+        """Add the confirmations, and the entries for which a concurrent edit on another node has won over this edit."""
         shared = self.manager.shared
         lost = (key for key, value in edit.changes.items() if is_entry(key) and shared.values.get(key) != value)
         return {**answer, "version": shared.version, "superseded": list(islice(lost, MAX_LISTED)), "nodes": nodes}
 
     def _poll(self, timeout_s: float) -> Deferred[replies.Confirmations]:
+        """Ask the peers whether they have this node's version of the shared configuration."""
         now = self._clock()
-        peers = [peer for peer in self._node.inspect.peers(now) if peer.is_ours is not False]
+        peers = [peer for peer in self._node.inspect.peers(now) if peer.is_ours is not False]  # all but classic daemons
         return self._confirmations.collect(peers if self.manager.is_enabled else [], timeout_s, now).map(self._nodes)
 
     def _nodes(self, results: list[PeerResult]) -> replies.Confirmations:
@@ -185,9 +201,9 @@ class ConfigCommands:
     # --- the whole configuration ----------------------------------------------------------------
 
     def apply(self, arguments: Arguments) -> Deferred[replies.ConfigApplied]:
-        """Replace the shared configuration with the DHCP policy of a TOML file."""
+        """Replace the shared configuration with the DHCP settings of a TOML file."""
         prune = arguments["prune"]
-        kept = set[str]()
+        kept = set[str]()  # the entries that stay although the file lacks them, since ``prune`` is not set
         refusal = "" if prune else "contains no DHCP settings; to remove everything, apply it with --prune"
         upload = Upload(arguments, refusal)
 
@@ -200,16 +216,18 @@ class ConfigCommands:
         return self._change_by(upload, make, arguments).map(lambda answer: {**answer, "kept": len(kept)})
 
     def _may_replace(self, shared: RecordMap, prune: bool, values: Values) -> bool:
+        """Return whether the configuration would be valid after ``apply`` of a file with these entries."""
         result = {**self.manager.consistent_values(shared), **edits.replace_all(shared.values, values, prune=prune)}
         result = dict(edit_rules.with_suffixes(self._node, result))
         return self.manager.accepts({key: value for key, value in result.items() if value is not None})
 
     def merge(self, arguments: Arguments) -> Deferred[replies.ConfigApplied]:
-        """Add the DHCP policy of a TOML file to the shared configuration, and remove nothing."""
+        """Add the DHCP settings of a TOML file to the shared configuration, and remove nothing."""
         upload = Upload(arguments, "contains no DHCP settings")
 
         def make(shared: RecordMap) -> Changes:
-            return edits.merge(_with_labels(shared), upload.read(lambda _: True))  # the edit judges it with the rest
+            # A fragment need not be valid alone. The edit validates it together with the other entries.
+            return edits.merge(_with_labels(shared), upload.read(lambda _: True))
 
         return self._change_by(upload, make, arguments)
 
@@ -239,13 +257,13 @@ class ConfigCommands:
             keys = [key_of(shared, str(each)) for each in subjects]
             return edits.remove_tables(shared.values, keys, prune=arguments["prune"])
 
-        def with_cure(error: Exception) -> Exception:
+        def with_remedy(error: Exception) -> Exception:
             is_in_use = isinstance(error, RequestError) and re.match(
                 f"this would break ({'|'.join(HOST_KEYS)})", str(error)
             )
             return RequestError(f"{error}. --prune removes the subnet's reservations too") if is_in_use else error
 
-        return self.change(make, arguments, CONFIRM_BULK_S, counts_clients=True).map_error(with_cure)
+        return self.change(make, arguments, CONFIRM_BULK_S, counts_clients=True).map_error(with_remedy)
 
     def set_values(self, arguments: Arguments) -> Deferred[replies.Change]:
         """Change global settings or options by name; null restores the default."""
@@ -266,14 +284,14 @@ class ConfigCommands:
     def log(self, arguments: Arguments) -> Deferred[replies.ChangeLog]:
         """List the recorded changes, newest first; with ``version``, that one in full."""
         shared = self.manager.shared
-        limit = MAX_PREVIEWED if arguments.get("version") is None else MAX_LISTED
         version = arguments.get("version")
+        limit = MAX_PREVIEWED if version is None else MAX_LISTED
 
         def work() -> replies.ChangeLog:
-            found = [each for each in change_log.changes_of(shared) if version in (None, each.record.version)]
-            if version is not None and not found:
+            changes = [each for each in change_log.changes_of(shared) if version in (None, each.record.version)]
+            if version is not None and not changes:
                 raise RequestError(f"version {version} is not in the change log; see: ddhcpctl config log", "not-found")
-            return {"version": shared.version, "log": [_change_row(each, limit) for each in found]}
+            return {"version": shared.version, "log": [_change_row(each, limit) for each in changes]}
 
         return self.manager.readers.run(work)
 
@@ -306,19 +324,23 @@ class ConfigCommands:
         return self.change(make, arguments)
 
     def show(self, arguments: Arguments) -> Deferred[replies.Config]:
-        """Format the shared configuration as TOML; with ``effective``, including this node's own policy."""
+        """Format the shared configuration as TOML; with ``effective``, including this node's own DHCP settings."""
         current = self.manager.effective
         is_effective = arguments["effective"]
 
         def work() -> replies.Config:
             shared = current.shared
-            values = document.values_of(current.settings) if is_effective else self.manager.consistent_values(shared)
-            left_out = {} if is_effective else {key: shared.values[key] for key in shared.values.keys() - values.keys()}
+            if is_effective:
+                values: Values = document.values_of(current.settings)
+                comments = ""
+            else:
+                # Entries that are invalid on every node, or rejected only here, are noted in comments.
+                values = self.manager.consistent_values(shared)
+                invalid = {key: shared.values[key] for key in shared.values.keys() - values.keys()}
+                comments = document.write_comments(invalid, current.rejected.keys() - invalid)
             values = {**labels.values_of(shared), **values}
             local_only = document.values_of(current.local).keys() - values.keys()
-            toml = document.write_comments(
-                left_out, () if is_effective else current.rejected.keys() - left_out
-            ) + document.write(values)
+            toml = comments + document.write(values)
             return {"toml": toml, "version": shared.version, "local_only": len(local_only)}
 
         return self.manager.readers.run(work)
@@ -369,10 +391,11 @@ class ConfigCommands:
             raise RequestError(NEEDS_KEY, "conflict")
         if str(network) in map(str, self.manager.runtime.node.config.policy.followed_prefixes()):
             raise RequestError(f"{network} is its interface's present prefix; change the subnet ::/64", "conflict")
+        # Convert the given fields to the form in which they are stored, to compare them with this node's own file.
         ((key, value),) = edits.set_subnet({}, network, given).items()
         wanted = _subnet_fields(entries.parse(key, str(value)))
-        for name, own in _subnet_fields(_subnet(self.manager.effective.local, network)).items():
-            if own and name in given and own != wanted[name]:
+        for name, local_value in _subnet_fields(_subnet(self.manager.effective.local, network)).items():
+            if local_value and name in given and local_value != wanted[name]:
                 raise RequestError(
                     f"{name.replace('_', '-')} of {network} is set in this server's own configuration, which takes "
                     "precedence; remove it there and reload", "conflict",
@@ -387,12 +410,13 @@ def _subnet(settings: Settings, network: IPv4Network | IPv6Network) -> Mapping[s
 
 
 def _subnet_fields(values: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the editable fields of a subnet as text. Each is stored as a setting ``name`` or as an option ``code``."""
     fields: dict[str, Any] = {}
     for field, (name, code) in edits.SUBNET_FIELDS.items():
         value = values.get(name or "", ())
         if code and (option := values.get(dhcp.OWN_OPTIONS.name, {}).get(code)):
             value = option_text(code, option).replace(",", " ").split()
-        elif code == OPT_DNS:
+        elif code == OPT_DNS:  # an IPv6 subnet has its DNS servers among its DHCPv6 options
             value = ipv6_addresses(values.get(dhcp.OWN_OPTIONS6.name, {}).get(DNS_SERVERS, b""))
         fields[field] = _lease_time(value) if name == dhcp.LEASE_TIME.name else [str(each) for each in value]
     return fields
@@ -404,6 +428,16 @@ def _lease_time(seconds: int) -> str | None:
         return "infinite"
     units = (("d", 86400), ("h", 3600), ("m", 60), ("s", 1))
     return next(f"{seconds // size}{unit}" for unit, size in units if not seconds % size) if seconds else None
+
+
+def _with_warnings(results: tuple[replies.Change, list[str]]) -> replies.Change:
+    answer, warnings = results
+    return {**answer, "warnings": warnings}
+
+
+def _with_losses(results: tuple[replies.Losses, replies.Change]) -> replies.Change:
+    losses, answer = results
+    return {**answer, **losses}
 
 
 def _with_labels(shared: RecordMap) -> Values:
@@ -423,8 +457,10 @@ def _describe(edit: Edit, applied: list[AppliedConfig]) -> tuple[replies.Differe
 
 
 def _difference(difference: Difference, version: int, limit: int = MAX_LISTED) -> replies.Difference:
+    # The entries of single devices come last, since they may be many and the list is cut off.
     keys = sorted(difference, key=lambda key: (key.startswith((*HOST_KEYS, entries.DENY, LABEL)), key))
-    added, removed = (sum(values[side] is None for values in difference.values()) for side in (0, 1))
+    added = sum(before is None for before, _ in difference.values())
+    removed = sum(after is None for _, after in difference.values())
     return {
         "version": version,
         "changes": [_difference_row(key, *difference[key]) for key in keys[:limit]],

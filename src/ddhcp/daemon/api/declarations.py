@@ -39,14 +39,14 @@ class Declaration(NamedTuple):
 
         Null means absent. Other arguments are dropped, as they may come from a newer ``ddhcpctl``.
         """
-        found = {name: request[name] for name in _ENVELOPE if name in request}
+        arguments = {name: request[name] for name in _ENVELOPE if name in request}
         for name, schema in (*self.arguments.items(), *self.socket_only.items()):
             is_absent = request.get(name) is None or ("enum" in schema and request[name] == "")
             if name in self.required or not is_absent:
-                found[name] = _checked(request, name, schema)
+                arguments[name] = _checked(request, name, schema)
             elif "default" in schema:
-                found[name] = schema["default"]
-        return found
+                arguments[name] = schema["default"]
+        return arguments
 
 
 def _checked(request: Arguments, name: str, schema: Schema) -> object:
@@ -73,9 +73,10 @@ EDIT: Final = {
     "base_version": unsigned("Refuse the change unless this is the current version", maximum=MAX_NUMBER),
     **DRY_RUN,
 }
-# Programs edit single devices in long runs, so these edits read all leases only on request.
+# Naming the affected clients means reading all leases. Programs edit many devices in a row, so these edits do that only
+# on request.
 _DEVICE_EDIT = EDIT | {"affected": boolean("Name the clients that lose their address", default=False)}
-_ALL = LIMIT | {"default": MAX_PAGE}
+_WHOLE_PAGE = LIMIT | {"default": MAX_PAGE}
 _ADDRESS = {"address": string("IPv4 address, IPv6 address or delegated prefix", minLength=1, examples=["10.0.0.5"])}
 _CODE = {"code": integer("DHCP option code", minimum=MIN_OPTION_CODE, maximum=MAX_OPTION_CODE)}
 _SUBJECT = {
@@ -138,9 +139,9 @@ COMMANDS: Final[Mapping[str, Declaration]] = {
     ),
     commands.EXPLAIN: Declaration(_SUBJECT, required=("subject",)),
     commands.REFUSED: Declaration(
-        {"about": string("Only this MAC address or DUID", maxLength=MAX_SUBJECT), "limit": _ALL}
+        {"about": string("Only this MAC address or DUID", maxLength=MAX_SUBJECT), "limit": _WHOLE_PAGE}
     ),
-    commands.PEERS: Declaration({"limit": _ALL}),
+    commands.PEERS: Declaration({"limit": _WHOLE_PAGE}),
     commands.EVENTS: Declaration(
         {"after": unsigned("Only events after this sequence number", maximum=MAX_NUMBER), "limit": LIMIT}
     ),
@@ -155,7 +156,7 @@ COMMANDS: Final[Mapping[str, Declaration]] = {
     ),
     commands.REMOVE_OPTION: Declaration(_CODE | DRY_RUN, required=("code",)),
     commands.RESERVATIONS: Declaration(
-        {"skip": unsigned("Rows to skip", maximum=MAX_NUMBER, default=0), "limit": _ALL},
+        {"skip": unsigned("Rows to skip", maximum=MAX_NUMBER, default=0), "limit": _WHOLE_PAGE},
         socket_only={"about": string("An address, a device or a name", maxLength=MAX_SUBJECT, default="")},
     ),
     commands.RESERVE: Declaration(_ADDRESS | DRY_RUN),

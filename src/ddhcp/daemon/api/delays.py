@@ -2,6 +2,11 @@
 
 Example: a newly reserved address is still leased to another client, so its host has to wait. The warning is derived by
 comparing two configurations, so it is the same for every way to edit, and for a preview.
+
+*Partners* are servers that serve the same clients and divide the free addresses among themselves. While a partner is
+missing, it may still serve by the old configuration. So this server cannot use that partner's addresses, nor grant
+longer times than the partner knows of. The *lead time* is the longest lease granted before a partner has stored it. A
+*scope* is the core's number for a subnet, and a *slot* its number for an IPv6 address or prefix.
 """
 
 from __future__ import annotations
@@ -39,10 +44,10 @@ class Effects:
     """The parts of an edit that may depend on other servers."""
 
     reserved: Mapping[Address, Reservation]  # the addresses that are newly reserved, or for another host
-    ends_reservation: bool
-    changes_prefix_length: bool
-    raises_times: bool
-    added: AddressSet  # to the ranges
+    ends_reservation: bool  # an address is no longer reserved for the host that had it
+    changes_prefix_length: bool  # of delegated prefixes
+    raises_times: bool  # a lease time or the lead time becomes longer
+    added: AddressSet  # the addresses that are new in the ranges
 
 
 def effects_of(before: AppliedConfig, after: AppliedConfig) -> Effects:
@@ -51,16 +56,17 @@ def effects_of(before: AppliedConfig, after: AppliedConfig) -> Effects:
     old = _hosts(before.policy, addresses)
     new = _hosts(after.policy, addresses)
     edited = {address: host for address, host in new.items() if old.get(address) is not host}
-    reserved = {x: host for x, host in edited.items() if x not in old or old[x].fingerprint() != host.fingerprint()}
+    reserved = {
+        address: host
+        for address, host in edited.items()
+        if address not in old or old[address].fingerprint() != host.fingerprint()
+    }
     raises_times = after.config.lead_time_s > before.config.lead_time_s
     added = AddressSet()
     # Most edits change one reservation, and need no address plans.
     if not after.policy.differs_only_in_plain_hosts(before.policy) or _bounds(before) != _bounds(after):
-        old_terms = _terms(before)  # partners store a term for a subnet without ranges too
-        known_s = max(old_terms.values(), default=0)
-        in_use = [x for x in after.plan.scope_numbers if after.plan.size_of(x)]
-        raises_times |= any(_term_s(after, x) > old_terms.get(_network(after.plan, x), known_s) for x in in_use)
-        raises_times |= any(_outlasts(host, old.get(x), x, after) for x, host in edited.items())
+        raises_times |= _lengthens_a_subnets_leases(before, after)
+        raises_times |= any(_outlasts(host, old.get(address), address, after) for address, host in edited.items())
         added = _added(before.plan, after.plan)
     return Effects(
         reserved=reserved,
@@ -83,16 +89,25 @@ def _bounds(applied: AppliedConfig) -> tuple[Pool, int]:
     return applied.config.pool, applied.config.lease_time_s
 
 
-def _term_s(applied: AppliedConfig, scope: ScopeNumber) -> int:
+def _lengthens_a_subnets_leases(before: AppliedConfig, after: AppliedConfig) -> bool:
+    """Return whether a subnet with dynamic addresses gets longer leases. A new subnet is compared with all old ones."""
+    old_times = _longest_leases(before)  # partners know the lease time of a subnet without ranges too
+    longest_s = max(old_times.values(), default=0)
+    plan = after.plan
+    in_use = [scope for scope in plan.scope_numbers if plan.size_of(scope)]
+    return any(_longest_lease_s(after, scope) > old_times.get(_network(plan, scope), longest_s) for scope in in_use)
+
+
+def _longest_lease_s(applied: AppliedConfig, scope: ScopeNumber) -> int:
     return applied.plan.longest_lease_s(scope, applied.config.lease_time_s)
 
 
-def _terms(applied: AppliedConfig) -> dict[object, int]:
+def _longest_leases(applied: AppliedConfig) -> dict[object, int]:
     """Return the longest dynamic lease of each subnet."""
     plan = applied.plan
-    # Where scopes share a network, one with addresses decides, as in the core.
-    scopes = sorted(plan.scope_numbers, key=lambda x: (plan.size_of(x) > 0, _term_s(applied, x)))
-    return {_network(plan, x): _term_s(applied, x) for x in scopes}
+    # Several scopes may have the same network. As in the core, a scope with addresses then wins: it is sorted last.
+    scopes = sorted(plan.scope_numbers, key=lambda scope: (plan.size_of(scope) > 0, _longest_lease_s(applied, scope)))
+    return {_network(plan, scope): _longest_lease_s(applied, scope) for scope in scopes}
 
 
 def _network(plan: AddressPlan, scope: ScopeNumber) -> object:
@@ -102,13 +117,17 @@ def _network(plan: AddressPlan, scope: ScopeNumber) -> object:
 def _outlasts(host: Reservation, former: Reservation | None, address: Address, applied: AppliedConfig) -> bool:
     """Return whether a reservation inside a range gets a longer lease time than it had, and than its subnet has."""
     lease_s = host.profile.lease_time_s
-    if not lease_s or (scope := applied.plan.scope_at(address)) is None or not applied.plan.is_in_ranges(address):
+    if not lease_s:
+        return False
+    scope = applied.plan.scope_at(address)
+    if scope is None or not applied.plan.is_in_ranges(address):
         return False
     former_s = 0 if former is None else former.profile.lease_time_s or 0
-    return lease_s > max(former_s, _term_s(applied, scope))
+    return lease_s > max(former_s, _longest_lease_s(applied, scope))
 
 
 def _added(before: AddressPlan, after: AddressPlan) -> AddressSet:
+    """Return the addresses that are in the ranges after an edit, and were not before."""
     known = AddressSet(span for scope in before.scope_numbers for span in before.dynamic_spans(scope))
     spans = (span for scope in after.scope_numbers for span in after.dynamic_spans(scope))
     return AddressSet(gap for span in spans for gap in known.gaps(*span))
@@ -116,8 +135,13 @@ def _added(before: AddressPlan, after: AddressPlan) -> AddressSet:
 
 def _changes_prefix_length(before: Policy, after: Policy) -> bool:
     """Return whether a new prefix pool overlaps a former one with another delegated length."""
-    old, new = ({pool for subnet in each.subnets6 for pool in subnet.prefix_pools} for each in (before, after))
-    return any(x.length != y.length and x.prefix.overlaps(y.prefix) for x in old - new for y in new - old)
+    old = {pool for subnet in before.subnets6 for pool in subnet.prefix_pools}
+    new = {pool for subnet in after.subnets6 for pool in subnet.prefix_pools}
+    return any(
+        removed.length != added.length and removed.prefix.overlaps(added.prefix)
+        for removed in old - new
+        for added in new - old
+    )
 
 
 def edit_warning(node: Node, effects: Effects, silent: Container[str | None], now: float) -> str:
@@ -128,24 +152,24 @@ def edit_warning(node: Node, effects: Effects, silent: Container[str | None], no
     """
     partners = [peer for peer in node.inspect.known_peers(now) if peer.is_partner]
     absent = [peer for peer in partners if peer.state != "up"]
-    doubted = [peer for peer in partners if peer.state == "up" and address_text(peer.address) in silent]
-    found = list(_reservations(node, effects.reserved, now))
+    unconfirming = [peer for peer in partners if peer.state == "up" and address_text(peer.address) in silent]
+    sentences = list(_reservations(node, effects.reserved, now))
     if effects.added.spans:
-        found += _new_ranges(node, effects.added, now)
+        sentences += _new_ranges(node, effects.added, now)
     if absent and effects.raises_times:
-        found.append(_raised_times(absent))
+        sentences.append(_raised_times(absent))
     if absent and (effects.changes_prefix_length or effects.ends_reservation):
         missed = "length of prefixes" if effects.changes_prefix_length else "reservations"
-        found.append(
+        sentences.append(
             f"{labels(absent)} will go by the earlier {missed} until contact returns, and may lease an address "
             "twice. Do not let it serve without this server."
         )
-    if doubted and (effects.reserved or effects.added.spans or effects.raises_times):
-        found.append(
-            f"{labels(doubted)} may just have failed, and part of this change may then have to wait. "
+    if unconfirming and (effects.reserved or effects.added.spans or effects.raises_times):
+        sentences.append(
+            f"{labels(unconfirming)} may just have failed, and part of this change may then have to wait. "
             "`ddhcpctl status` shows that within seconds, with the command that helps."
         )
-    return " ".join([*found, *_kept_by_stopped(node, effects.reserved, absent)])
+    return " ".join([*sentences, *_free_at_stopped_partners(node, effects.reserved, absent)])
 
 
 def release_warning(node: Node, address: Address, now: float) -> str:
@@ -160,17 +184,19 @@ def _reservations(node: Node, reserved: Mapping[Address, Reservation], now: floa
     """Describe the reservations whose hosts must wait for their address: first those that need ``release``."""
     inspect = node.inspect
     examined = islice(reserved.items(), MAX_FORECASTS)
-    delayed = {x: found for x, host in examined if (found := inspect.forecast.of_reservation(x, host, now))}
+    # A forecast lists what must happen before the host gets its address. It is false if nothing must.
+    forecasts = {address: inspect.forecast.of_reservation(address, host, now) for address, host in examined}
+    delayed = {address: forecast for address, forecast in forecasts.items() if forecast}
     for needs_release in (True, False):
-        addresses = sorted(x for x, found in delayed.items() if found.needs_release is needs_release)
+        addresses = sorted(address for address, forecast in delayed.items() if forecast.needs_release is needs_release)
         if not addresses:
             continue
         names = [leased_text(inspect, address) for address in addresses]
         whose = "its host" if len(names) == 1 else "their hosts"
         yield f"{listed(names)} cannot go to {whose} yet; {_substitutes(node, addresses)}."
         if not needs_release:
-            yield from running_waits(inspect, max(addresses, key=lambda x: delayed[x].wait_s), now)
-        yield advice(inspect, reduce(or_, (delayed[x] for x in addresses)), names, now)
+            yield from running_waits(inspect, max(addresses, key=lambda address: delayed[address].wait_s), now)
+        yield advice(inspect, reduce(or_, (delayed[address] for address in addresses)), names, now)
     if delayed and len(reserved) > MAX_FORECASTS:
         rest = counted(len(reserved) - MAX_FORECASTS, "further reservation")
         yield f"The same may apply to {rest}; see `ddhcpctl explain ADDRESS`."
@@ -186,9 +212,13 @@ def _substitutes(node: Node, reserved: list[Address]) -> str:
 
 
 def _new_ranges(node: Node, added: AddressSet, now: float) -> Iterator[str]:
+    """Warn if the addresses that an edit adds to the ranges cannot all be leased at once."""
     inspect = node.inspect
+    # After a server's loss, addresses are withheld for a wait. A wait that covers only ended leases spares new ranges.
     waits = [wait for wait in inspect.waits.all(now) if REASONS[wait.reason].addresses != ENDED]
-    if forecast := inspect.forecast.of_new_range(added, now) | Forecast(wait_s=waits[0].ends_s if waits else 0.0):
+    wait_s = waits[0].ends_s if waits else 0.0
+    forecast = inspect.forecast.of_new_range(added, now) | Forecast(wait_s=wait_s)
+    if forecast:
         yield "Some or all of the new addresses may be unusable for now."
         if waits:
             yield describe_waits(waits[:1])
@@ -205,13 +235,14 @@ def _raised_times(absent: list[ReplicaPeerView]) -> str:
     return f"{text} If it will never return, run {lines}; the longer time then applies from each next renewal."
 
 
-def _kept_by_stopped(
+def _free_at_stopped_partners(
     node: Node, reserved: Mapping[Address, Reservation], absent: list[ReplicaPeerView]
 ) -> Iterator[str]:
-    """Warn if a stopped partner has kept an address that is reserved now."""
+    """Warn if a stopped partner still has a newly reserved address among the free addresses that it may lease."""
     for peer in (each for each in absent if each.phase == STOPPED.name):
-        if kept := [leased_text(node.inspect, x) for x in reserved if node.inspect.allocator(x) == peer.address]:
+        addresses = [address for address in reserved if node.inspect.allocator(address) == peer.address]
+        if names := [leased_text(node.inspect, address) for address in addresses]:
             yield (
-                f"{label(peer)} is stopped, and takes {listed(kept)} for free. It may lease such an address if it "
+                f"{label(peer)} is stopped, and takes {listed(names)} for free. It may lease such an address if it "
                 "starts without contact to this server. An address outside the ranges is always safe."
             )

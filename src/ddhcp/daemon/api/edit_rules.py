@@ -2,6 +2,9 @@
 
 A rule objects only to what an edit changes, so a stored value can always be submitted again, as in an edited export.
 All functions may be called outside the main thread.
+
+``current`` holds the stored entries and ``changes`` the edit, both as JSON text by key, such as ``subnet NETWORK``. In
+``changes``, None removes an entry.
 """
 
 from __future__ import annotations
@@ -42,12 +45,17 @@ def as_reserved(address: IPv6Address, followed: Sequence[Prefix]) -> IPv6Address
 def with_suffixes(node: Node, changes: Changes) -> Changes:
     """Apply :func:`as_reserved` to reservations, except in a prefix that the same edit makes a subnet of its own."""
     followed = [each for each in node.config.policy.followed_prefixes() if not changes.get(f"{_SUBNET}{each}")]
-    found = dict(changes)
-    for key, value in changes.items() if followed else ():
+    adjusted = dict(changes)
+    if not followed:
+        return adjusted
+    for key, value in changes.items():
         address = reserved_address(key, value)
-        if value and isinstance(address, IPv6Address) and (suffix := as_reserved(address, followed)) != address:
-            found[key] = json.dumps(json.loads(value) | {dhcp.HOST_ADDRESS.name: str(suffix)})
-    return found
+        if not value or not isinstance(address, IPv6Address):
+            continue
+        suffix = as_reserved(address, followed)
+        if suffix != address:
+            adjusted[key] = json.dumps(json.loads(value) | {dhcp.HOST_ADDRESS.name: str(suffix)})
+    return adjusted
 
 
 def with_ranges_in_subnets(current: Values, changes: Changes) -> Changes:
@@ -55,24 +63,24 @@ def with_ranges_in_subnets(current: Values, changes: Changes) -> Changes:
 
     The subnet's own ranges take precedence, so the edit would otherwise have no effect.
     """
-    found = dict(changes)
-    keys = [key for key in (dhcp.RANGES.key, IPV6 + dhcp.RANGES.key) if key in changes]
-    for key in keys:
+    adjusted = dict(changes)
+    global_keys = [key for key in (dhcp.RANGES.key, IPV6 + dhcp.RANGES.key) if key in changes]
+    for key in global_keys:
         wanted = try_parse(key, changes[key]) or ()
         old = set(try_parse(key, current.get(key)) or ())
-        rest = list(wanted)
+        still_global = list(wanted)
         for subnet, network in _subnets_with_ranges(current):
             inside = [each for each in wanted if is_inside(each, network)]
             if not old.issuperset(inside):
-                own = {dhcp.SUBNET_RANGES.name: list(map(str, inside))}
-                found[subnet] = json.dumps(json.loads(current[subnet]) | own)
-                rest = [each for each in rest if each not in inside]
-                found[key] = json.dumps(list(map(str, rest))) if rest else None
+                subnet_ranges = {dhcp.SUBNET_RANGES.name: list(map(str, inside))}
+                adjusted[subnet] = json.dumps(json.loads(current[subnet]) | subnet_ranges)
+                still_global = [each for each in still_global if each not in inside]
+                adjusted[key] = json.dumps(list(map(str, still_global))) if still_global else None
     # If ranges have moved into a subnet and no global one is left, keep the stored global ranges. Without any, the
     # other networks would lease all of their addresses.
-    if len(found) > len(changes):
-        return {key: value for key, value in found.items() if key not in keys or value is not None}
-    return found
+    if len(adjusted) > len(changes):
+        return {key: value for key, value in adjusted.items() if key not in global_keys or value is not None}
+    return adjusted
 
 
 def _subnets_with_ranges(current: Values) -> Iterator[tuple[str, IPv4Network | IPv6Network]]:
@@ -86,7 +94,9 @@ def require_known_to(peers: Sequence[PeerView], current: Values, changes: Change
     """Raise :class:`RequestError` for a change that a peer of an older version cannot apply."""
     _require_shared_failover(peers, current, changes)
     older = [peer.name or peer.node_id.hex() for peer in peers if rejects_unused_ranges(peer.software)]
-    for key in changes if older else ():
+    if not older:
+        return
+    for key in changes:
         if _has_unused_ranges(key, changes) and not _has_unused_ranges(key, current):
             raise RequestError(
                 f"{key}: a server before version 0.8 rejects ranges beside reservations-only ({listed(older)}); "
@@ -125,8 +135,8 @@ def objections(node: Node, current: Values, changes: Changes) -> Iterator[Reques
         name = fields.get(dhcp.HOST_HOSTNAME.name)
         address = fields.get(dhcp.HOST_ADDRESS.name)
         if name and name not in stored_names and not _is_host_name(name):
-            cure = f"use up to {MAX_NAME_BYTES} of a to z, digits and hyphens, or make it the label"
-            yield RequestError(f"{key}: {excerpt(name)} is not a host name; {cure}")
+            remedy = f"use up to {MAX_NAME_BYTES} of a to z, digits and hyphens, or make it the label"
+            yield RequestError(f"{key}: {excerpt(name)} is not a host name; {remedy}")
         if address and _is_withheld(node, Address(int(address))):
             yield RequestError(f"{key}: {address} belongs to a server or router, or is held back", "conflict")
 
@@ -140,4 +150,5 @@ def _is_host_name(name: str) -> bool:
 
 
 def _is_withheld(node: Node, address: Address) -> bool:
+    """Return whether no client may get an address. The core's ``is_reserved`` means excluded, as a router is."""
     return node.inspect.is_reserved(address) and not node.inspect.is_for_a_host(address)

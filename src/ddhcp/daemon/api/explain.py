@@ -1,4 +1,9 @@
-"""Explain the state of an address or client in sentences, for ``ddhcpctl explain``."""
+"""Explain the state of an address or client in sentences, for ``ddhcpctl explain``.
+
+The sentences go into the reply's ``because``, and cover only what this node knows; the caller adds the peers' leases. A
+*decision* is the logged outcome of one recent DHCP message. A *block* is a run of pool addresses, and a server owns a
+block by announcing a *claim* on it at intervals. A *replica* is this node's copy of another server's lease.
+"""
 
 from __future__ import annotations
 
@@ -83,6 +88,7 @@ _REASONS = {
     "stale": "the server was too busy to handle the message in time; the client may have renewed elsewhere since",
     "decline-of-no-lease": "the client does not hold that address here",
 }
+# Why a lease has the length that it has.
 _LENGTH_REASONS = {
     lease_time.CONFIGURED: "the configured lease time",
     lease_time.REQUESTED: "as the client requested, within the configured bounds",
@@ -132,7 +138,7 @@ def explain_address(node: Node, pool: Pool, address: Address, now: float, row: L
     inspect = node.inspect
     block = inspect.block(index, now)
     lease = inspect.lease(address)
-    reserved = inspect.is_reserved(address)
+    is_excluded = inspect.is_reserved(address)  # such as a router's address; this is not about host reservations
     known = lease or _running(inspect.record(address))
     because = []
     host = node.config.policy.hosts.by_address.get(address)
@@ -140,23 +146,18 @@ def explain_address(node: Node, pool: Pool, address: Address, now: float, row: L
         withheld = why_withheld(inspect, address, now)
     else:
         withheld = why_reserved_is_withheld(inspect, address, "The address", now)
-    if host is not None:
         who = "The shared configuration" if host.is_shared else "The configuration"
         because.append(f"{who} reserves it for host {host.name}: no other client gets it.")
     if address in node.held():
         because.append("An operator has excluded the address from leasing (ddhcpctl reserve).")
-    elif reserved:
+    elif is_excluded:
         because.append("The address is reserved (network, broadcast, server or router): it is never leased.")
     elif known is not None:
         because += _describe_lease_and_location(known, inspect, now)
-    elif missing := [node_text(inspect, each) for each in inspect.waits.missing_holders(address, now)]:
-        because.append(f"The address has no lease here, but {missing[0]} may have leased it unheard.")
-    elif withheld or (block is None and (host is not None or inspect.believes_clients(now))):
-        because.append("The address has no lease here.")
-    elif block is None:
-        because.append("The address has no lease. A client that requests the address is refused.")
-    elif block.state == BlockState.OURS:
-        because.append("The address has no lease: it is free.")
+    else:
+        because += _describe_unleased(
+            inspect, address, block, now, is_withheld=bool(withheld), has_host=host is not None
+        )
     because += _describe_subnet(node, address, now) + withheld
     decisions = decisions_for_address(node, address, lease)
     return {
@@ -164,10 +165,26 @@ def explain_address(node: Node, pool: Pool, address: Address, now: float, row: L
         "in_pool": True,
         "block": block_row(block, pool) if block is not None else None,
         "lease": row(lease) if lease is not None else None,
-        "reserved": reserved,
+        "reserved": is_excluded,
         "decisions": [_decision_row(chaddr, decision, now) for chaddr, decision in decisions],
         "because": because,
     }
+
+
+def _describe_unleased(
+    inspect: Inspection, address: Address, block: BlockView | None, now: float, *, is_withheld: bool, has_host: bool
+) -> list[str]:
+    """Describe an address of which this node knows no lease. ``has_host``: the address is reserved for a host."""
+    if missing := inspect.waits.missing_holders(address, now):
+        return [f"The address has no lease here, but {node_text(inspect, missing[0])} may have leased it unheard."]
+    if is_withheld:
+        return ["The address has no lease here."]
+    if block is not None:
+        return ["The address has no lease: it is free."] if block.state == BlockState.OURS else []
+    # No server owns the block. The reserved host may still get the address, or any client while a partner is silent.
+    if has_host or inspect.believes_clients(now):
+        return ["The address has no lease here."]
+    return ["The address has no lease. A client that requests the address is refused."]
 
 
 def explain_client(node: Node, pool: Pool, chaddr: bytes, now: float, row: LeaseRow) -> replies.LocalExplanation:
@@ -188,6 +205,7 @@ def explain_client(node: Node, pool: Pool, chaddr: bytes, now: float, row: Lease
         if accepted and decision is not None and decision.reason in LEFT_TO_OTHERS:
             if_nowhere.append(f"Its address may be from an accepted server ({listed(accepted)}).")
         elif not is_denied:
+            # ``wanted_in`` is an address in the subnet for which the client last asked.
             wanted_in = next((each.wanted_in for each in reversed(decisions) if each.wanted_in), NO_ADDRESS)
             if_nowhere += _why_no_new_lease(inspect.totals(), node.subnets.free_for(wanted_in))
         if decision is None:
@@ -227,11 +245,11 @@ def _describe_subnet(node: Node, address: Address, now: float) -> list[str]:
 
 def decisions_for_address(node: Node, address: Address, lease: StoredLease | None) -> list[tuple[bytes, Decision]]:
     """Return the outcomes of recent DHCP requests for an address or from its client, oldest first."""
-    found: Iterable[tuple[bytes, Decision]] = node.decisions.about(address)
+    decisions: Iterable[tuple[bytes, Decision]] = node.decisions.about(address)
     if lease is not None and lease.chaddr != keys.NO_CHADDR:
         of_holder = ((lease.chaddr, decision) for decision in node.decisions.of(lease.chaddr))
-        found = {*found, *of_holder}
-    return sorted(found, key=lambda each: each[1].at)
+        decisions = {*decisions, *of_holder}
+    return sorted(decisions, key=lambda each: each[1].at)
 
 
 def _decision_row(chaddr: bytes, decision: Decision, now: float) -> replies.Decision:
@@ -280,6 +298,7 @@ def with_block(
         return explained
     block = node.inspect.block_at(address, now)
     sentences = _describe_claim(pool, pool.index_of(address), block, node.inspect)
+    # Mention how the block is served only if that is unusual, as during a takeover.
     if block is not None and block.reason not in ("", NORMAL.reason, NOT_STORED.reason):
         sentences.append(f"In this block the server is {block.service}: {block.meaning}.")
     return {**explained, "because": explained["because"] + sentences}

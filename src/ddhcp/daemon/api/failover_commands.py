@@ -1,5 +1,9 @@
 """The commands by which an operator tells a node what it cannot find out itself.
 
+A silent peer may be dead, or only cut off and still leasing addresses. So a node leaves that peer's free addresses
+alone. After the peer is declared down, the node still withholds them for a *wait*, until any lease that the peer may
+have granted unnoticed has expired.
+
 ``peer-down``: a silent peer is really off. ``retire``: a peer will never return. ``end-wait``: no unknown lease runs on
 the addresses that the node withholds.
 """
@@ -30,14 +34,14 @@ from .arguments import Arguments, RequestError
 if TYPE_CHECKING:
     from ...control_protocol import replies
 
-Absentees = Mapping[NodeIdentity, Absentee]
+Absentees = Mapping[NodeIdentity, Absentee]  # the servers that peers report as missing, which this node may not know
 
 
 def declare_peer_down(
     node: Node, feed: Callable[[DeclarePeerDown], None], arguments: Arguments, evidence: Evidence, now: float
 ) -> replies.PeerDown:
     """Execute ``peer-down`` (Kea's partner-down). Raises :class:`RequestError` if the peer is still running."""
-    peer = _silent(node, _find_peer(node, arguments, evidence, {}, now))
+    peer = _require_silent(node, _find_peer(node, arguments, evidence, absentees={}, now=now))
     feed(DeclarePeerDown(peer.address))
     view = node.inspect.redundancy(now)
     return {
@@ -56,10 +60,11 @@ def retire_peer(
     node: Node, feed: Callable[[RetirePeer], None], arguments: Arguments, evidence: Evidence, now: float
 ) -> replies.Retired:
     """Execute ``retire``, also for a server that only the partners know. Raises :class:`RequestError` if it runs."""
-    peer = _silent(node, _find_peer(node, arguments, evidence, evidence.absentees(), now))
+    peer = _require_silent(node, _find_peer(node, arguments, evidence, evidence.absentees(), now))
     feed(RetirePeer(peer.address))
     view = node.inspect.redundancy(now)
     text = verdict_text(view)
+    # This wait assumes that the lost server may have served alone. Other partners may know better, and shorten it.
     if any(wait.others and wait.reason == SERVED_ALONE.name for wait in view.waits):
         text = (
             f"{text} First see `ddhcpctl status`: the partners may know within seconds that a shorter wait is enough."
@@ -73,15 +78,16 @@ def retire_peer(
 
 
 def end_waits(node: Node, feed: Callable[[EndWaits], None], now: float) -> replies.WaitsEnded:
-    """Execute ``end-wait``."""
+    """Execute ``end-wait``. ``others`` names the peers that may have the same waits, which the command does not end."""
     view = node.inspect.redundancy(now)
     feed(EndWaits())
     others = [label(peer) for peer in view.peers if any(peer.address in wait.others for wait in view.waits)]
     return {"ended_s": math.ceil(wait_s(view)), "others": others}
 
 
-def _silent(node: Node, peer: ReplicaPeerView) -> ReplicaPeerView:
-    if peer.is_running and node.inspect.is_muted:
+def _require_silent(node: Node, peer: ReplicaPeerView) -> ReplicaPeerView:
+    """Return the peer, or raise :class:`RequestError` if there is any sign that it still runs."""
+    if peer.is_running and node.inspect.is_muted:  # this node's disk fails, so it has itself fallen silent
         raise RequestError(f"{label(peer)} still runs. {MUTED}", "conflict")
     if peer.state == "up":
         heard = f"is up (last heard {duration(int(peer.silent_s))} ago); stop it, and"
@@ -102,33 +108,50 @@ def _find_peer(
     wanted = arguments["node"].strip()
     if not wanted:
         raise RequestError('"server" must be the name or address of another server')
-    try:
-        key = str(ip_address(wanted.partition("%")[0]))
-    except ValueError:
-        key = wanted.lower()
-    peers = node.inspect.known_peers(now)
-    known = {peer.address for peer in peers}
-    peers += [
-        ReplicaPeerView(identity, each.name, "unreachable", 0.0, is_partner=False, is_on_client_link=False)
-        for identity, each in absentees.items()
-        if identity not in known
-    ]
-    aliased = {
-        row.address for row in node.peers_of_ours() if row.partner_address and key == dotted(row.partner_address)
-    }
-    aliased |= {row.address for row in node.inspect.peers(now) if key == row.node_id.hex()}
-    aliased |= {identity for identity, each in absentees.items() if key == each.address}
-    found = [
+    key = _normalised(wanted)
+    peers = _peers_and_absentees(node, absentees, now)
+    aliased = _identities_with_alias(node, absentees, key, now)
+    matches = [
         peer
         for peer in peers
         if peer.address in aliased or key in (peer.name.lower(), address_text(peer.address), address_text(peer.locator))
     ]
-    # Last, because servers may have further addresses in common, such as a container bridge's.
-    reporting = {identity for identity, each in evidence.latest.items() if key in each.report.identifiers}
-    found = found or [peer for peer in peers if peer.address in reporting and key not in evidence.addresses()]
-    if not found:
+    if not matches and key not in evidence.addresses():
+        # Each server reports all of its addresses. These are tried last, because servers may have some in common, such
+        # as that of a container bridge.
+        reporting = {identity for identity, dated in evidence.latest.items() if key in dated.report.identifiers}
+        matches = [peer for peer in peers if peer.address in reporting]
+    if not matches:
         raise RequestError(f"{wanted!r} is none of the other servers: {labels(peers) or 'none is known'}", "not-found")
-    if len(found) > 1:
-        addresses = ", ".join(f"{address_text(peer.address)} ({peer.state})" for peer in found[:MAX_NAMED])
+    if len(matches) > 1:
+        addresses = ", ".join(f"{address_text(peer.address)} ({peer.state})" for peer in matches[:MAX_NAMED])
         raise RequestError(f"{wanted!r} matches several servers; give an address: {addresses}", "conflict")
-    return found[0]
+    return matches[0]
+
+
+def _normalised(name_or_address: str) -> str:
+    """Return an IP address in its usual spelling and without a zone such as ``%eth0``, or a name in lower case."""
+    try:
+        return str(ip_address(name_or_address.partition("%")[0]))
+    except ValueError:
+        return name_or_address.lower()
+
+
+def _peers_and_absentees(node: Node, absentees: Absentees, now: float) -> list[ReplicaPeerView]:
+    """Return the peers that this node knows, and each other absentee as an unreachable peer."""
+    peers = node.inspect.known_peers(now)
+    known = {peer.address for peer in peers}
+    return peers + [
+        ReplicaPeerView(identity, absentee.name, "unreachable", silent_s=0.0, is_partner=False, is_on_client_link=False)
+        for identity, absentee in absentees.items()
+        if identity not in known
+    ]
+
+
+def _identities_with_alias(node: Node, absentees: Absentees, key: str, now: float) -> set[NodeIdentity]:
+    """Return the servers whose node ID, or whose address on the client network, is ``key``."""
+    identities = {
+        peer.address for peer in node.peers_of_ours() if peer.partner_address and key == dotted(peer.partner_address)
+    }
+    identities |= {peer.address for peer in node.inspect.peers(now) if key == peer.node_id.hex()}
+    return identities | {identity for identity, absentee in absentees.items() if key == absentee.address}

@@ -1,6 +1,7 @@
 """Read the arguments that may be IPv4 or IPv6.
 
-The lease table keeps an IPv6 address or prefix under a number, its slot. The API takes and shows real addresses.
+The lease table keeps an IPv6 address or prefix under a number, its *slot*. Slots begin at ``FIRST_SLOT``, above all
+leasable IPv4 addresses. The API takes and shows real addresses, so this module converts.
 """
 
 from __future__ import annotations
@@ -15,7 +16,7 @@ from ...core.pool import FIRST_SLOT
 from ...primitives.identifiers import Address
 from .arguments import Arguments, RequestError, address_argument, string_argument
 
-_CURSOR = re.compile("[1-3]?[0-9a-f]{1,15}")
+_CURSOR = re.compile("[1-3]?[0-9a-f]{1,15}")  # a slot minus FIRST_SLOT, in hexadecimal: at most 62 bits
 
 
 def asks_for_ipv6(arguments: Arguments) -> bool:
@@ -52,13 +53,14 @@ def leasable_argument(node: Node, arguments: Arguments) -> tuple[Address, str]:
         if address >= FIRST_SLOT:
             raise RequestError(f"{dotted(address)} is not in the pool {node.subnets.pool}")
         return address, dotted(address)
-    slot, found = node.inspect.slots.find(given) or (slot_of(given.first, given.length), given)
-    if given not in (found, Prefix(found.first)):
-        raise RequestError(f"{given} is part of the delegated prefix {found}; give that")
-    return slot, str(found)
+    # An address outside the configured ranges has a slot too, and may still have a lease there.
+    slot, leasable = node.inspect.slots.find(given) or (slot_of(given.first, given.length), given)
+    if given not in (leasable, Prefix(leasable.first)):  # the first address of a delegated prefix stands for the prefix
+        raise RequestError(f"{given} is part of the delegated prefix {leasable}; give that")
+    return slot, str(leasable)
 
 
 def prefix_argument(arguments: Arguments, name: str) -> Prefix | None:
     """Return the API argument ``name`` if it is an IPv6 address or prefix."""
-    found = read_prefix(string_argument(arguments, name, MAX_SUBJECT))
-    return None if found is None else Prefix(int(found.network_address), found.prefixlen)
+    network = read_prefix(string_argument(arguments, name, MAX_SUBJECT))
+    return None if network is None else Prefix(int(network.network_address), network.prefixlen)

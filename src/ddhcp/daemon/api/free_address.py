@@ -1,4 +1,7 @@
-"""Propose an address to reserve for a device that has none."""
+"""Propose an address to reserve for a device that has none.
+
+The dashboard and ``ddhcpctl reserve`` suggest the address to the operator. Nothing is allocated here.
+"""
 
 from __future__ import annotations
 
@@ -19,9 +22,9 @@ from ...settings.families import is_inside
 from ..cluster.evidence import Evidence
 from .client_list import ClientList
 
-MAX_RANGES: Final = 4  # of a subnet that are tried
-MAX_TRIED: Final = 512  # addresses at the end of each
-_FIRST_SUFFIX: Final = 0x1000  # of IPv6 addresses; people give lower ones to static hosts
+MAX_RANGES: Final = 4  # ranges of a subnet that are searched
+MAX_TRIED: Final = 512  # addresses that are tried at the end of each range
+_FIRST_SUFFIX: Final = 0x1000  # where the search in an IPv6 subnet begins; people give lower suffixes to static hosts
 
 
 class FreeAddresses:
@@ -36,20 +39,23 @@ class FreeAddresses:
     def in_subnet(self, subnet: str, now: float) -> str | None:
         """Return a free address of a subnet, or None if none is among those tried."""
         network = ip_network(subnet)
-        found = self._ipv4(network, now) if isinstance(network, IPv4Network) else self._ipv6(network)
-        servers = {x for each in self._evidence.latest.values() for x in each.report.identifiers}
+        candidates = self._ipv4(network, now) if isinstance(network, IPv4Network) else self._ipv6(network)
+        # Each partner's report lists the partner's own addresses.
+        servers = {address for dated in self._evidence.latest.values() for address in dated.report.identifiers}
         servers.update(self._evidence.addresses())
-        return next((each for each in found if each not in servers), None)
+        return next((each for each in candidates if each not in servers), None)
 
     def _ipv4(self, network: IPv4Network, now: float) -> Iterator[str]:
         inspect = self._node.inspect
         taken = self._infrastructure()
         for start, last in self._spans(network):
             first = max(start, last - MAX_TRIED + 1)
-            taken.update(lease.address for lease in self._clients.running(first, MAX_TRIED, now)[0])
+            leases_of_all_nodes, _ = self._clients.running(first, MAX_TRIED, now)
+            taken.update(lease.address for lease in leases_of_all_nodes)
             for address in map(Address, range(last, first - 1, -1)):
                 record = inspect.record(address)
                 is_bound = record is not None and record.state not in ("released", "expired")
+                # Skip excluded addresses such as a router's, those of hosts, and those that end in .0 or .255.
                 is_withheld = inspect.is_reserved(address) or inspect.is_for_a_host(address) or is_edge(address)
                 if not (is_bound or is_withheld or address in taken):
                     yield dotted(address)
@@ -61,10 +67,11 @@ class FreeAddresses:
         since static hosts tend to be at a network's ends.
         """
         subnets = [each for each in self._settings.all_of(dhcp.SUBNET) if each.get(dhcp.SUBNET_NETWORK) == network]
-        ranges = [*(x for each in subnets for x in each.get(dhcp.SUBNET_RANGES)), *self._settings[dhcp.RANGES]]
+        ranges = [span for subnet in subnets for span in subnet.get(dhcp.SUBNET_RANGES)]
+        ranges += self._settings[dhcp.RANGES]
         first = int(network.network_address) + 1
         last = int(network.broadcast_address) - 1
-        for each in islice((x for x in ranges if is_inside(x, network)), MAX_RANGES):
+        for each in islice((span for span in ranges if is_inside(span, network)), MAX_RANGES):
             yield max(first, int(each.first)), min(last, int(each.last))
         yield first, last - network.num_addresses // 4
         yield first, last
@@ -72,18 +79,19 @@ class FreeAddresses:
     def _infrastructure(self) -> set[Address]:
         """Return the routers, relay agents and DNS servers that the configuration names."""
         config = self._node.config
-        found = {relay.prefix for relay in config.policy.relays}
+        addresses = {relay.prefix for relay in config.policy.relays}
         for subnet in config.policy.subnets:
-            found.update(subnet.routers, (relay.prefix for relay in subnet.relays))
+            addresses.update(subnet.routers, (relay.prefix for relay in subnet.relays))
         for options in (config.options, *(each.profile.options for each in config.policy.subnets)):
-            found.update(addresses_in(options.get(OPT_ROUTER, b"")), addresses_in(options.get(OPT_DNS, b"")))
-        return found
+            addresses.update(addresses_in(options.get(OPT_ROUTER, b"")), addresses_in(options.get(OPT_DNS, b"")))
+        return addresses
 
     def _ipv6(self, network: IPv6Network) -> Iterator[str]:
+        """Yield the addresses that are neither dynamic nor reserved, and whose 64-bit suffix no reservation has."""
         policy = self._node.config.policy
         suffixes = {host.address6 & ANY_LINK.last for host in policy.hosts.special if host.address6 is not None}
         for number in range(_FIRST_SUFFIX, min(_FIRST_SUFFIX + MAX_TRIED, network.num_addresses)):
             address = network[number]
-            is_planned = policy.slots is not None and policy.slots.slot_of(int(address), address.max_prefixlen)
-            if not is_planned and int(address) & ANY_LINK.last not in suffixes:
+            is_leasable = policy.slots is not None and policy.slots.slot_of(int(address), address.max_prefixlen)
+            if not is_leasable and int(address) & ANY_LINK.last not in suffixes:
                 yield str(address)

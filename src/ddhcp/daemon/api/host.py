@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 
 class Host(Daemon, Protocol):
-    """The daemon operations that the API depends on."""
+    """The daemon operations that the API depends on. "Host" here is the process that hosts the API."""
 
     def feed_event(self, event: e.Event) -> None:
         """Pass an event to the node and execute the I/O actions that it requests."""

@@ -22,12 +22,14 @@ _EMPTY: Final[tuple[object, ...]] = ("", [], {})
 
 def host_argument(arguments: Arguments) -> HostEdit:
     """Read a device with its address, host name, subnet, boot settings, classes and options."""
-    (device, kind), name = device_argument(arguments), string_argument(arguments, "name", MAX_TEXT)
+    device, kind = device_argument(arguments)
+    name = string_argument(arguments, "name", MAX_TEXT)
     address = reserved_argument(arguments)
     subnet = subnet_argument(arguments)
-    is_comparable = address and subnet and address.version == subnet.version and not isinstance(address, IPv6Network)
-    if is_comparable and subnet and address not in subnet:
-        raise RequestError(f"{address} is not in the subnet {subnet}")
+    if address and subnet:
+        is_delegated_prefix = isinstance(address, IPv6Network)  # such a prefix lies outside its subnet
+        if address.version == subnet.version and not is_delegated_prefix and address not in subnet:
+            raise RequestError(f"{address} is not in the subnet {subnet}")
     return HostEdit(
         device, address, name, kind=kind, subnet=subnet, options=_options(arguments),
         values=_values(arguments) | _identifiers(arguments, device, kind),
@@ -46,6 +48,7 @@ def _identifiers(arguments: Arguments, device: bytes, kind: str) -> dict[str, ob
 
 
 def _values(arguments: Arguments) -> dict[str, object]:
+    """Validate the optional fields of a reservation, and return those given by their names in the configuration."""
     values = {}
     for name, setting in (*HOST_FIELDS.items(), ("deny", dhcp.DENIED)):
         if (value := arguments.get(name)) is None:
@@ -66,6 +69,7 @@ def _options(arguments: Arguments) -> dict[str, object]:
     options = arguments.get("set_options", {})
     if not isinstance(options, dict):
         raise RequestError('"set_options" must be an object such as {"dns-servers": "10.0.0.53"}')
+    # Only validate the values here. None, which removes an option, needs no validation.
     _values({dhcp.OWN_OPTIONS.name: {name: value for name, value in options.items() if value is not None}})
     if unknown := [name for name in options if not is_option(name)]:
         raise RequestError(f"{excerpt(unknown[0])} is not a DHCP option")
@@ -114,7 +118,7 @@ def reserved_argument(arguments: Arguments) -> Reserved | None:
         return None
     if not is_ipv6(given):
         return IPv4Address(address_argument(arguments, "address"))
-    found = read_prefix(string_argument(arguments, "address", MAX_SUBJECT))
-    if found is None:
+    network = read_prefix(string_argument(arguments, "address", MAX_SUBJECT))
+    if network is None:
         raise RequestError('"address" must be an IP address such as 2001:db8:1::5, or a prefix such as 2001:db8::/56')
-    return found if found.num_addresses > 1 else found.network_address
+    return network if network.num_addresses > 1 else network.network_address

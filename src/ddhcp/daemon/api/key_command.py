@@ -1,4 +1,8 @@
-"""The ``rotate-key`` command, by which ``ddhcp rotate-key`` takes one step. Only the control socket offers it."""
+"""The ``rotate-key`` command, by which ``ddhcp rotate-key`` takes one step. Only the control socket offers it.
+
+The key authenticates the servers to each other, so all must change it in step. Once each server has been given the new
+key ("begin"), the steps are: "check" that all have it, make all "sign" with it, and "revoke" the former key.
+"""
 
 from __future__ import annotations
 
@@ -20,11 +24,11 @@ def rotate_key(node: Node, rotation: KeyRotation, step: str, now: float) -> Defe
     """Take one step of a key rotation. "begin" and "discard" concern only this server, the others all servers."""
     peers: list[NodeIdentity] = []
 
-    def report(replies: dict[NodeIdentity, KeyReply]) -> KeyRotated:
+    def report(answers: dict[NodeIdentity, KeyReply]) -> KeyRotated:
         return {
             "id": rotation.key_id.hex(),
             "unfinished": rotation.is_unfinished,
-            "peers": [{"name": node_text(node.inspect, x), "state": _state(replies.get(x))} for x in peers],
+            "peers": [{"name": node_text(node.inspect, peer), "state": _state(answers.get(peer))} for peer in peers],
         }
 
     try:

@@ -1,4 +1,8 @@
-"""List, filter and search a node's leases."""
+"""List, filter and search the leases that this node stores; ``client_list.py`` lists those of all nodes.
+
+A node has the leases in the address blocks that it owns. It also stores replicas, or ``copies``, of leases in the
+blocks of its peers. A lease is a DHCPv6 lease if its ``address`` is ``FIRST_SLOT`` or higher.
+"""
 
 from __future__ import annotations
 
@@ -47,8 +51,8 @@ class LeaseList:
         for lease in leases:
             block = inspect.block(pool.index_of(lease.address), now) if is_replica else None
             owner = block.owner_address if block is not None else NO_PEER
-            seen = inspect.sighting(lease.address) if not is_replica else None
-            rows.append(lease_row(lease, pool, now, name=names.of(lease), seen=seen, owner=owner, inspect=inspect))
+            last_seen = inspect.sighting(lease.address) if not is_replica else None
+            rows.append(lease_row(lease, pool, now, name=names.of(lease), seen=last_seen, owner=owner, inspect=inspect))
         return rows
 
     def page(
@@ -60,8 +64,8 @@ class LeaseList:
         def is_wanted(lease: StoredLease) -> bool:
             return state in ("", lease.state) and (has_text is None or has_text(lease))
 
-        found, following = self._node.inspect.leases(first, limit, is_wanted, copies=copies, ipv6=ipv6)
-        return self._rows(found, is_replica=copies), following
+        leases, following = self._node.inspect.leases(first, limit, is_wanted, copies=copies, ipv6=ipv6)
+        return self._rows(leases, is_replica=copies), following
 
     def _searcher(self, text: str) -> Callable[[StoredLease], bool]:
         """Return a test of whether a lease matches the search ``text``.

@@ -17,10 +17,8 @@ from .arguments import (
 if TYPE_CHECKING:
     from ...control_protocol import replies
 
-_INTERPRETED_OPTIONS = {
-    OPT_LEASE_TIME: "lease time",
-    OPT_SERVER_ID: "server identifier",
-}  # options the server reads itself
+# The server generates the OWN_OPTIONS itself. These two may still be set: the server reads them as its settings.
+_INTERPRETED_OPTIONS = {OPT_LEASE_TIME: "lease time", OPT_SERVER_ID: "server identifier"}
 
 
 def check_option(code: int, value: bytes) -> None:
@@ -55,14 +53,14 @@ class OptionCommands:
             "options": [{"code": code, "value": value.hex()} for code, value in sorted(options.items())],
             "networks": [
                 {
-                    "interface": each.interface,
-                    "network": each.network,
+                    "interface": network_view.interface,
+                    "network": network_view.network,
                     "options": [
                         {"code": code, "value": option.value.hex(), "from": option.because or self._source(code)}
-                        for code, option in sorted(each.options.items())
+                        for code, option in sorted(network_view.options.items())
                     ],
                 }
-                for each in self._node.client_networks()
+                for network_view in self._node.client_networks()
             ],
             "networks6": networks6,
         }

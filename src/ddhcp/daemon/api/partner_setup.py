@@ -1,4 +1,8 @@
-"""The ``partner-setup`` command: what ``ddhcp init`` and ``ddhcp join`` need to know of the other servers."""
+"""The ``partner-setup`` command: what ``ddhcp init`` and ``ddhcp join`` need to know of the other servers.
+
+The reply has each server's addresses and the settings that it reports, on request also its URLs for alerts, and the
+servers that are missing. In the collected reports, the key ``NO_PEER`` stands for this server.
+"""
 
 from __future__ import annotations
 
@@ -28,19 +32,21 @@ def partner_setup(
     """Execute ``partner-setup``. Partners are asked first, then other servers: a new server may have no partner."""
 
     def fetch_urls(reports: Reports) -> Deferred[replies.PartnerSetup]:
-        values = {peer: values_in(each.report) for peer, each in reports.items()}
-        senders = [peer for peer in values if peer != NO_PEER and values[peer].get(schema.ALERT_URL_FILE.key) == ON]
-        return cluster.alert_urls.fetch(senders if with_alert_urls else [], clock()).map(
+        settings = {peer: values_in(dated.report) for peer, dated in reports.items()}
+        alerting = [
+            peer for peer in settings if peer != NO_PEER and settings[peer].get(schema.ALERT_URL_FILE.key) == ON
+        ]
+        return cluster.alert_urls.fetch(alerting if with_alert_urls else [], clock()).map(
             lambda urls: {
-                "own": values[NO_PEER],
+                "own": settings[NO_PEER],
                 "servers": [
                     {
                         "name": node_name(node, peer),
-                        "addresses": each.report.identifiers,
-                        "settings": values[peer],
+                        "addresses": dated.report.identifiers,
+                        "settings": settings[peer],
                         "alert_urls": urls.get(peer, b"").decode(errors="replace"),
                     }
-                    for peer, each in reports.items()
+                    for peer, dated in reports.items()
                     if peer != NO_PEER
                 ],
                 "missing": _missing(node, cluster, reports, clock()),
@@ -55,12 +61,14 @@ def partner_setup(
 def _missing(node: Node, cluster: ClusterDispatcher, answered: Reports, now: float) -> list[str]:
     """Return the partners that this server or another misses, by a name or address that ``retire`` accepts here."""
     known = node.inspect.known_peers(now)
-    missing = {identity: each.name for identity, each in cluster.evidence.absentees().items()}
-    missing |= {x.address: x.name for x in known if x.is_partner and x.state != "up" and not x.is_running}
-    present = {node.inspect.address, *answered, *node.inspect.retired()}
-    names = [name.lower() for name in (missing | {x.address: x.name for x in known}).values()]
-    return sorted(
-        name if name and names.count(name.lower()) == 1 else str(address_text(identity))
-        for identity, name in missing.items()
-        if identity not in present
-    )
+    missing = {identity: absentee.name for identity, absentee in cluster.evidence.absentees().items()}
+    missing |= {peer.address: peer.name for peer in known if peer.is_partner and not peer.is_running}
+    not_missing = {node.inspect.address, *answered, *node.inspect.retired()}
+    name_of_each_server = missing | {peer.address: peer.name for peer in known}
+    all_names = [name.lower() for name in name_of_each_server.values()]
+
+    def unique_name(identity: NodeIdentity, name: str) -> str:
+        is_unique = bool(name) and all_names.count(name.lower()) == 1
+        return name if is_unique else str(address_text(identity))
+
+    return sorted(unique_name(identity, name) for identity, name in missing.items() if identity not in not_missing)

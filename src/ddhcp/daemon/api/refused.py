@@ -17,7 +17,10 @@ if TYPE_CHECKING:
 
 
 def list_refused(node: Node, free: FreeAddresses, arguments: Arguments, now: float) -> replies.Refused:
-    """Return one row for each device and family, the most recent first."""
+    """Return one row for each device and family, the most recent first.
+
+    With ``about``, return only the rows of that device, each with a free address that could be reserved for it.
+    """
     rows = [_row(node, chaddr, decision, now) for chaddr, decision in node.service.refused(now)]
     if about := arguments.get("about", "").strip():
         rows = [row for row in rows if about.upper() == row["mac"] or about.lower() == row["duid"]]
@@ -28,11 +31,11 @@ def list_refused(node: Node, free: FreeAddresses, arguments: Arguments, now: flo
 
 
 def _row(node: Node, chaddr: bytes, decision: Decision, now: float) -> replies.Refusal:
-    client = node.inspect.slots.client(chaddr)
+    client = node.inspect.slots.client(chaddr)  # a DHCPv6 client is logged under a made-up chaddr; None for DHCPv4
     network: object = None
     if client is not None:
         network = node.inspect.slots.subnet_of(client)
-    elif decision.wanted_in:
+    elif decision.wanted_in:  # an address in the subnet for which the client asked
         network = node.subnets.network_at(decision.wanted_in)
     return {
         "mac": mac_text(chaddr if client is None else client.mac) or None,

@@ -94,8 +94,9 @@ class RequestQueue:
             answer = refusal
         except Exception as error:
             done(error)
-            raise  # the loop reports it
+            raise  # a bug, which the event loop logs
         ended = boot_time()
+        # Pause for long enough that this request's time is MAX_TIME_SHARE of the whole.
         self._throttled_until = ended + (ended - began) * (1 / MAX_TIME_SHARE - 1)
         if isinstance(answer, Deferred):
             answer.then(done)

@@ -1,4 +1,11 @@
-"""Lists shared reservations and denied devices, and explains why a reservation is not in effect."""
+"""Look up reservations, denied devices and the names of devices, and explain why a reservation is not in effect.
+
+A reservation comes from the shared configuration or from this node's own file. A shared reservation that this node
+cannot use, for example because its own file contradicts it, is *inactive*; the others are *in force*.
+
+A *label* is a device's name for people. It is stored in the device's reservation, or *apart* from any reservation under
+the device's MAC address.
+"""
 
 from __future__ import annotations
 
@@ -48,10 +55,11 @@ class ReservationList:
 
     def about(self, subject: str) -> Sequence[Reservation]:
         """Return the reservations in force that have this address, prefix, MAC address, DUID or name."""
-        if (found := read_prefix(subject)) is not None:
-            given = Prefix(int(found.network_address), found.prefixlen)
-            firsts = (given.first, int(self.as_reserved(found.network_address)))
-            return [x for x in self._node.reservations() if x.address6 in firsts or given == x.prefix6]
+        if (network := read_prefix(subject)) is not None:
+            given = Prefix(int(network.network_address), network.prefixlen)
+            whole_or_suffix = (given.first, int(self.as_reserved(network.network_address)))
+            reservations = self._node.reservations()
+            return [host for host in reservations if host.address6 in whole_or_suffix or given == host.prefix6]
         if identifier := client_ids.read_identifier(subject):
             return self._identified(identifier, identifier)
         address = read_ipv4(subject)
@@ -71,6 +79,7 @@ class ReservationList:
         ]
 
     def _identified(self, client_id: bytes, duid: bytes) -> list[Reservation]:
+        """Return the reservations that list this client identifier or this DUID."""
         hosts = self._node.config.policy.hosts.by_identifier
         return [*hosts.get(CLIENT_ID + client_id, ()), *hosts.get(DUID + duid, ())]
 
@@ -81,9 +90,10 @@ class ReservationList:
         subnets = self._subnets(host.address, (*host.subnets, *host.subnets6))
         return reservation_row(host, label, subnets)
 
-    def _subnets(self, address: int | None, only: Iterable[object]) -> list[str]:
+    def _subnets(self, address: int | None, limited_to: Iterable[object]) -> list[str]:
+        """Return the subnet of a reserved IPv4 address, or else the subnets to which the reservation is limited."""
         network = None if address is None else self._node.subnets.network_at(Address(address))
-        return list(map(str, only if network is None else (network,)))
+        return list(map(str, limited_to if network is None else (network,)))
 
     def as_reserved(self, address: IPv6Address) -> IPv6Address:
         """Return an address in the form in which it is reserved: see :func:`.edit_rules.as_reserved`."""
@@ -113,10 +123,13 @@ class ReservationList:
 
     def label_of_lease(self, row: client_ids.Row) -> str | None:
         """Return the label of a lease's device. A label for its client identifier wins over one for its MAC address."""
-        is_by_id = self._node.config.policy.hosts.special and "client_id" in row
-        hosts = self._identified(*client_ids.identifiers_of(row)[:2]) if is_by_id else ()
-        own = next(filter(None, map(label_in, hosts)), None)
-        return own or self.label_of(bytes.fromhex((row["mac"] or "").replace(":", "")))
+        # Any reservation by identifier is among the ``special`` ones. Without those, skip the costly lookup.
+        if self._node.config.policy.hosts.special and "client_id" in row:
+            client_id, duid, _ = client_ids.identifiers_of(row)
+            for host in self._identified(client_id, duid):
+                if label := label_in(host):
+                    return label
+        return self.label_of(bytes.fromhex((row["mac"] or "").replace(":", "")))
 
     def with_names(self, log: replies.ChangeLog) -> replies.ChangeLog:
         """Add the devices' names to the change log, whose keys have only their identifiers."""
@@ -199,14 +212,17 @@ class ReservationList:
     def device_called(self, name: str) -> bytes | None:
         """Return the chaddr of the denied, reserved or unserved device with this name, which must be unique."""
         wanted = name.strip()
-        own = [mac for mac, label in self._manager.effective.local[LABELS].items() if label.lower() == wanted.lower()]
-        found = [mac.ljust(CHADDR_SIZE, b"\0") for mac in own or labels.called(self._manager.shared, wanted)]
+        local_labels = self._manager.effective.local[LABELS]
+        labelled_here = [mac for mac, label in local_labels.items() if label.lower() == wanted.lower()]
+        named = labelled_here or labels.called(self._manager.shared, wanted)
+        chaddrs = [mac.ljust(CHADDR_SIZE, b"\0") for mac in named]
         unserved = self._node.decisions.called(wanted.encode(errors="replace"))
-        found = found or [chaddr for chaddr in unserved if self._node.inspect.slots.client(chaddr) is None]
-        if len(found) > 1:
-            macs = ", ".join(map(mac_text, found[:MAX_AMBIGUOUS_LISTED]))
-            raise RequestError(f"{len(found)} devices are called {wanted!r}: {macs}; give the MAC address of one")
-        return found[0] if found else None
+        # DHCPv6 clients are logged under a made-up chaddr, and are left out here.
+        chaddrs = chaddrs or [chaddr for chaddr in unserved if self._node.inspect.slots.client(chaddr) is None]
+        if len(chaddrs) > 1:
+            macs = ", ".join(map(mac_text, chaddrs[:MAX_AMBIGUOUS_LISTED]))
+            raise RequestError(f"{len(chaddrs)} devices are called {wanted!r}: {macs}; give the MAC address of one")
+        return chaddrs[0] if chaddrs else None
 
     def explain(self, chaddr: bytes, now: float) -> list[str]:
         """Describe a client's host reservation, and why the client does not have the reserved address."""
@@ -222,6 +238,7 @@ class ReservationList:
         who = "The shared configuration" if host.is_shared else "The configuration of this server"
         withheld = why_reserved_is_withheld(node.inspect, host.address, "That address", now)
         is_bound = node.inspect.forecast.at(host.address, now).is_bound
+        # If the address is withheld, and no other client's lease is among the causes, ``withheld`` says it all.
         why = self._why_not(chaddr, host.address, now) if is_bound or not withheld else ""
         lack = f". It does not have that now: {why}" if why else ""
         return [f"{who} reserves {dotted(host.address)} for it{lack}.", *withheld]
@@ -230,7 +247,7 @@ class ReservationList:
         """Return why a device lacks its reserved address; empty if nothing prevents it."""
         inspect = self._node.inspect
         lease = inspect.record(address)
-        present = inspect.record_of(chaddr)
+        own_lease = inspect.record_of(chaddr)
         if lease is not None and lease.state == "leased" and lease.chaddr == chaddr:
             return ""
         if address in self._node.held():
@@ -244,8 +261,8 @@ class ReservationList:
         unavailable = self._recent.latest_of("reservation-unavailable", "mac", mac_text(chaddr))
         if unavailable is not None:
             return f"the address was unavailable at its last request ({unavailable['reason']})"
-        if present is not None and present.state == "leased":
-            return f"it has {dotted(present.address)}, and moves to the reserved address soon after its next renewal"
+        if own_lease is not None and own_lease.state == "leased":
+            return f"it has {dotted(own_lease.address)}, and moves to the reserved address soon after its next renewal"
         latest = self._node.decisions.latest(chaddr)
         if latest is not None and latest.reason in LEFT_TO_OTHERS and latest.address != address:
             return "it uses another server's address, and is offered the reserved one when it starts over"

@@ -41,15 +41,16 @@ class Upload:
         return self._parsed.values
 
     def _problem_row(self, text: str) -> Answer:
-        found = re.fullmatch(f"{re.escape(self._source)}(?::([0-9]+))?: (.*)", text)
-        return {"line": int(found[1]) if found and found[1] else None, "message": found[2] if found else text}
+        """Split an error ``FILE:LINE: MESSAGE``, in which the line is optional, for the dashboard's editor."""
+        match = re.fullmatch(f"{re.escape(self._source)}(?::([0-9]+))?: (.*)", text)
+        return {"line": int(match[1]) if match and match[1] else None, "message": match[2] if match else text}
 
     def is_inactive(self, key: str) -> bool:
         """Return whether the document marks an entry as not in force."""
         return self._parsed is not None and key in self._parsed.inactive
 
     def with_line(self, error: Exception) -> Exception:
-        """Add the line of the entry that the edit has refused to its error."""
+        """If the edit was refused with an error ``KEY: REASON``, add the document's line of that entry to the error."""
         if self._parsed is not None and isinstance(error, RequestError) and error.kind == "bad-request":
             line = self._parsed.lines.get(str(error).partition(": ")[0].removeprefix(IPV6))
             error.problems = [{"line": line, "message": str(error)}]
@@ -57,5 +58,5 @@ class Upload:
 
     def with_ignored(self, answer: replies.Change) -> replies.ConfigApplied:
         """Add the document's settings that cannot be shared to the command's answer."""
-        applied = cast("replies.ConfigApplied", answer)  # which only adds optional keys
+        applied = cast("replies.ConfigApplied", answer)  # that type only adds optional keys
         return {**applied, "ignored": list(self._parsed.ignored) if self._parsed else []}

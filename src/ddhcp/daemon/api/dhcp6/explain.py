@@ -1,7 +1,11 @@
 """Explain the state of an IPv6 address, a delegated prefix or a DHCPv6 client, for ``ddhcpctl explain``.
 
-Finding all leases of a client takes a scan, which the caller does page by page. Here a client is known by its recent
-messages.
+An explanation is a list of sentences, ``because``, and the ``decisions6``: what this node did with the client's recent
+messages. Finding all leases of a client takes a scan, which the caller does page by page. So this module knows a client
+only by its recent messages. The caller drops the sentences in ``if_nowhere6`` if its scan finds a lease.
+
+The core uses its DHCPv4 tables for DHCPv6 too. There, a *slot* stands for an IPv6 address or prefix, and a made-up
+``chaddr`` for one IA of a client. A ``Binding6`` has the real DUID, IAID and address.
 """
 
 from __future__ import annotations
@@ -31,8 +35,9 @@ if TYPE_CHECKING:
     from ....control_protocol import replies
 
 
+# Every explanation has these keys, also one without an IPv4 part.
 _NOTHING_OF_IPV4: Final[replies.LocalExplanation] = {"because": [], "lease": None, "block": None, "decisions": []}
-# The decision log has the terms of DHCPv4 and of the swarm protocol.
+# The core logs its decisions in the terms of DHCPv4 and of the protocol between servers. These tables translate them.
 _MESSAGES: Final = {"DISCOVER": "SOLICIT", "RENEWLEASE": "REQUEST via another server"}
 _OUTCOMES: Final = OUTCOMES | {
     "offered": "answered with an Advertise",
@@ -65,10 +70,10 @@ class Explainer:
         """Describe an address or prefix, or the delegated prefix that contains it."""
         node = self._node
         now = self._clock()
-        found = self._slots.find(wanted)
-        if found is None:
+        slot_and_prefix = self._slots.find(wanted)
+        if slot_and_prefix is None:
             return {**_NOTHING_OF_IPV4, "address6": str(wanted), "decisions6": [], "because": [self._outside(wanted)]}
-        slot, leased = found
+        slot, leased = slot_and_prefix
         because = [] if leased == wanted else [f"{wanted} is part of the prefix {leased}."]
         hosts = [host for host in node.reservations() if leased in _reserved(host, node)]
         because += [f"{_origin(host)} reserves it for host {host.name}: no other client gets it." for host in hosts]
@@ -87,33 +92,40 @@ class Explainer:
             because += why_reserved_is_withheld(node.inspect, slot, str(leased), now)
         else:
             because += why_withheld(node.inspect, slot, now)
-        because += self._management(slot, now, is_bound=lease is not None)
-        decisions = [
-            self._row(client, decision, now)
-            for chaddr, decision in decisions_for_address(node, slot, lease)
-            if (client := holder if lease is not None and chaddr == lease.chaddr else self._slots.client(chaddr))
-        ]
+        because += self._block_sentences(slot, now, is_bound=lease is not None)
+        decisions = []
+        for chaddr, decision in decisions_for_address(node, slot, lease):
+            is_from_holder = lease is not None and chaddr == lease.chaddr
+            client = holder if is_from_holder else self._slots.client(chaddr)
+            if client:
+                decisions.append(self._row(client, decision, now))
         return {**_NOTHING_OF_IPV4, "address6": str(leased), "decisions6": decisions, "because": because}
 
     def _record(self, slot: Address, leased: Prefix) -> tuple[StoredLease, Binding6] | tuple[None, None]:
-        """Return the record of an address or prefix. Two addresses may share a slot."""
+        """Return the lease of an address or prefix, and its client."""
         lease = self._node.inspect.record(slot)
-        holder = self._slots.binding(lease) if lease is not None else None
-        return (None, None) if lease is None or holder is None or holder.text != str(leased) else (lease, holder)
+        if lease is None:
+            return None, None
+        holder = self._slots.binding(lease)
+        if holder.text != str(leased):  # the lease is of another address that maps to the same slot
+            return None, None
+        return lease, holder
 
     def _obstacles(self, host: Reservation, reserved: Prefix, now: float) -> list[str]:
         """Say what keeps a host from its reserved address or prefix."""
         inspect = self._node.inspect
-        found = self._slots.find(reserved)
-        if found is None:
+        slot_and_prefix = self._slots.find(reserved)
+        if slot_and_prefix is None:
             return []
-        withheld = why_reserved_is_withheld(inspect, found[0], str(reserved), now)
-        lease, holder = self._record(*found)
+        slot, leased = slot_and_prefix
+        withheld = why_reserved_is_withheld(inspect, slot, str(reserved), now)
+        lease, holder = self._record(slot, leased)
         if lease is None or holder is None or lease.state != "leased" or is_listed6(holder, host):
             return withheld
         return describe_lease(lease, holder.text, f"DUID {holder.duid.hex(':')}", inspect, now) + withheld
 
     def _outside(self, wanted: Prefix) -> str:
+        """Say why an address or prefix is not among those that this server leases."""
         for subnet in self._node.config.policy.subnets6:
             if wanted.first in subnet.network and subnet.is_retired:
                 return f"{subnet.interface} no longer uses {subnet.network}, so a client gets another address."
@@ -127,52 +139,62 @@ class Explainer:
                     return f"{wanted} is not one of the /{pool.length} prefixes that are delegated from {pool.prefix}."
         return f"{wanted} is no address or delegated prefix of this server's IPv6 subnets; see `ddhcpctl subnets`."
 
-    def _management(self, slot: Address, now: float, *, is_bound: bool) -> list[str]:
-        """Say which node owns the block of a slot (the lease table's number for an IPv6 address or prefix)."""
+    def _block_sentences(self, slot: Address, now: float, *, is_bound: bool) -> list[str]:
+        """Say which node owns the slot's block (its run of neighbouring slots), and any limit on serving it."""
         block = self._node.inspect.block_at(slot, now)
         if block is not None and block.state == BlockState.CLAIMED:
-            found = [f"Its block belongs to {node_text(self._node.inspect, block.owner_address)}."]
+            sentences = [f"Its block belongs to {node_text(self._node.inspect, block.owner_address)}."]
         elif block is not None and block.state == BlockState.OURS:
-            found = ["Its block belongs to this server." if is_bound else "It has no lease, and is this server's."]
+            sentences = ["Its block belongs to this server." if is_bound else "It has no lease, and is this server's."]
         else:
-            found = [] if is_bound else ["It has no lease. A server claims it when it needs more."]
+            sentences = [] if is_bound else ["It has no lease. A server claims it when it needs more."]
         if block is not None and block.reason not in ("", NORMAL.reason, NOT_STORED.reason):
-            found.append(f"For it, this server is {block.service}: {block.meaning}.")
-        return found
+            sentences.append(f"For it, this server is {block.service}: {block.meaning}.")
+        return sentences
 
     def client(self, duid: bytes) -> replies.LocalExplanation:
         """Describe the client with a DUID."""
-        clients = [each for each in self._slots.clients() if each[1].duid == duid]
+        clients = [(chaddr, client) for chaddr, client in self._slots.clients() if client.duid == duid]
         macs = {client.mac for _, client in clients}
-        hosts = [x for x in self._node.reservations() if duid in x.duids or not macs.isdisjoint(x.hardware_addresses)]
+        hosts = [
+            host
+            for host in self._node.reservations()
+            if duid in host.duids or not macs.isdisjoint(host.hardware_addresses)
+        ]
         return {**self._describe(clients, hosts), "duid": duid.hex(":")}
 
     def with_device(self, explained: replies.LocalExplanation, chaddr: bytes) -> replies.LocalExplanation:
         """Add what DHCPv6 knows of a MAC address to its explanation for IPv4."""
         mac = chaddr[:MAC_SIZE]
         clients = self._clients_with(mac)
-        found = self._describe(clients, list(self._node.config.policy.hosts.with_mac(mac)))
+        ipv6_part = self._describe(clients, list(self._node.config.policy.hosts.with_mac(mac)))
         is_unseen_in_ipv4 = not explained["decisions"] and explained["lease"] is None
         if is_unseen_in_ipv4 and (clients or not self._node.subnets.networks()):
-            because = found["because"] + [each for each in explained["because"] if each not in explained["if_nowhere"]]
-            return {**_joined(explained, found), "because": because, "if_nowhere": []}
-        return _joined(explained, found)
+            # The device or the server uses only DHCPv6, so drop the sentences on why there is no IPv4 lease.
+            still_relevant = [sentence for sentence in explained["because"] if sentence not in explained["if_nowhere"]]
+            because = ipv6_part["because"] + still_relevant
+            return {**_joined(explained, ipv6_part), "because": because, "if_nowhere": []}
+        return _joined(explained, ipv6_part)
 
     def with_holder(self, explained: replies.LocalExplanation, chaddr: bytes) -> replies.LocalExplanation:
         """Add the recent DHCPv6 messages of its client to the explanation of an IPv4 address."""
-        found = self._describe(self._clients_with(chaddr[:MAC_SIZE]), ())
-        return _joined(explained, found) if found["decisions6"] else explained
+        ipv6_part = self._describe(self._clients_with(chaddr[:MAC_SIZE]), ())
+        return _joined(explained, ipv6_part) if ipv6_part["decisions6"] else explained
 
     def _clients_with(self, mac: bytes) -> list[tuple[bytes, Binding6]]:
-        return [each for each in self._slots.clients() if each[1].mac == mac]
+        return [(chaddr, client) for chaddr, client in self._slots.clients() if client.mac == mac]
 
     def called(self, name: str) -> replies.LocalExplanation | None:
         """Describe the reserved or unserved DHCPv6 client with a name; None if there is none."""
         wanted = name.strip().lower()
         for host in self._node.reservations():
             is_called = wanted in (host.name.lower(), host.hostname.decode(errors="replace").lower())
-            if wanted and is_called and host.address is None and (host.duids or _reserved(host, self._node)):
-                return self.client(host.duids[0]) if host.duids else self.address(_reserved(host, self._node)[0])
+            if not wanted or not is_called or host.address is not None:
+                continue
+            if host.duids:
+                return self.client(host.duids[0])
+            if reserved := _reserved(host, self._node):
+                return self.address(reserved[0])
         unserved = map(self._slots.client, self._node.decisions.called(wanted.encode(errors="replace")))
         duids = sorted({client.duid for client in unserved if client is not None and client.duid})
         if len(duids) > 1:
@@ -183,6 +205,7 @@ class Explainer:
     def _describe(
         self, clients: Sequence[tuple[bytes, Binding6]], hosts: Iterable[Reservation]
     ) -> replies.LocalExplanation:
+        """Describe the last decision for each IA of a client, and the client's reservations."""
         now = self._clock()
         because = []
         rows: list[replies.Decision6] = []
@@ -229,6 +252,7 @@ def _joined(ipv4: replies.LocalExplanation, ipv6: replies.LocalExplanation) -> r
 
 
 def _reserved(host: Reservation, node: Node) -> list[Prefix]:
+    """Return the IPv6 addresses and the prefix that are reserved for a host."""
     addresses = host.addresses6(node.config.policy.followed_prefixes())
     return [*map(Prefix, addresses), *([host.prefix6] if host.prefix6 else [])]
 

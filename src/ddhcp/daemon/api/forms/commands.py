@@ -1,4 +1,9 @@
-"""The control commands behind the dashboard's forms."""
+"""The control commands behind the dashboard's forms, which read and change one entry of the shared configuration.
+
+``form`` is the kind of entry: "global", "subnet", "class" or "reservation". An entry's key is the form and its subject,
+as in ``subnet 10.0.5.0/24``. The IPv6 part of an entry is stored under a second key that begins with ``IPV6``. A listed
+entry also has this node's ``local`` values, which take precedence over the shared ones.
+"""
 
 from __future__ import annotations
 
@@ -34,14 +39,14 @@ def list_entries(config: ConfigCommands, arguments: Arguments) -> Deferred[repli
     """
     form = arguments["form"]
     about = arguments["about"]
-    current = config.manager.effective
+    effective = config.manager.effective
     inactive = config.manager.inactive()
     if form == dhcp.SUBNET.name:
         about = _follower_of(config.manager.runtime.node, about) or about
 
     def work() -> replies.Entries:
-        shared = current.shared.values
-        local = _own_values(current.local, form)
+        shared = effective.shared.values
+        local = _own_values(effective.local, form)
         keys = list(dict.fromkeys([*_keys(local, form, about), *_keys(shared, form, about)]))
         rows: list[replies.Entry] = [
             {
@@ -52,7 +57,7 @@ def list_entries(config: ConfigCommands, arguments: Arguments) -> Deferred[repli
             }
             for key in keys[:MAX_LISTED]
         ]
-        return {"version": current.shared.version, "entries": rows, "left_out": len(keys) - len(rows)}
+        return {"version": effective.shared.version, "entries": rows, "left_out": len(keys) - len(rows)}
 
     return config.manager.readers.run(work)
 
@@ -79,14 +84,19 @@ def set_entry(config: ConfigCommands, arguments: Arguments) -> Deferred[replies.
             return edits.remove_entry(shared.values, key)
         changes = edits.set_entry(shared.values, form, key, texts, position)
         has_label = form == dhcp.RESERVATION.name and dhcp.NAME.name in texts
-        # Remove any label stored outside the reservation, which would reappear once the reservation's is cleared.
-        return {**changes, **labels.give(shared, dict.fromkeys(_macs(changes) if has_label else (), ""))}
+        # A device may also have a label outside its reservation. Remove that label, or it would reappear as soon as the
+        # label in the reservation is cleared.
+        macs = _macs(changes) if has_label else []
+        return {**changes, **labels.give(shared, dict.fromkeys(macs, ""))}
 
     return config.change(make, arguments, counts_clients=True)
 
 
 def _follower_of(node: Node, network: str) -> str | None:
-    """Name the entry ``::/64`` if the subnet ``network`` derives from it, by following an interface's prefix."""
+    """Return the subject of the entry ``::/64`` from which the subnet ``network`` derives; None if there is none.
+
+    A subnet that is configured as ``::/64`` *follows* an interface: it takes whichever prefix the interface has.
+    """
     policy = node.config.policy
     derived = next((each for each in policy.subnets6 if each.is_followed and str(each.network) == network), None)
     follower = derived and policy.follower(derived.interface)
@@ -96,16 +106,25 @@ def _follower_of(node: Node, network: str) -> str | None:
 
 
 def _macs(changes: Changes) -> list[bytes]:
-    return [mac for x in changes.items() for mac in (entries.try_parse(*x) or {}).get(dhcp.HOST_MAC.name, ())]
+    """Return the MAC addresses of the changed reservations."""
+    macs: list[bytes] = []
+    for key, value in changes.items():
+        fields = entries.try_parse(key, value) or {}
+        macs += fields.get(dhcp.HOST_MAC.name, ())
+    return macs
 
 
 def _own_values(local: Settings, form: str) -> Values:
-    """Return this node's own policy, without its reservations: they replace shared ones as a whole."""
+    """Return the entries of a form in this node's own file.
+
+    Reservations are left out: a local reservation replaces a shared one as a whole, and not field by field.
+    """
     tables = {form: local.entries.get(form, ())} if form in (dhcp.SUBNET.name, dhcp.CLASS.name) else {}
     return document.values_of(Settings(local.given if form == GLOBAL else {}, {}, tables))
 
 
 def _keys(values: Values, form: str, about: str) -> list[str]:
+    """Return the keys of the entries of a form that ``about`` selects; all of them if ``about`` is empty."""
     if form == GLOBAL:
         return [GLOBAL]
     if form != dhcp.RESERVATION.name:
@@ -116,7 +135,7 @@ def _keys(values: Values, form: str, about: str) -> list[str]:
     def is_about(key: str) -> bool:
         fields = entries.try_parse(key, values[key]) or {}
         if not fields.get(dhcp.HOST_MAC.name) and fields.get(dhcp.HOST_ADDRESS.name) in addresses:
-            return True  # it knows its device by a client identifier, a name or a port
+            return True  # the reservation matches by client identifier, name or port, so only its address is known
         if devices:
             return any(not devices.isdisjoint(fields.get(each.name, ())) for each in _IDENTIFYING)
         return not about or any(str(fields[each.name]) == about for each in _NAMING if each.name in fields)

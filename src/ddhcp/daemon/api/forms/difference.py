@@ -26,18 +26,19 @@ def changed_fields(key: str, before: str | None, after: str | None) -> list[Chan
 
 
 def _texts(key: str, value: str | None) -> dict[str, str]:
+    """Return the text of each field of an entry, given the entry's JSON value. Each option is a field of its own."""
     name = key.partition(" ")[0]
-    if value is None:  # without an entry for their order, subnets and classes are sorted
+    if value is None:  # the entry is absent; without an ORDER entry, subnets and classes are in sorted order
         return {name: "sorted"} if key.startswith(ORDER) else {}
-    found: dict[str, str] = {}
+    texts: dict[str, str] = {}
     try:
         parsed = json.loads(value)
         is_table = " " in key and isinstance(parsed, dict)
         for field, given in (parsed if is_table else {name: parsed}).items():
             if isinstance(given, dict) and given:
-                found |= {f"{field}.{option}": text_of(each) for option, each in given.items()}
+                texts |= {f"{field}.{option}": text_of(option_value) for option, option_value in given.items()}
             else:
-                found[field] = text_of(given)
-    except (ValueError, TypeError, RecursionError):  # from a peer
+                texts[field] = text_of(given)
+    except (ValueError, TypeError, RecursionError):  # a peer may have sent a value that this node cannot parse
         return {name: value}
-    return found
+    return texts

@@ -1,4 +1,10 @@
-"""Read and change the entries of the shared configuration field by field. Functions raise ValueError."""
+"""Read and change the entries of the shared configuration field by field, for the dashboard's forms.
+
+A ``form`` is a kind of entry: "global", "subnet", "class" or "reservation". An entry has three shapes here: *texts* as
+the user types them; *fields*, which are the same as a table of TOML values; and JSON text under a key such as ``subnet
+10.0.5.0/24``, as it is stored. The IPv6 part of an entry is stored under a second key, so ``dual_stack`` joins the
+parts for reading and splits them for writing. The functions raise ValueError.
+"""
 
 from __future__ import annotations
 
@@ -24,9 +30,10 @@ def fields_of(values: Values, key: str) -> dict[str, Any]:
     """Return the TOML table of one entry, with both families. The key ``global`` stands for all global settings."""
     if key != GLOBAL:
         parts = {each: values[each] for each in (key, IPV6 + key) if each in values}
-        found = json.loads(dual_stack.join_text(parts).get(key, "{}"))
-        return found if isinstance(found, dict) else {}
-    whole = dual_stack.join_text({k: v for k, v in values.items() if " " not in k.removeprefix(IPV6)})
+        table_fields = json.loads(dual_stack.join_text(parts).get(key, "{}"))
+        return table_fields if isinstance(table_fields, dict) else {}
+    # Each global setting or option is an entry of its own, and only the keys of those entries have no space.
+    whole = dual_stack.join_text({name: text for name, text in values.items() if " " not in name.removeprefix(IPV6)})
     fields = {name: json.loads(value) for name, value in whole.items() if name in SCALARS}
     for name in sorted(name for name in whole if name.startswith((OPTION, OPTION6))):
         table, _, option = name.partition(".")
@@ -67,13 +74,15 @@ def set_entry(current: Values, form: str, key: str, texts: Texts, position: int 
     if missing := [name for name in TABLES[form].required if name not in fields]:
         raise BadValue(f"{missing[0]}: is required")
     new_key = _key_of(form, fields)
+    # A device can have several reservations, whose keys then differ by a suffix such as " #2".
     if key.partition(" #")[0] == new_key or key == new_key:
         new_key = key
     elif form == dhcp.RESERVATION.name:
         new_key = unused_key(new_key, {key.removeprefix(IPV6): None for key in current})
     elif new_key in current:
         raise RequestError(f"{new_key} exists already; edit that one", "conflict")
-    changes = dual_stack.split({**({key: None} if key else {}), new_key: json.dumps(fields)})
+    removal = {key: None} if key else {}  # takes effect only if the key has changed
+    changes = dual_stack.split({**removal, new_key: json.dumps(fields)})
     return changes if form == dhcp.RESERVATION.name else {**changes, **_order(current, form, key, new_key, position)}
 
 
@@ -85,15 +94,19 @@ def remove_entry(current: Values, key: str) -> Changes:
 
 
 def _order(current: Values, form: str, key: str, new_key: str, position: int | None) -> Changes:
+    """Return the change to the stored order of subnets or classes; none if the entry is in its place anyway."""
     keys = keys_of(TABLES[form], current)
-    place = position if position is not None else keys.index(key) if key in keys else len(keys)
-    keys = [each for each in keys if each != key]
-    keys.insert(place, new_key)
-    unchanged = keys_of(TABLES[form], {k: v for k, v in current.items() if k != key} | {new_key: ""})
-    return {} if keys == unchanged else {ORDER + form: json.dumps(keys)}
+    if position is None:
+        position = keys.index(key) if key in keys else len(keys)
+    wanted = [each for each in keys if each != key]
+    wanted.insert(position, new_key)
+    after_edit = {name: value for name, value in current.items() if name != key} | {new_key: ""}
+    return {} if wanted == keys_of(TABLES[form], after_edit) else {ORDER + form: json.dumps(wanted)}
 
 
 def _key_of(form: str, fields: Mapping[str, Any]) -> str:
+    """Validate the fields of an entry, and return the key that follows from them."""
+
     def read(setting: Setting[object], given: object, name: str) -> object:
         try:
             return setting.kind.read(given)
@@ -110,12 +123,14 @@ def _key_of(form: str, fields: Mapping[str, Any]) -> str:
 
 
 def _patched(fields: Mapping[str, Any], changes: Mapping[str, Any]) -> dict[str, Any]:
-    found = dict(fields)
+    """Apply changes to the fields of an entry, and to a table of options one option at a time. None removes."""
+    patched = dict(fields)
     for name, value in changes.items():
         if name in OPTION_TABLES:
-            value = {option: x for option, x in {**fields.get(name, {}), **value}.items() if x is not None} or None
-        found[name] = value
-    return {name: value for name, value in found.items() if value is not None}
+            options = {**fields.get(name, {}), **value}
+            value = {option: given for option, given in options.items() if given is not None} or None
+        patched[name] = value
+    return {name: value for name, value in patched.items() if value is not None}
 
 
 def _values(form: str, texts: Texts) -> dict[str, Any]:
@@ -139,7 +154,7 @@ def _value(name: str, text: object, setting: Setting[object] | None, *, is_list:
         raise BadValue(f"{name}: must be text")
     try:
         value = value_of(text.strip(), setting, is_list=is_list) if text.strip() else None
-        json.dumps(value)
+        json.dumps(value)  # raises TypeError for a TOML date or time, which cannot be stored
     except TypeError:
         raise BadValue(f"{name}: takes no date or time; put it in quotes") from None
     except BadValue as error:

@@ -1,4 +1,8 @@
-"""Describe the shared settings for forms. Everything comes from the settings' schema."""
+"""Describe the fields of the dashboard's forms: title, help, default, example and group.
+
+There is one form for the global settings, and one each for a subnet, a class and a reservation. The fields come from
+the settings' schema, so a new setting appears in its form by itself. This module adds only their order and grouping.
+"""
 
 from __future__ import annotations
 
@@ -22,6 +26,7 @@ _GLOBAL_OPTIONS: Final = (dhcp.GLOBAL_OPTIONS, dhcp.GLOBAL_OPTIONS6)
 FORMS: Final[Mapping[str, Mapping[str, Setting[object]]]] = {
     GLOBAL: {**SCALARS, **{each.key: each for each in _GLOBAL_OPTIONS}},
     **FIELDS,
+    # The subnet ::/64, which takes its prefix from an interface, has all fields of a subnet and ``interface`` too.
     dhcp.SUBNET.name: shared_fields(dhcp.SUBNET.name, {dhcp.SUBNET_NETWORK.name: FOLLOWED}),
 }
 # Settings that are tables of options, and the DHCP version of those options.
@@ -37,6 +42,7 @@ _FIRST: Final[Mapping[str, tuple[Setting[object], ...]]] = {
         dhcp.LEASE_TIME, dhcp.SUBNET_RELAYS, dhcp.SUBNET_INTERFACE,
     ),
 }  # fmt: skip
+# The title of each folded group, by the setting's name and, in _TABLE_GROUPS, by the setting's TOML table.
 _GROUPS: Final = {
     setting.name: title
     for title, settings in (
@@ -60,7 +66,8 @@ _TABLE_GROUPS: Final = {
     "ddns": "Dynamic DNS",
     "failover": "Failover",
 }
-# In an IPv6 subnet, ``options`` and ``force-options`` mean DHCPv6, so a subnet needs neither of the other two.
+# The IP versions of the subnets that need a field; the default is both. In an IPv6 subnet, ``options`` and
+# ``force-options`` already mean DHCPv6, so no subnet needs ``options6`` or ``force-options6``.
 _SUBNET_FAMILIES: Final = {
     **dict.fromkeys((each.name for each in (*dhcp.IPV4_PROFILE, dhcp.SUBNET_ROUTERS)), (4,)),
     **dict.fromkeys((each.name for each in (*dhcp.IPV6_PROFILE, dhcp.PREFIX_POOLS, dhcp.SUBNET_INTERFACE_ID)), (6,)),
@@ -81,39 +88,56 @@ def describe_forms() -> Answer:
             }
             for form, fields in FORMS.items()
         },
-        **{
-            key: [
-                {"name": x.name, "title": title_of(GLOBAL, x.name), "code": x.code, "accepts": x.kind.value}
-                for x in found
-                if x.code not in own
-            ]
-            for key, found, own in (
-                ("options", OPTIONS.values(), {*OWN_OPTIONS, OPT_SERVER_ID}),
-                ("options6", OPTIONS6.values(), OWN_OPTIONS6),
-            )
-        },
+        # The server fills in OWN_OPTIONS and OWN_OPTIONS6 itself, so the forms do not offer them.
+        "options": [
+            _option(option.name, option.code, option.kind.value)
+            for option in OPTIONS.values()
+            if option.code not in (*OWN_OPTIONS, OPT_SERVER_ID)
+        ],
+        "options6": [
+            _option(option.name, option.code, option.kind.value)
+            for option in OPTIONS6.values()
+            if option.code not in OWN_OPTIONS6
+        ],
     }
 
 
+def _option(name: str, code: int, accepts: str) -> Answer:
+    return {"name": name, "title": title_of(GLOBAL, name), "code": code, "accepts": accepts}
+
+
 def _in_order(form: str, fields: Mapping[str, Setting[object]]) -> list[tuple[str, Setting[object]]]:
-    ranks = {each.key: rank for rank, each in enumerate(_FIRST[form])}
-    return sorted(fields.items(), key=lambda item: ranks.get(item[1].key, len(ranks)))
+    positions = {each.key: position for position, each in enumerate(_FIRST[form])}
+    return sorted(fields.items(), key=lambda item: positions.get(item[1].key, len(positions)))
+
+
+def _default_text(form: str, setting: Setting[object]) -> str:
+    """Say what applies if a field is left empty."""
+    table = TABLES.get(form)
+    if table is not None and setting in (*table.profile, dhcp.SUBNET_ROUTERS):
+        return "inherited"
+    return "none" if setting is dhcp.NAME else default_of(setting).strip('"')
+
+
+def _choices(setting: Setting[object]) -> list[str]:
+    kind = setting.kind
+    if kind is BOOLEAN:
+        return ["true", "false"]
+    return list(kind.words) if isinstance(kind, Choice) else []
 
 
 def _field(form: str, name: str, setting: Setting[object]) -> Answer:
-    kind = setting.kind
     table = TABLES.get(form)
     example = (table.example if table else {}).get(name) or _EXAMPLES.get(name) or setting.example
     is_first = any(each.key == setting.key for each in _FIRST[form])
-    is_inherited = table is not None and setting in (*table.profile, dhcp.SUBNET_ROUTERS)
     return {
         "name": name,
         "title": title_of(form, name),
         "help": setting.help,
-        "accepts": kind.describe(),
-        "default": "inherited" if is_inherited else "none" if setting is dhcp.NAME else default_of(setting).strip('"'),
+        "accepts": setting.kind.describe(),
+        "default": _default_text(form, setting),
         "example": None if example is None else text_of(example),
-        "choices": ["true", "false"] if kind is BOOLEAN else list(kind.words) if isinstance(kind, Choice) else [],
+        "choices": _choices(setting),
         "options": OPTION_TABLES.get(name),
         "required": table is not None and name in table.required,
         "group": None if is_first else _TABLE_GROUPS.get(setting.table) or _GROUPS.get(setting.name, "Other settings"),

@@ -24,18 +24,19 @@ def text_of(value: object) -> str:
 
 
 def option_text_of(value: object) -> str:
-    """Like :func:`text_of`, for an option, which a plain ``false`` would suppress."""
+    """Like :func:`text_of`, for an option. A plain ``false`` suppresses an option, so the text "false" is quoted."""
     return toml(value) if value == "false" else text_of(value)
 
 
 def list_text_of(value: object) -> str:
-    """Like :func:`text_of`, for a setting that is a list although its only item may be written alone."""
+    """Like :func:`text_of`, for a list. TOML is used if an item would be split at a comma, or read as a number."""
     items = value if isinstance(value, list) else [value]
     is_ambiguous = any(isinstance(item, str) and ("," in item or _NUMBER.fullmatch(item)) for item in items)
     return toml(value) if is_ambiguous else text_of(value)
 
 
 def _is_plain(value: object) -> bool:
+    """Return whether a value can be written without quotes."""
     if not isinstance(value, str):
         return isinstance(value, int | float)
     return bool(value) and value == value.strip() and value.isprintable() and not value.startswith(_TOML_STARTS)
