@@ -1,4 +1,9 @@
-"""Accept HTTP connections, and rebind when an interface is recreated."""
+"""Accept HTTP connections, and rebind when an interface is recreated.
+
+uvicorn's own listeners accept without limit, and a flood of connections would then take the descriptors and the CPU
+time that DHCP needs. So this module accepts in batches, within ``ConnectionLimits``, and hands each connection to
+uvicorn.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +30,7 @@ EXHAUSTED_PAUSE_S = 1.0  # after running out of descriptors or memory
 REBIND_INTERVAL_S = 5.0
 TLS_TIMEOUT_S = 5.0  # for the handshake, and for the shutdown
 
-ProtocolFactory = Callable[[Callable[[Evictable], None]], Evictable]
+ProtocolFactory = Callable[[Callable[[Evictable], None]], Evictable]  # takes the callback for a closed connection
 
 
 class Acceptor:
@@ -43,6 +48,7 @@ class Acceptor:
                 self._listeners.append(UnixListener(listen.path or ""))
             else:
                 for device in devices(listen.host, listen.interface):
+                    # With port 0, the kernel picks the first listener's port, and the further listeners use the same.
                     port = self.address[1] if self._listeners else listen.port
                     self._listeners.append(TcpListener(listen.host, port, device))
         except OSError as error:
@@ -77,6 +83,7 @@ class Acceptor:
             self._loop.remove_reader(listener.socket)
 
     def _accept(self, listener: Listener) -> None:
+        """Accept one batch of connections. Unless that empties the backlog, pause before the next batch."""
         assert self._loop is not None
         pause_s = ACCEPT_PAUSE_S
         for _ in range(ACCEPT_BATCH):

@@ -24,10 +24,11 @@ READ_ACCESS_HINT = "set a token with --http-read-token-file, or allow anonymous 
 
 @dataclass(frozen=True, slots=True)
 class Caller:
-    """What the credentials of an HTTP request permit. ``name`` is that of its token, if it has a valid one.
+    """What the credentials of an HTTP request permit.
 
-    ``may_change``: it has a write token as Bearer. ``has_write_token``: it has one as Bearer or Basic. ``person``: who
-    the request claims to come from. ``address``: its source IP address.
+    ``name``: the name of the request's token; None without a valid token. ``has_write_token``: the request has a write
+    token, as Bearer or as the Basic password. ``may_change``: it has that token as Bearer, as the JSON API requires.
+    ``person``: who the request claims to come from. ``address``: its source IP address.
     """
 
     name: str | None
@@ -44,7 +45,7 @@ class Caller:
 
     @property
     def signature(self) -> str:
-        """Who makes a change, for the change log. The person is only a claim, so the token is always mentioned."""
+        """Who makes a change, for the change log. The person is not verified, so the token is always mentioned."""
         token = f"token {self.name}" if self.is_named else "unnamed token"
         if self.person and self.person != self.name:
             return f"{self.person} ({token})"
@@ -78,12 +79,18 @@ class Access:
 
         Basic credentials (RFC 7617) alone permit no change: browsers also attach them to cross-site requests.
         """
-        user, given = _credentials(authorization)
-        writer, reader = (None if each is None else name_of(given, each.get()) for each in (self.writers, self.readers))
+        user, token = _credentials(authorization)
+        writer = None if self.writers is None else name_of(token, self.writers.get())
+        reader = None if self.readers is None else name_of(token, self.readers.get())
         name = writer or reader
         is_bearer = authorization.lower().startswith("bearer ")
-        is_writer, person = writer is not None, "" if user == given else user  # some clients send the token as both
-        return Caller(name, self.is_open or name is not None, is_writer and is_bearer, is_writer, person)
+        return Caller(
+            name,
+            may_read=self.is_open or name is not None,
+            may_change=writer is not None and is_bearer,
+            has_write_token=writer is not None,
+            person="" if user == token else user,  # some clients also send the token as the user name
+        )
 
     def tokens(self) -> dict[Setting[object], Tokens]:
         """Return the tokens in force, by the setting that names their file."""
@@ -103,13 +110,15 @@ class Access:
 
 def load_access(settings: Settings) -> Access:
     """Read the token and certificate files of an HTTP server. Raises :class:`StartError`."""
-    writers, readers = (
-        None if path is None else Watched(partial(read_tokens, path), [path])
-        for path in (settings[schema.HTTP_TOKEN_FILE], settings[schema.HTTP_READ_TOKEN_FILE])
-    )
+    writers = _tokens_in(settings[schema.HTTP_TOKEN_FILE])
+    readers = _tokens_in(settings[schema.HTTP_READ_TOKEN_FILE])
     is_local = is_private(parse_listen(settings[schema.HTTP_LISTEN] or ""))
     is_open = settings[schema.HTTP_OPEN] or (readers is None and is_local)
     return Access(writers, readers, is_open, load_tls(settings), _names_in(settings[schema.HTTP_CERT_FILE]))
+
+
+def _tokens_in(path: str | None) -> Watched[Tokens] | None:
+    return None if path is None else Watched(partial(read_tokens, path), [path])
 
 
 def _names_in(cert_file: str | None) -> Watched[list[str]] | None:

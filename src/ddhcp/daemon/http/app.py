@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from starlette.applications import Starlette
 from starlette.convertors import StringConvertor, register_url_convertor
@@ -26,9 +26,6 @@ from .openapi import description
 from .queries import Queries, Unavailable
 from .routes import ENDPOINTS, EVENT_STREAM, PREFIX
 from .static_files import FILES
-
-if TYPE_CHECKING:
-    pass
 
 _STATUS_CODES = {"bad-request": 400, "not-found": 404, "conflict": 409}
 
@@ -74,6 +71,7 @@ def make_app(
 
 
 async def _dispatch(queries: Queries, endpoint: Endpoint, request: Request) -> Response:
+    """Answer a request of the JSON API, by the endpoint's control command or by its own handler function."""
     body = await request.body() if endpoint.is_change else b""
     parsed = endpoint.parse(request.path_params, request.query_params.multi_items(), body)
     if isinstance(endpoint.handler, str):
@@ -102,11 +100,18 @@ async def _liveness(queries: Queries, request: Request) -> Response:
 
 
 async def _readiness(queries: Queries, request: Request) -> Response:
+    """Answer ``/readyz``. It needs no token, so it has only the summary of each finding, not the full text."""
     status = await queries.status()
-    public = [{"name": x["name"], "level": x["level"], "text": x["summary"]} for x in status["problems"]]
-    failing, warnings = ([x for x in public if x["level"] == level] for level in ("failing", "warning"))
+    findings = [{"name": each["name"], "level": each["level"], "text": each["summary"]} for each in status["problems"]]
+    failing = [finding for finding in findings if finding["level"] == "failing"]
+    warnings = [finding for finding in findings if finding["level"] == "warning"]
+    if status["stopping"]:
+        state = "stopping"
+    elif status["learning"]:
+        state = "learning"
+    else:
+        state = status["health"]
     is_ready = status["ready"]
-    state = "stopping" if status["stopping"] else "learning" if status["learning"] else status["health"]
     answer = {"ready": is_ready, "state": state, "problems": failing} | ({"warnings": warnings} if warnings else {})
     return _json(answer, 200 if is_ready else 503)
 

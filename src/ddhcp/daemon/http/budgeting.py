@@ -1,4 +1,9 @@
-"""Limit the memory that HTTP bodies take: count each request and response towards the daemon's memory budgets."""
+"""Limit the memory that HTTP bodies take: count each request and response towards the daemon's memory budgets.
+
+Without a limit, a few large uploads or slow readers could exhaust the memory that DHCP needs. ``hold`` sets how many
+bytes one request uses of a budget, and raises ``OverBudget`` if they do not fit. Parsed data takes more memory than its
+text, so each JSON value or CSV cell counts ``VALUE_BYTES`` more.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +20,7 @@ from .routes import HOSTS_CSV, PREFIX
 
 MAX_CELLS = 700_000  # of a CSV file: 32,768 rows of 20 columns
 _CHUNK = 64 << 10  # bytes of a response that a connection buffers
-_VALUES_PER_ROW = 12  # of a CSV file, once it is read
+_VALUES_PER_ROW = 12  # the least that a CSV row counts, since each row becomes a whole reservation
 
 
 def within_budgets(app: ASGIApp) -> ASGIApp:
@@ -32,12 +37,14 @@ def within_budgets(app: ASGIApp) -> ASGIApp:
 
 
 class _Exchange:
+    """One request and its response. Its ``receive`` and ``send`` replace those of ASGI."""
+
     def __init__(self, scope: Scope, receive: Receive, send: Send) -> None:
         self._scope = scope
         self._receive = receive
         self._send = send
         self._budget = REQUESTS if CALLER.get().has_write_token else READERS_REQUESTS
-        self._is_refused = False
+        self._is_refused = False  # an error was sent in place of the response, whose body is then dropped
 
     def release(self) -> None:
         self._budget.release(self)
@@ -76,11 +83,11 @@ class _Exchange:
             await self._start(message)
         elif not self._is_refused:
             body = message.get("body", b"")
-            at = 0
-            while len(body) - at > _CHUNK:
-                await self._send({**message, "body": body[at : at + _CHUNK], "more_body": True})
-                at += _CHUNK
-            await self._send({**message, "body": body[at:]})
+            sent = 0
+            while len(body) - sent > _CHUNK:
+                await self._send({**message, "body": body[sent : sent + _CHUNK], "more_body": True})
+                sent += _CHUNK
+            await self._send({**message, "body": body[sent:]})
 
     async def _start(self, message: Message) -> None:
         try:
@@ -97,6 +104,7 @@ class _Exchange:
 
 
 def _count_cells(sheet: bytes) -> int:
+    """Estimate the values of a CSV file without parsing it, from its most frequent line end and delimiter."""
     rows = max(map(sheet.count, b"\r\n"))
     cells = rows + max(map(sheet.count, b",;\t|"))
     if cells > MAX_CELLS:

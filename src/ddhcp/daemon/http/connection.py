@@ -33,7 +33,7 @@ class Connection(H11Protocol, Evictable):
         self._on_close = on_close
         self._count_malformed = count_malformed
         self._waiting_since = self.loop.time()
-        self._stuck_since: float | None = None
+        self._stuck_since: float | None = None  # when the send buffer became full
         self._timer: asyncio.TimerHandle | None = None
 
     def handle_events(self) -> None:
@@ -64,7 +64,7 @@ class Connection(H11Protocol, Evictable):
         return self.cycle is None or self.cycle.response_complete
 
     def close_if_idle(self) -> bool:
-        if self.transport is None and self.abort_handshake is not None:
+        if self.transport is None and self.abort_handshake is not None:  # still in the TLS handshake
             self.abort_handshake()
             return True
         is_idle = self.transport is not None and self._awaits_request

@@ -1,14 +1,16 @@
-"""Fetch the rows that make up devices, and filter and sort the devices for the dashboard.
+"""The dashboard's list of devices, and its page for one device.
 
-This runs in the HTTP thread, and reads from the main loop in small pages.
+The daemon knows leases, reservations, denials and refusals, but people think in devices. This module fetches those
+rows, has ``control_protocol.devices`` group them into devices, and filters and sorts the result. It runs in the HTTP
+thread, and reads from the main loop in small pages.
 """
 
 from __future__ import annotations
 
-import math
 from collections.abc import Callable, Iterable
 from ipaddress import ip_address
 from itertools import islice
+from operator import itemgetter
 from typing import Final
 
 from ...control_protocol import client_ids, commands
@@ -19,9 +21,10 @@ from .queries import CLIENTS_TTL_S, ROWS_PER_STEP, Object, Queries, network_of
 
 MAX_DEVICES: Final = 100_000  # about 100 MB while a list is built
 MAX_NAMED: Final = 8  # addresses of a device whose DNS names are looked up
-SEARCH_TTL_S: Final = 5.0  # each key press is a search
+SEARCH_TTL_S: Final = 5.0  # each key press is a search, so searches reuse the list for longer
 
 
+# The filter for each value of the parameter "show". A device is listed if the result is true.
 SHOWN: Final[dict[str, Callable[[Device], object]]] = {
     "current": lambda device: device.current or device.hosts or device.denial or device.refusal,
     "leased": lambda device: device.current,
@@ -31,7 +34,7 @@ SHOWN: Final[dict[str, Callable[[Device], object]]] = {
     "ended": lambda device: device.leases and not device.current,
     "all": lambda device: True,
 }
-# Devices without a value come last in both directions.
+# The sort key for each value of the parameter "sort". Devices without a value come last in both directions.
 ORDERS: Final[dict[str, Callable[[Device], float | str | None]]] = {
     "address": lambda device: next(map(address_order, device.addresses), None),
     "name": lambda device: folded(str(device.first("label") or device.first("hostname") or "")) or None,
@@ -42,12 +45,16 @@ ORDERS: Final[dict[str, Callable[[Device], float | str | None]]] = {
 
 
 async def _collect(queries: Queries, *, quick: bool = False, about: str | None = None) -> tuple[Devices, Object]:
-    """Read all devices, and which nodes have replied; with ``quick`` only the first page of each source."""
+    """Return the devices, and the summary of which nodes have reported their leases.
+
+    ``quick``: read only the first page of each source. ``about``: read only the rows of this address, identifier or
+    name.
+    """
     leases: list[Object] = []
     nodes = Object()
     for family in (4, 6):
-        found, replied = await _leases(queries, family, quick=quick, about=about)
-        leases += found
+        of_family, replied = await _leases(queries, family, quick=quick, about=about)
+        leases += of_family
         nodes = less_complete(nodes, replied)
     reservations = await _reservations(queries, leases, quick=quick, about=about)
     refusals = (await queries.command(commands.REFUSED, about=about))["refused"]
@@ -71,19 +78,25 @@ async def _leases(queries: Queries, family: int, *, quick: bool, about: str | No
 
 
 async def _reservations(queries: Queries, leases: list[Object], *, quick: bool, about: str | None) -> Object:
-    found: Object = {"hosts": [], "shared": [], "denied": []}
+    """Fetch the reservations and denials: all of them, or those of the device ``about``, which has ``leases``."""
     subjects = [about]
-    for lease in leases if about else ():
-        subjects += filter(None, [*lease_identifiers(lease), lease["reserved"] and lease["address"]])
+    if about:
+        # The device's reservation may name it by another identifier, or be known only by the leased address.
+        for lease in leases:
+            subjects += filter(None, lease_identifiers(lease))
+            if lease["reserved"]:
+                subjects.append(lease["address"])
+    rows: Object = {"hosts": [], "shared": [], "denied": []}
     for subject in dict.fromkeys(subjects):
         skip: int | None = 0
         while skip is not None:
             page = await queries.command(commands.RESERVATIONS, skip=skip, limit=ROWS_PER_STEP, about=subject)
-            found["hosts"] += [row for row in page["hosts"] if not about or row not in found["hosts"]]
-            for name in ("shared", "denied") if subject == about else ():  # the command does not filter these
-                found[name] += [row for row in page[name] if about in (None, row["mac"])]
+            rows["hosts"] += [row for row in page["hosts"] if not about or row not in rows["hosts"]]
+            if subject == about:  # the command does not filter these two lists, so one subject's pages suffice
+                for name in ("shared", "denied"):
+                    rows[name] += [row for row in page[name] if about in (None, row["mac"])]
             skip = None if quick else page["next"]
-    return found
+    return rows
 
 
 async def list_devices(
@@ -93,42 +106,46 @@ async def list_devices(
     """Return a filtered and sorted page of the devices of all nodes."""
     network = network_of(subnet) if subnet else None
     ttl_s = SEARCH_TTL_S if search else CLIENTS_TTL_S
-    found, nodes = await queries.cached(("devices", quick), ttl_s, lambda: queries.scan(_collect(queries, quick=quick)))
-    devices: Iterable[Device] = filter(SHOWN[show], islice(found.by_id.values(), MAX_DEVICES))
+    known, nodes = await queries.cached(("devices", quick), ttl_s, lambda: queries.scan(_collect(queries, quick=quick)))
+    devices: Iterable[Device] = filter(SHOWN[show], islice(known.by_id.values(), MAX_DEVICES))
     if network is not None:
         devices = (
-            each for each in devices if any(ip_address(place.partition("/")[0]) in network for place in each.places)
+            device
+            for device in devices
+            if any(ip_address(place.partition("/")[0]) in network for place in device.places)
         )
     if search.strip():
         matches = matcher(search)
-        devices = (each for each in devices if matches(*each.rows))
-    keyed = [(ORDERS[sort](each), each) for each in devices]
-    ordered = sorted((pair for pair in keyed if pair[0] is not None), key=_first, reverse=descending)
-    ordered += (pair for pair in keyed if pair[0] is None)
-    rows = [each.as_json() for _, each in ordered[skip : skip + limit]]
-    return {"api": API_VERSION, "devices": rows, "total": len(ordered), "nodes": nodes}
-
-
-def _first(pair: tuple[float | str | None, Device]) -> tuple[float | str]:
-    return (math.inf if pair[0] is None else pair[0],)
+        devices = (device for device in devices if matches(*device.rows))
+    keyed = [(ORDERS[sort](device), device) for device in devices]
+    ordered = sorted(((key, device) for key, device in keyed if key is not None), key=itemgetter(0), reverse=descending)
+    without_value = [device for key, device in keyed if key is None]
+    listed = [device for _, device in ordered] + without_value
+    rows = [device.as_json() for device in listed[skip : skip + limit]]
+    return {"api": API_VERSION, "devices": rows, "total": len(listed), "nodes": nodes}
 
 
 async def get_device(queries: Queries, *, subject: str) -> Object:
     """Return the device that an address, MAC address, identifier or name stands for, and how it is served."""
     explained = await queries.explain(subject)
+    # A row with "former_host" only sets aside the address of a removed reservation, and has no real client.
     leases = [each for each in (*explained["clients"], *explained["clients6"]) if not each.get("former_host")]
-    holder = next(iter(running(leases)), None)
-    about = explained.get("mac") or (holder and _hardware(holder)) or explained.get("duid") or subject
+    latest = next(iter(running(leases)), None)
+    about = explained.get("mac") or (latest and _hardware(latest)) or explained.get("duid") or subject
     devices, _ = await queries.scan(_collect(queries, about=about))
-    held = None if holder is None or "mac" in explained else holder["address"]
-    found = devices.find(subject) if subject.startswith(client_ids.PREFIX) else None
-    found = found or devices.find(held or about) or next((x for x in devices.by_id.values() if x.hosts), None)
-    if found is None and about in (explained.get("mac"), explained.get("duid")):
-        found = Device(about, unseen={"mac": explained.get("mac"), "duid": explained.get("duid")})
-    if found is None:
+    # Several devices may share that MAC address. Choose by the identifier that was asked for, else by the leased
+    # address, unless the subject stands for the MAC address itself. Last, take a device that only has a reservation.
+    leased_address = None if latest is None or "mac" in explained else latest["address"]
+    device = devices.find(subject) if subject.startswith(client_ids.PREFIX) else None
+    device = device or devices.find(leased_address or about)
+    device = device or next((each for each in devices.by_id.values() if each.hosts), None)
+    if device is None and about in (explained.get("mac"), explained.get("duid")):
+        # Nothing is known of this MAC address or DUID, but the dashboard can still offer to reserve or deny it.
+        device = Device(about, unseen={"mac": explained.get("mac"), "duid": explained.get("duid")})
+    if device is None:
         return {**explained, "device": None}
-    dns_names = await _dns_names(queries, found)
-    return {**explained, "device": found.as_json(), "proposal": found.proposal(), "dns_names": dns_names}
+    dns_names = await _dns_names(queries, device)
+    return {**explained, "device": device.as_json(), "proposal": device.proposal(), "dns_names": dns_names}
 
 
 def _hardware(lease: client_ids.Row) -> str:

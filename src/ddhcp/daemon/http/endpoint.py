@@ -1,4 +1,8 @@
-"""Define a JSON API endpoint and parse requests according to that definition."""
+"""Define a JSON API endpoint and parse requests according to that definition.
+
+Some endpoints ignore unknown parameters and keys, and name them in ``ignored_fields``. But a misspelt ``dry_run`` is
+always refused, since ignoring it would make a real change.
+"""
 
 from __future__ import annotations
 
@@ -21,6 +25,7 @@ DRY_RUN = "dry_run"
 BASE_VERSION = "base_version"
 _DRY_RUN = declarations.DRY_RUN[DRY_RUN]
 _LIKE_DRY_RUN = re.compile("dry.?run", re.IGNORECASE)
+# The keys that are added to the response of every change, to show how the request was understood.
 _RECEIPT = {
     DRY_RUN: boolean("Whether nothing was changed, as the request has asked"),
     "ignored_fields": array(string(), "Parameters and keys of the request that this operation does not know"),
@@ -48,7 +53,8 @@ class Endpoint:
     summary: str
     response: Schema
     parameters: Mapping[str, Schema] = field(default_factory=dict)  # in the query, unless the path names them
-    body: Schema | None = None  # a record, whose values the control command validates, or a file: the argument "data"
+    # Either a JSON object, whose values the control command validates, or a file, which becomes the argument "data".
+    body: Schema | None = None
     errors: tuple[int, ...] = ()  # status codes besides those that every endpoint can return
 
     @property
@@ -95,16 +101,19 @@ class Endpoint:
             fields, unknown = self._fields(body)
             ignored += unknown
         dry_run = bool_argument(fields, DRY_RUN) or arguments[DRY_RUN]
-        names = [ascii(name[:MAX_QUOTED])[1:-1] for name in dict.fromkeys(ignored)][:MAX_IGNORED]
-        return Parsed(arguments | fields | {DRY_RUN: dry_run}, {DRY_RUN: dry_run, "ignored_fields": names})
+        escaped = [ascii(name[:MAX_QUOTED])[1:-1] for name in dict.fromkeys(ignored)]  # [1:-1] drops the quotes
+        receipt = {DRY_RUN: dry_run, "ignored_fields": escaped[:MAX_IGNORED]}
+        return Parsed(arguments | fields | {DRY_RUN: dry_run}, receipt)
 
     @property
     def _is_strict(self) -> bool:
+        """Whether the endpoint refuses all unknown keys and parameters."""
         return self.body is not None and self.body.get("additionalProperties") is False
 
     def _query(self, query: Iterable[tuple[str, str]]) -> tuple[dict[str, str], list[str]]:
+        """Return the known parameters of a query string, and the names of those that are ignored."""
         known = [name for name in self.all_parameters if not self.is_in_path(name)]
-        # Endpoints without parameters of their own have always ignored the query.
+        # A change without parameters of its own ignored the query in released versions, so it must not fail now.
         is_lenient = self.is_change and set(known) <= {DRY_RUN, BASE_VERSION} and not self._is_strict
         given: dict[str, str] = {}
         ignored = []
@@ -130,7 +139,8 @@ class Endpoint:
             if self.body is None and not _LIKE_DRY_RUN.search(data.decode("latin-1")):
                 return {}, ["body"]
             raise RequestError(f"the body must be a JSON object; supported keys: {', '.join(known)}")
-        if missing := [name for name in (self.body["required"] if self.body else ()) if body.get(name) is None]:
+        required = self.body["required"] if self.body else ()
+        if missing := [name for name in required if body.get(name) is None]:
             raise RequestError(f'the body lacks "{missing[0]}"')
         unknown = sorted(body.keys() - known)
         if refused := [name for name in unknown if self._is_strict or _LIKE_DRY_RUN.search(name)]:
@@ -147,10 +157,11 @@ def route(
     via: Callable[..., Awaitable[Any]] | None = None,
     body: Literal["open", "closed"] | None = None,
 ) -> Endpoint:
-    """Derive an endpoint from the declaration of the command ``name``.
+    """Derive an endpoint from the declaration of the command ``name``. ``errors``: its further HTTP status codes.
 
-    The arguments that the path does not name are in the query, or in a JSON ``body``, which refuses unknown keys if
-    it is "closed". ``via``: a method of ``Queries`` that caches the command's replies, or joins their pages.
+    The arguments that the path does not name are in the query, or in a JSON ``body``. An "open" body ignores unknown
+    keys, and a "closed" body refuses them. ``via``: a method of ``Queries`` to call in place of the plain command, for
+    example to cache its replies or to join their pages.
     """
     command = declarations.COMMANDS[name]
     parameters = dict(command.arguments)

@@ -35,6 +35,7 @@ class EventStreams:
         if self._open >= MAX_STREAMS:
             return error_response(503, "busy", f"{MAX_STREAMS} streams are already open", {"retry-after": "10"})
         after = self._recent.latest
+        # An event's ID is INSTANCE-NUMBER. The instance changes when the daemon restarts and numbers from 1 again.
         instance, _, number = request.headers.get("last-event-id", "").partition("-")
         if instance == self._recent.instance and number.isascii() and number.isdigit() and len(number) <= MAX_DIGITS:
             after = int(number)
@@ -49,7 +50,7 @@ class EventStreams:
     async def _follow(self, after: int, authorization: str) -> AsyncIterator[bytes]:
         yield b"retry: 2000\n: connected\n\n"
         while not self._is_stopping and self._access.caller(authorization).may_read:  # the token may get revoked
-            changed = self._changed
+            changed = self._changed  # ``wake`` replaces this object, so take it before reading, to miss no wake-up
             events, missed = self._recent.after(after, BATCH)
             if missed:
                 yield f"event: missed\ndata: {missed}\n\n".encode()

@@ -46,11 +46,11 @@ class TcpListener(Listener):
         self._address = ipaddress.ip_address(host)
         self._port = port
         self._device = device
-        self._index = 0
+        self._index = 0  # the interface's index at the time of binding
         self.open()
 
     def open(self) -> None:
-        scope = getattr(self._address, "scope_id", None)
+        scope = getattr(self._address, "scope_id", None)  # the interface in an IPv6 address such as fe80::1%eth0
         sockaddr = (str(self._address), self._port) + ((0, socket.if_nametoindex(scope)) if scope else ())
         family = socket.AF_INET6 if self._address.version == 6 else socket.AF_INET
         # asyncio sets TCP_NODELAY only if the protocol is named. Otherwise a body waits for the ACK of its headers.

@@ -1,4 +1,8 @@
-"""Export Prometheus metrics. A test checks them against docs/how-to/metrics.md."""
+"""Export Prometheus metrics. A test checks them against docs/how-to/metrics.md.
+
+Each scrape converts the replies of the commands ``status`` and ``subnets``; nothing is counted here. The help text of
+each metric says what it means.
+"""
 
 from __future__ import annotations
 
@@ -27,7 +31,7 @@ _WATCHED_EVENTS = ("blocks_lost", "disputes_won", "claims_yielded")
 _DIRECTIONS = {"recv": "received", "send": "sent"}
 
 _UsageKey = Literal["size", "used", "free"]
-Labelled = dict[tuple[str, ...], int]
+Labelled = dict[tuple[str, ...], int]  # a metric's values by their labels; ``values[label,]`` has one label
 
 
 class DhcpCounters:
@@ -57,9 +61,10 @@ class Counters:
                 self._classify(name, value)
 
     def _classify(self, name: str, value: int) -> None:
+        """File a counter by its name, such as ``dhcp.recv_pkg``, ``mcast.send_byte`` or ``dhcp.drop.REASON``."""
         area, _, rest = name.partition(".")
-        direction = _DIRECTIONS.get(rest[:4]) if rest[4:5] == "_" else None
-        subject = rest[5:]
+        verb, separator, subject = rest.partition("_")
+        direction = _DIRECTIONS.get(verb) if separator else None
         match area, direction:
             case "dhcp" | "dhcp6", None if rest.startswith("drop."):
                 self.dhcp[area].drops[rest.removeprefix("drop."),] = value
@@ -189,12 +194,12 @@ def _node(status: Measured) -> Iterable[Metric]:
     yield _gauge("ddhcp_failing", "Whether a health problem is rated as failing", status["health"] == FAILING)
     unserved = {kind: status["devices"][kind] not in (ALL, UNKNOWN) for kind in ("known", "new")}
     yield _gauges("ddhcp_devices_unserved", "Whether some known or new devices get no address", "devices", unserved)
-    found = {problem["name"] for problem in status["problems"]}
+    present = {problem["name"] for problem in status["problems"]}
     yield _gauges(
         "ddhcp_problem",
         "Whether a health problem is present",
         "name",
-        {each.name: each.name in found for each in STATUS_FINDINGS},
+        {each.name: each.name in present for each in STATUS_FINDINGS},
     )
 
 
@@ -232,13 +237,13 @@ def _subnet_redundancy(subnets: list[replies.SubnetFields]) -> Iterable[Metric]:
         "ddhcp_subnet_proven_servers",
         "Servers that the clients of a subnet demonstrably reach",
         "subnet",
-        {network: found["proven"] for network, found in used.items()},
+        {network: redundancy["proven"] for network, redundancy in used.items()},
     )
     yield _gauges(
         "ddhcp_subnet_possible_servers",
         "Proven servers of a subnet, and those without evidence",
         "subnet",
-        {network: found["possible"] for network, found in used.items()},
+        {network: redundancy["possible"] for network, redundancy in used.items()},
     )
 
 
@@ -264,24 +269,26 @@ def _ipv6(status: Measured, ipv6: replies.Status6) -> Iterable[Metric]:
     yield _gauge("ddhcp_dhcp6_routes", "Routes to delegated prefixes that this node keeps", ipv6["routes"])
 
 
-def _dhcp_counters(prefix: str, name: str, found: DhcpCounters) -> Iterable[Metric]:
-    yield _counter(f"{prefix}_packets", f"{name} packets", ("direction",), found.packets)
-    yield _counter(f"{prefix}_messages", f"{name} messages by type", ("direction", "type"), found.messages)
-    yield _counter(f"{prefix}_drops", f"{name} packets dropped", ("reason",), found.drops)
+def _dhcp_counters(prefix: str, name: str, counters: DhcpCounters) -> Iterable[Metric]:
+    yield _counter(f"{prefix}_packets", f"{name} packets", ("direction",), counters.packets)
+    yield _counter(f"{prefix}_messages", f"{name} messages by type", ("direction", "type"), counters.messages)
+    yield _counter(f"{prefix}_drops", f"{name} packets dropped", ("reason",), counters.drops)
     text = f"{name} requests with a special outcome, such as no free address"
-    yield _counter(f"{prefix}_outcomes", text, ("outcome",), found.outcomes)
+    yield _counter(f"{prefix}_outcomes", text, ("outcome",), counters.outcomes)
 
 
-def _counters(found: Counters) -> Iterable[Metric]:
+def _counters(counters: Counters) -> Iterable[Metric]:
     labels = ("direction", "channel")
-    yield _counter("ddhcp_swarm_packets", "Packets between nodes", labels, found.swarm_packets)
-    yield _counter("ddhcp_swarm_bytes", "Bytes of packets between nodes", labels, found.swarm_bytes)
-    yield _counter("ddhcp_swarm_messages", "Messages between nodes", ("direction", "message"), found.swarm_messages)
-    yield _counter("ddhcp_swarm_drops", "Peer packets dropped", ("reason",), found.swarm_drops)
+    yield _counter("ddhcp_swarm_packets", "Packets between nodes", labels, counters.swarm_packets)
+    yield _counter("ddhcp_swarm_bytes", "Bytes of packets between nodes", labels, counters.swarm_bytes)
+    yield _counter("ddhcp_swarm_messages", "Messages between nodes", ("direction", "message"), counters.swarm_messages)
+    yield _counter("ddhcp_swarm_drops", "Peer packets dropped", ("reason",), counters.swarm_drops)
     yield _counter(
-        "ddhcp_swarm_events", "Peer protocol events, such as lost address blocks", ("event",), found.swarm_events
+        "ddhcp_swarm_events", "Peer protocol events, such as lost address blocks", ("event",), counters.swarm_events
     )
-    yield _counter("ddhcp_daemon_events", "Internal errors and dropped work by event", ("event",), found.daemon_events)
+    yield _counter(
+        "ddhcp_daemon_events", "Internal errors and dropped work by event", ("event",), counters.daemon_events
+    )
 
 
 def exposition(status: Measured, histograms: Mapping[str, Histogram], requests: Labelled) -> bytes:

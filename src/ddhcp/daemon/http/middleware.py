@@ -65,7 +65,11 @@ def error_response(
 
 
 def host_is_known(host: str, names: Container[str]) -> bool:
-    """Return whether a Host header is an IP address, localhost or one of ``names``. Prevents DNS rebinding."""
+    """Return whether a Host header is an IP address, localhost or one of ``names``.
+
+    Refusing other names prevents DNS rebinding, in which a foreign site points its own name at this server, so that the
+    operator's browser lets that site read the dashboard.
+    """
     name = _without_port(host)
     try:
         ipaddress.ip_address(name)
@@ -115,7 +119,7 @@ class RequestGuard:
                 message["headers"] = [*message["headers"], *HEADERS]
             await send(message)
 
-        # Before it saves, netbox-kea-ng sends the whole configuration back to be tested.
+        # Kea's API needs the large limit too: the client netbox-kea-ng sends the whole configuration back for a test.
         is_config = (scope["method"], scope["path"].removeprefix(PREFIX)) in UPLOADS or _is_for_kea(scope)
         max_body, timeout_s = (MAX_CONFIG_BODY, CONFIG_TIMEOUT_S) if is_config else (MAX_BODY, BODY_TIMEOUT_S)
         rejection = _check_header_size(scope) or self._check(scope, headers, max_body)
@@ -123,16 +127,16 @@ class RequestGuard:
             await rejection(scope, receive, send_with_headers)
             return
         received = 0
-        has_body = False
+        has_whole_body = False
         until = asyncio.get_running_loop().time() + timeout_s
 
         async def receive_bounded() -> Message:
-            nonlocal received, has_body
-            if has_body:  # only the disconnect can follow, and it has no timeout
+            nonlocal received, has_whole_body
+            if has_whole_body:  # only the disconnect can follow, and it has no timeout
                 return await receive()
             async with asyncio.timeout_at(until):
                 message = await receive()
-            has_body = not message.get("more_body", False)
+            has_whole_body = not message.get("more_body", False)
             received += len(message.get("body", b""))
             if received > max_body:
                 raise TooLarge(f"the request body is limited to {max_body} bytes")
@@ -141,6 +145,7 @@ class RequestGuard:
         await self._app(scope, receive_bounded, send_with_headers)
 
     def _check(self, scope: Scope, headers: Headers, max_body: int) -> Response | None:
+        """Set ``CALLER``, and return the response that rejects the request; None if the request may proceed."""
         method = scope["method"]
         path = scope["path"]
         if self._check_host and not host_is_known(headers.get("host", ""), self._names):
@@ -148,7 +153,8 @@ class RequestGuard:
         if not _is_length_allowed(headers, max_body):
             return error_response(413, "too-large", f"the request body is limited to {max_body} bytes")
         caller = self._access.caller(headers.get("authorization", ""))
-        CALLER.set(replace(caller, person=_person(headers, caller.person), address=(scope.get("client") or ("",))[0]))
+        client = scope.get("client")  # address and port; absent on a UNIX socket
+        CALLER.set(replace(caller, person=_person(headers, caller.person), address=client[0] if client else ""))
         if method in SAFE_METHODS:
             return None if path in PUBLIC or caller.may_read else self._reject_reading(headers)
         if _is_for_kea(scope):  # kea/endpoint.py checks whether the command needs a write token
@@ -169,7 +175,7 @@ class RequestGuard:
                 "reading is disabled; start the daemon with --http-read-token-file FILE, or with --http-open to "
                 "allow reading without a token",
             )  # fmt: skip
-        # A Basic challenge opens the browser's own dialog, and the dashboard has one already.
+        # A Basic challenge opens the browser's own dialog. The dashboard, which sends this header, has its own.
         challenges = _BEARER if "x-requested-with" in headers else f'Basic realm="ddhcp", charset="UTF-8", {_BEARER}'
         text = "reading needs a token; send it as Authorization: Bearer TOKEN, or as the password, with any user name"
         return error_response(401, "unauthorized", text, {"www-authenticate": challenges})
@@ -180,6 +186,7 @@ def _is_for_kea(scope: Scope) -> bool:
 
 
 def _person(headers: Headers, user: str) -> str:
+    """Return who claims to make a change, for the change log. Parentheses could forge the token's name there."""
     name = unquote(headers.get(PERSON, "").encode("latin-1")) or user
     return "".join(char for char in name if char.isprintable() and char not in "()").strip()[:MAX_PERSON]
 
@@ -189,11 +196,9 @@ def _check_header_size(scope: Scope) -> JSONResponse | None:
     size = len(f"{scope['method']}  HTTP/{scope['http_version']}\r\n\r\n")
     size += len(scope["raw_path"]) + len(scope["query_string"])
     size += sum(len(name) + len(value) + len(": \r\n") for name, value in scope["headers"])
-    return (
-        error_response(431, "too-large", f"request headers are limited to {MAX_HEAD} bytes")
-        if size > MAX_HEAD
-        else None
-    )
+    if size > MAX_HEAD:
+        return error_response(431, "too-large", f"request headers are limited to {MAX_HEAD} bytes")
+    return None
 
 
 def _is_length_allowed(headers: Headers, max_body: int) -> bool:

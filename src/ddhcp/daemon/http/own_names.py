@@ -1,4 +1,8 @@
-"""The host names under which the HTTP server answers. Refusing all others prevents DNS rebinding."""
+"""The host names under which the HTTP server answers.
+
+Refusing all others prevents DNS rebinding, in which a foreign site points its own name at this server, so that the
+operator's browser lets that site read the dashboard.
+"""
 
 from __future__ import annotations
 
@@ -19,8 +23,8 @@ _MAX_READ: Final = 65536  # characters; a hosts file may go on with a long block
 class OwnNames:
     """The ``configured`` names, those of the ``certificate``, and the machine's or server's name in a local domain.
 
-    ``settings()`` returns the settings in force. They are replaced rather than changed, so the HTTP thread may read
-    them. No DNS query is made: a DHCP server often starts before its resolver.
+    ``settings()`` returns the settings in force. The settings are replaced rather than changed, so the HTTP thread may
+    read them. No DNS query is made: a DHCP server often starts before its resolver.
     """
 
     def __init__(
@@ -46,14 +50,16 @@ class OwnNames:
             return True
         if self._certificate is not None and not {name, f"*.{domain}"}.isdisjoint(self._certificate.get()):
             return True
-        return label in {each.partition(".")[0] for each in own} and domain in map(_plain, self._domains())
+        own_labels = {each.partition(".")[0] for each in own}
+        return label in own_labels and domain in map(_plain, self._domains())
 
     def _domains(self) -> Iterator[str]:
+        """Yield the local domains: the private ones, those of resolv.conf, and those that this server hands out."""
         settings = self._settings()
         yield from (*_PRIVATE_DOMAINS, *self._searched.get(), settings[names.DOMAIN] or "")
         for options in (
             settings[dhcp.GLOBAL_OPTIONS],
-            *(x.get(dhcp.OWN_OPTIONS) for x in settings.all_of(dhcp.SUBNET)),
+            *(subnet.get(dhcp.OWN_OPTIONS) for subnet in settings.all_of(dhcp.SUBNET)),
         ):
             yield options.get(OPT_DOMAIN_NAME, b"").decode(errors="replace")
 

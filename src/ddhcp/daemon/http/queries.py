@@ -1,4 +1,11 @@
-"""Run control commands in the daemon's main loop, joining paged results and caching frequent ones."""
+"""Give the HTTP thread access to the daemon, by running control commands in the daemon's main loop.
+
+The main loop also serves DHCP clients, so no request may occupy it for long. A long list is therefore read in *steps*,
+each one command for one small page, and joined here. A query of many steps is a *scan*, and only a few scans run at
+once. Replies that dashboards ask for often are cached briefly.
+
+In a list of leases, ``everywhere`` means those of all nodes, and ``nodes`` says which nodes have replied.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +16,7 @@ from collections import deque
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
 from functools import partial, reduce
 from ipaddress import IPv4Network, IPv6Network, ip_address, ip_network
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 
 from ...control_protocol import commands
 from ...control_protocol.client_search import (
@@ -47,8 +54,8 @@ STATUS_TTL_S = 0.5
 MAP_TTL_S = 2.0
 CLIENTS_TTL_S = 0.3
 MAX_CACHED = 16
-MAX_CACHED_S = 10.0  # longer than any response is reused; the list of all devices is large
-PEER_POLLS = 3  # of up to 1.5 s each, before a client list is returned incomplete
+MAX_CACHED_S = 10.0  # older responses are evicted: no TTL is this long, and the list of all devices is large
+PEER_POLLS = 3  # requests of up to 1.5 s each that wait for the peers; then a list is returned incomplete
 MAX_STEPS = 4096  # commands per scan: the map of a /8 needs 256, searching a million leases 1000
 ROWS_PER_STEP = 250  # about 2 ms of the main loop
 MAX_SCANS = 2  # concurrent scans, so that many searches slow each other rather than DHCP
@@ -62,16 +69,25 @@ class Unavailable(Exception):
     """The main loop did not respond in time."""
 
 
+class _Cached(NamedTuple):
+    began_at: float
+    response: asyncio.Future[Any]
+
+    def is_fresh(self, now: float, max_age_s: float) -> bool:
+        """Return whether the response is still being made, or is younger than ``max_age_s``."""
+        return not self.response.done() or now - self.began_at < max_age_s
+
+
 class Queries:
     """The HTTP thread's access to the daemon. Any method may raise ``Busy`` or :class:`Unavailable`."""
 
     def __init__(self, request_queue: RequestQueue, recent: RecentEvents) -> None:
         self._request_queue = request_queue
         self._recent = recent
-        self._cache: dict[tuple[object, ...], tuple[float, asyncio.Future[Any]]] = {}
+        self._cache: dict[tuple[object, ...], _Cached] = {}
         self._samples: deque[Object] = deque(maxlen=SAMPLES)
         self._scan_slots = asyncio.Semaphore(MAX_SCANS)
-        self._listing_hosts = asyncio.Lock()  # a list of all takes 1 kB for each, so one is built at a time
+        self._listing_hosts = asyncio.Lock()  # a list of all hosts takes 1 kB per host, so build one at a time
         self._scans = 0  # running or queued
 
     async def command(self, command: Command[Reply], /, **arguments: object) -> Reply:
@@ -86,6 +102,7 @@ class Queries:
         return answer
 
     async def _run(self, command: Command[Reply], arguments: Object, timeout_s: float) -> Reply:
+        """Queue a command for the main loop, and wait for its answer. Arguments that are None are left out."""
         loop = asyncio.get_running_loop()
         future: asyncio.Future[Reply] = loop.create_future()
 
@@ -111,15 +128,16 @@ class Queries:
     async def cached(self, key: tuple[object, ...], ttl_s: float, make: Callable[[], Awaitable[T]]) -> T:
         """Return a cached API response at most ``ttl_s`` old, or call ``make``. Concurrent callers share one call."""
         now = time.monotonic()
-        entry: tuple[float, asyncio.Future[T]] | None = self._cache.get(key)
-        if entry is not None and (not entry[1].done() or (now - entry[0] < ttl_s and not _failed(entry[1]))):
-            return await asyncio.shield(entry[1])
-        self._cache = {k: x for k, x in self._cache.items() if not x[1].done() or now - x[0] < MAX_CACHED_S}
+        entry = self._cache.get(key)
+        if entry is not None and entry.is_fresh(now, ttl_s) and not _failed(entry.response):
+            shared: asyncio.Future[T] = entry.response
+            return await asyncio.shield(shared)  # a caller that disconnects must not cancel the work for the others
+        self._cache = {other: each for other, each in self._cache.items() if each.is_fresh(now, MAX_CACHED_S)}
         while len(self._cache) >= MAX_CACHED:
             self._cache.pop(next(iter(self._cache)))
         future = asyncio.ensure_future(make())
         self._cache.pop(key, None)
-        self._cache[key] = (now, future)
+        self._cache[key] = _Cached(now, future)
         return await asyncio.shield(future)
 
     async def status(self) -> replies.Status:
@@ -211,6 +229,7 @@ class Queries:
             self._scans -= 1
 
     async def _page(self, command: Command[Any], limit: int, after: object, **arguments: object) -> Object:
+        """Build one page of ``limit`` rows from smaller steps. A reply has its rows under the command's name."""
         rows: list[Object] = []
         answer: Object = {}
         for _ in range(MAX_STEPS):
@@ -241,28 +260,36 @@ class Queries:
         self, *, skip: int, limit: int, sort: str, descending: bool, search: str, state: str | None, subnet: str | None,
         ended: bool | None = None, quick: bool = False, family: str = "4",
     ) -> Object:  # fmt: skip
-        states = {each for each in LEASE_STATES if state in (None, each) and ended in (None, each in ENDED_STATES)}
-        ranking = Ranking(sort, skip + limit, is_descending=descending)
+        """Scan the leases for one page of ``GET /clients``, and count all leases that match.
+
+        If the daemon's order is the wanted one, the scan stops once the page is full, and the daemon counts the rest.
+        The daemon can count only by state, so with a search or a subnet the scan must go on. With ``quick``, the scan
+        stops in those cases too, and the rest is not counted.
+        """
+        states = _wanted_states(state, ended)
+        rows_needed = skip + limit
+        ranking = Ranking(sort, rows_needed, is_descending=descending)
         matches = matcher(search)
-        may_stop_early = is_in_order(sort, is_descending=descending) and (quick or not (search or subnet))
+        is_filtered = bool(search or subnet)
+        may_stop_early = is_in_order(sort, is_descending=descending) and (quick or not is_filtered)
         network = network_of(subnet) if subnet else None
+        versions = FAMILIES[family] if network is None else (network.version,)
         nodes: Object = {}
-        uncounted = 0
-        for each in FAMILIES[family] if network is None else (network.version,):
-            # DHCPv6 leases come in no order, but sort after all others.
-            is_ordered = each == 4 or quick or ranking.total >= skip + limit
+        unscanned = 0
+        for version in versions:
+            # DHCPv6 leases come in no order, so all must be read, unless IPv4 leases, which sort first, fill the page.
+            is_ordered = version == 4 or quick or ranking.total >= rows_needed
+            pages = self._subnet_leases(network, quick) if network else self.swarm_leases(version, quick=quick)
             replied: Object = {}
-            async for answer in (
-                self._subnet_leases(network, quick) if network else self.swarm_leases(each, quick=quick)
-            ):
-                replied = answer["nodes"]
-                ranking.add(row for row in answer["leases"] if row["state"] in states and matches(row))
-                if may_stop_early and is_ordered and ranking.total >= skip + limit:
-                    uncounted += 0 if quick else await self._count(each, answer["next"], states)
+            async for page in pages:
+                replied = page["nodes"]
+                ranking.add(row for row in page["leases"] if row["state"] in states and matches(row))
+                if may_stop_early and is_ordered and ranking.total >= rows_needed:
+                    unscanned += 0 if quick else await self._count(version, page["next"], states)
                     break
             nodes = less_complete(nodes, replied)
         return {
-            "api": API_VERSION, "clients": ranking.rows()[skip:], "total": ranking.total + uncounted, "nodes": nodes,
+            "api": API_VERSION, "clients": ranking.rows()[skip:], "total": ranking.total + unscanned, "nodes": nodes,
         }  # fmt: skip
 
     async def _count(self, family: int, after: object, states: set[str]) -> int:
@@ -279,6 +306,7 @@ class Queries:
         return total
 
     async def _subnet_leases(self, network: IPv4Network | IPv6Network, quick: bool) -> AsyncIterator[Object]:
+        """Yield the pages of leases in one network. IPv4 leases come in order, so only that range is read."""
         first = str(network.network_address) if network.version == 4 and int(network.network_address) else None
         async for answer in self.swarm_leases(network.version, first, quick=quick):
             rows = [row for row in answer["leases"] if ip_address(row["address"].partition("/")[0]) in network]
@@ -304,6 +332,7 @@ class Queries:
             after = answer["next"]
 
     async def _ask_peers(self, family: int) -> None:
+        """Have the daemon query the peers for their leases, which a request without a cursor does, and wait."""
         for _ in range(PEER_POLLS):
             answer = await self.command(commands.LEASES, everywhere=True, family=family, limit=1)
             if not answer["nodes"]["waiting"]:
@@ -315,6 +344,8 @@ class Queries:
             return await self.scan(explain(self, subject))
         except AmbiguousName as error:
             raise RequestError(str(error)) from None
+
+    # The next three methods make this object a ``Source`` for :func:`explain`.
 
     async def local_explanation(self, subject: str) -> replies.LocalExplanation | Exception:
         """Return this node's explanation, or the error with which it has rejected the subject."""
@@ -355,11 +386,20 @@ def network_of(text: str) -> IPv4Network | IPv6Network:
         raise RequestError("subnet must be a network such as 10.0.5.0/24 or 2001:db8:5::/64") from None
 
 
+def _wanted_states(state: str | None, ended: bool | None) -> set[str]:
+    """Return the lease states that pass the parameters ``state`` and ``ended``. None does not filter."""
+    states = {each for each in LEASE_STATES if state in (None, each)}
+    if ended is None:
+        return states
+    return states & set(ENDED_STATES) if ended else states - set(ENDED_STATES)
+
+
 def _failed(future: asyncio.Future[Any]) -> bool:
     return future.done() and (future.cancelled() or future.exception() is not None)
 
 
 def _sample(status: replies.Status) -> Object:
+    """Reduce a status to the figures that the dashboard plots."""
     counters = status["statistics"]
     return {
         "time": round(time.time(), 1),

@@ -22,7 +22,7 @@ from ...control_protocol.replies import Count
 from ..api.commands import API_VERSION
 
 _SCALARS: Mapping[object, Callable[[], Schema]] = {bool: boolean, int: integer, float: number, str: string, Any: dict}
-# The types that are components of the OpenAPI document. Generated clients use these names, so they are promised.
+# The types that are components of the OpenAPI document. Generated clients use these names, so keep them.
 _COMPONENTS = (
     "Block Change Check ConfigState Decision Decision6 Error Event Explanation Lease Lease6 Map Options Past Past6 "
     "Peer Problem Status Subnet Subnet6 SubnetRedundancy"
@@ -35,12 +35,12 @@ def schema_of(hint: Any) -> Schema:
     parts = get_args(hint)
     if origin in (Annotated, NotRequired):
         schema = schema_of(parts[0])
-        for note in parts[1:]:
+        for note in parts[1:]:  # a description, or an object with further schema keywords
             schema = schema | ({"description": note} if isinstance(note, str) else note.schema)
         return schema
     if origin in (Union, UnionType):
         forms = [schema_of(part) for part in parts if part is not NoneType]
-        schema = either(*forms) if forms[1:] else forms[0]
+        schema = either(*forms) if len(forms) > 1 else forms[0]
         return nullable(schema) if NoneType in parts else schema
     if origin is list:
         return array(schema_of(parts[0]))

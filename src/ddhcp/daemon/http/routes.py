@@ -1,4 +1,9 @@
-"""The endpoints of the JSON API. The router and the OpenAPI document are both built from this table."""
+"""The endpoints of the JSON API. The router and the OpenAPI document are both built from this table.
+
+``route`` exposes a control command, whose declaration supplies the parameters; the numbers after the summary are its
+further HTTP error codes. ``Endpoint`` is for an operation that only HTTP has. Despite its name,
+``/reservations/{address}`` only withholds an address; host reservations are changed under ``/hosts``.
+"""
 
 from __future__ import annotations
 

@@ -79,16 +79,22 @@ class HttpServer:
 
     def start(self) -> None:
         """Start serving HTTP."""
+        if self._access.is_open:
+            reading = "open"
+        elif self._access.has_readers:
+            reading = "token"
+        else:
+            reading = "nobody"
         fields = {
             "address": str(self._listen),
-            "reading": "open" if self._access.is_open else "token" if self._access.has_readers else "nobody",
+            "reading": reading,
             "changes": self._access.writers is not None,
             "tls": self._access.tls is not None,
         }
         self._log.write(logging.INFO, "http-serving", fields)
         if not self._access.has_readers:
             self._log.write(logging.WARNING, "http-closed", {"advice": READ_ACCESS_HINT})
-        shorten_switch_interval()
+        shorten_switch_interval()  # so that the main loop soon gets the GIL back from this thread
         self._thread.start()
 
     def close(self) -> None:

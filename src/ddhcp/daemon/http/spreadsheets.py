@@ -36,10 +36,10 @@ async def export_hosts(queries: Queries, *, family: str) -> Response:
 
 async def export_clients(queries: Queries, *, family: str) -> Response:
     """Return the leases of all nodes."""
-    found = await queries.all_clients(family)
+    reply = await queries.all_clients(family)
     file = io.StringIO()
-    write_leases(file, found["clients"], ipv6=family != "4")
-    nodes = found["nodes"]
+    write_leases(file, reply["clients"], ipv6=family != "4")
+    nodes = reply["nodes"]
     is_incomplete = nodes["missing"] or nodes["waiting"] or nodes["too_many_clients"]
     return _csv(file, "clients of servers that did not report all of theirs" if is_incomplete else "")
 

@@ -11,7 +11,7 @@ from pathlib import Path
 from ...console.errors import StartError
 from ..process.secret_files import read_secret
 
-_GENERATE = "openssl genpkey -algorithm RSA"
+_GENERATE = "openssl genpkey -algorithm RSA"  # for error messages about the key file
 _PEM = re.compile(rb"CERTIFICATE-----([^-]+)-----END")
 _ALT_NAMES = bytes.fromhex("551d11")  # the object identifier of subjectAltName
 _EXTENSIONS, _DNS_NAME = 0xA3, 0x82  # tags in RFC 5280 4.1 and 4.2.1.6
@@ -23,7 +23,7 @@ def server_context(cert_file: str, key_file: str) -> ssl.SSLContext:
     def refuse_passphrase() -> bytes:  # OpenSSL would otherwise prompt on the terminal
         raise StartError(f"TLS key {key_file} has a passphrase; remove it with: openssl pkey -in {key_file}")
 
-    read_secret(Path(key_file), "TLS key", _GENERATE, 0)
+    read_secret(Path(key_file), "TLS key", _GENERATE, 0)  # only checks the file's permissions; OpenSSL reads it
     context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
     try:
         context.load_cert_chain(cert_file, key_file, refuse_passphrase)
@@ -46,19 +46,22 @@ def certificate_names(cert_file: str) -> list[str]:
     """
     try:
         der = base64.b64decode(_PEM.findall(Path(cert_file).read_bytes())[0])
-        extensions = dict(_elements(_first(_first(der)))).get(_EXTENSIONS)
-        for _, extension in _elements(_first(extensions)) if extensions else ():
+        signed_part = _first(_first(der))  # tbsCertificate, the first element within Certificate
+        extensions = dict(_elements(signed_part)).get(_EXTENSIONS)
+        if not extensions:
+            return []
+        for _, extension in _elements(_first(extensions)):
             (_, kind), *_critical, (_, value) = _elements(extension)
             if kind == _ALT_NAMES:
-                return [
-                    name.decode(errors="replace").lower() for tag, name in _elements(_first(value)) if tag == _DNS_NAME
-                ]
+                names = _elements(_first(value))
+                return [name.decode(errors="replace").lower() for tag, name in names if tag == _DNS_NAME]
     except (OSError, ValueError, IndexError) as error:
         raise StartError(f"cannot read the names in the TLS certificate {cert_file}: {error}") from None
     return []
 
 
 def _first(der: bytes) -> bytes:
+    """Return the content of the first element in DER."""
     (_, content), *_others = _elements(der)
     return content
 
@@ -69,7 +72,7 @@ def _elements(der: bytes) -> Iterator[tuple[int, bytes]]:
         tag = der[0]
         size = der[1]
         start = 2
-        if size & 0x80:
+        if size & 0x80:  # the long form: the other bits say how many bytes the size has
             start += size & 0x7F
             size = int.from_bytes(der[2:start], "big")
         yield tag, der[start : start + size]

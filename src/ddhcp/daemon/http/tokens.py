@@ -15,7 +15,7 @@ MIN_TOKEN = 16  # characters
 MAX_TOKEN = 512
 MAX_NAME = 64  # characters
 MAX_FILE_BYTES = 64 << 10  # about 1000 tokens, each of which is compared at every request
-UNNAMED = "token"
+UNNAMED = "token"  # the name of a token whose line has none
 
 Tokens = Mapping[str, str]  # the name of each token
 
@@ -43,9 +43,10 @@ def read_tokens(path: str) -> Tokens:
     for number, line in enumerate(lines, 1):
         if not (words := list(takewhile(lambda word: not word.startswith("#"), line))):
             continue
-        name = words[0].removesuffix(":") if words[1:] else UNNAMED
+        name = words[0].removesuffix(":") if len(words) > 1 else UNNAMED
         token = words[-1]
-        if len(words) > 2 or not _is_token(token) or not (0 < len(name) <= MAX_NAME and name.isprintable()):
+        is_name_valid = 0 < len(name) <= MAX_NAME and name.isprintable()
+        if len(words) > 2 or not _is_token(token) or not is_name_valid:
             raise StartError(
                 f"token file {path} must contain one word of {MIN_TOKEN} to {MAX_TOKEN} characters per line, "
                 f"optionally after a name without spaces; see line {number}"

@@ -105,6 +105,7 @@ class UvicornRunner:
         self._is_wake_pending = False
 
     def _counting(self, app: ASGIApp) -> ASGIApp:
+        """Wrap an application to count its responses by status code, for the metrics."""
         requests = self._requests
 
         async def counted(scope: Scope, receive: Receive, send: Send) -> None:

@@ -15,7 +15,7 @@ from . import hosts, leases, statistics, subnets
 from .wire import reply, unsupported
 
 SERVICE: Final = "dhcp4"
-_HOOKS: Final = ("lease_cmds", "host_cmds", "subnet_cmds", "stat_cmds")  # clients look for these before they ask
+_HOOKS: Final = ("lease_cmds", "host_cmds", "subnet_cmds", "stat_cmds")  # clients check for these libraries first
 
 Command = Callable[[Queries, Arguments], Awaitable[Object]]
 
@@ -29,6 +29,7 @@ async def _version(queries: Queries, arguments: Arguments) -> Object:
 
 
 async def _status(queries: Queries, arguments: Arguments) -> Object:
+    """Execute ``status-get``. Kea's "reload" is the number of seconds since the configuration last changed."""
     status = await queries.status()
     uptime_s = status["uptime_s"]
     changed_s = int(time.time() - (status["config"]["changed_at"] or 0))
@@ -39,12 +40,16 @@ async def _status(queries: Queries, arguments: Arguments) -> Object:
 
 async def _config(queries: Queries, arguments: Arguments) -> Object:
     """Return a part of the configuration, as both Kea's server and its Control Agent: clients expect either."""
-    known = await subnets.Subnets.of(queries)
+    known_subnets = await subnets.Subnets.of(queries)
     reserved: dict[int, list[Object]] = {}
     for host in (await hosts.all_hosts(queries)).values():
-        reserved.setdefault(host["subnet-id"], []).append({key: x for key, x in host.items() if key != "subnet-id"})
+        without_id = {key: value for key, value in host.items() if key != "subnet-id"}
+        reserved.setdefault(host["subnet-id"], []).append(without_id)
     server = {
-        "subnet4": [known.element(number) | {"reservations": reserved.get(number, [])} for number in known.rows],
+        "subnet4": [
+            known_subnets.element(subnet_id) | {"reservations": reserved.get(subnet_id, [])}
+            for subnet_id in known_subnets.rows
+        ],
         "reservations": reserved.get(subnets.GLOBAL, []),
         "shared-networks": [],
         "host-reservation-identifiers": ["hw-address"],
@@ -55,6 +60,7 @@ async def _config(queries: Queries, arguments: Arguments) -> Object:
 
 
 async def _write_config(queries: Queries, arguments: Arguments) -> Object:
+    """Execute ``config-write``. ddhcp saves each change at once, so this only reports whether saving works."""
     if arguments.get("filename"):
         raise unsupported("filename")
     status = await queries.command(commands.STATUS)

@@ -43,8 +43,10 @@ async def handle(queries: Queries, request: Request) -> Response:
     if not isinstance(services, list) or len(services) > MAX_SERVICES or services.count(SERVICE) > 1:
         return _json([reply(f'"service" must be a list such as ["{SERVICE}"]', result=Result.ERROR)])
     answer = await _answer(queries, body) if SERVICE in services else {}
-    other = reply(f"forwarding socket is not configured for this server type; use {SERVICE}", result=Result.ERROR)
-    return _json([answer if each == SERVICE else other for each in services])
+    other_service = reply(
+        f"forwarding socket is not configured for this server type; use {SERVICE}", result=Result.ERROR
+    )
+    return _json([answer if each == SERVICE else other_service for each in services])
 
 
 async def _answer(queries: Queries, body: Object) -> Object:

@@ -1,4 +1,7 @@
-"""The commands that read and delete the leases of all nodes."""
+"""Kea's commands that read and delete leases. They cover the leases of all nodes, not only this node's.
+
+A *row* is a lease as the management API lists it, and :func:`_lease` converts it to Kea's form.
+"""
 
 from __future__ import annotations
 
@@ -21,8 +24,8 @@ from .wire import MAX_U32, changed, listing, not_found, octets_argument, reply, 
 if TYPE_CHECKING:
     from ....control_protocol import replies
 
-STATES: Final = {"leased": 0, "declined": 1}  # Kea reclaims or never stores the others
-_POLLS: Final = 10  # of up to 1.5 s each, for the peers' leases
+STATES: Final = {"leased": 0, "declined": 1}  # Kea's state numbers; it would not list the other states
+_POLLS: Final = 10  # requests of up to 1.5 s each that wait for the peers' leases
 _NOT_FOUND: Final = "Lease not found."
 
 Wanted = Callable[[Object], bool]
@@ -46,7 +49,9 @@ def _require_complete(nodes: replies.QueriedNodes) -> None:
         raise Incomplete("the list of leases is incomplete: the other servers have more than this one collects")
     if nodes["waiting"]:
         raise Incomplete("the list of leases is incomplete: other servers are still sending theirs; try again")
-    if len(missing := nodes["missing"]) + nodes["missing_left_out"] > nodes["taken_over"]:
+    missing = nodes["missing"]
+    # "taken_over" counts the missing peers that are declared down or retired. Their absence is no error.
+    if len(missing) + nodes["missing_left_out"] > nodes["taken_over"]:
         names = ", ".join(f"{each['name'] or each['address']} ({each['why']})" for each in missing[:5])
         raise Incomplete(f"the list of leases is incomplete: it lacks those of {names}; see: ddhcpctl peers")
 
@@ -90,11 +95,12 @@ async def _find(
 
 
 def _lease(row: replies.Lease, subnets: Subnets, now: int) -> Object:
-    number = subnets.id_at(row["address"])
+    """Convert a row to a lease of Kea, which has no expiry, but the time of the last renewal (cltt) and a lifetime."""
+    subnet_id = subnets.id_at(row["address"])
     left_s = row["expires_in_s"]
     age_s = row["heard_ago_s"]
-    if age_s is None:  # after a restart, or in a replica
-        age_s = max(0, subnets.rows[number]["lease_time_s"] - left_s) if number in subnets.rows else 0
+    if age_s is None:  # after a restart, or in a copy of a peer's lease: estimate it from the lease time
+        age_s = max(0, subnets.rows[subnet_id]["lease_time_s"] - left_s) if subnet_id in subnets.rows else 0
     age_s = 0 if is_endless(age_s) else age_s
     is_infinite = is_endless(left_s)
     has_client = row["state"] == "leased"
@@ -104,7 +110,7 @@ def _lease(row: replies.Lease, subnets: Subnets, now: int) -> Object:
         "hw-address": client_ids.hardware_of(row).hex(":") if has_client else "",
         **({"client-id": client_id.hex(":")} if client_id else {}),
         "hostname": (row["hostname"] or "").lower() if has_client else "",
-        "subnet-id": number,
+        "subnet-id": subnet_id,
         "state": STATES[row["state"]],
         "cltt": now - age_s,
         "valid-lft": MAX_U32 if is_infinite else max(0, left_s + age_s),
@@ -125,13 +131,13 @@ async def _one(queries: Queries, arguments: Arguments) -> Object | None:
         address = address_argument(arguments, "ip-address")
         found = await _find(queries, first=address, last=address, is_lookup=True)
     else:
-        number = u32_argument(arguments, "subnet-id")
+        subnet_id = u32_argument(arguments, "subnet-id")
         kind = text_argument(arguments, "identifier-type")
         if kind not in ("hw-address", "client-id"):
             raise RequestError('"identifier-type" must be hw-address or client-id')
         identifier = octets_argument(arguments, "identifier").hex(":")
         found = await _find(
-            queries, lambda lease: (lease["subnet-id"], lease.get(kind)) == (number, identifier),
+            queries, lambda lease: (lease["subnet-id"], lease.get(kind)) == (subnet_id, identifier),
             about=_about(identifier), limit=1, is_lookup=True,
         )  # fmt: skip
     return found[0] if found else None
@@ -150,12 +156,14 @@ async def get_all(queries: Queries, arguments: Arguments) -> Object:
         return listing("leases", await _find(queries))
     if not isinstance(given, list):
         raise RequestError('"subnets" must be a list of subnet IDs')
-    numbers = {u32_argument({"subnets": each}, "subnets") for each in given}
+    subnet_ids = {u32_argument({"subnets": each}, "subnets") for each in given}
     known = await Subnets.of(queries)
-    networks = [known.networks[number] for number in numbers if number in known.networks]
+    networks = [known.networks[subnet_id] for subnet_id in subnet_ids if subnet_id in known.networks]
     first = min((int(each.network_address) for each in networks), default=1)
     last = max((int(each.broadcast_address) for each in networks), default=0)
-    return listing("leases", await _find(queries, lambda lease: lease["subnet-id"] in numbers, first=first, last=last))
+    return listing(
+        "leases", await _find(queries, lambda lease: lease["subnet-id"] in subnet_ids, first=first, last=last)
+    )
 
 
 async def get_page(queries: Queries, arguments: Arguments) -> Object:

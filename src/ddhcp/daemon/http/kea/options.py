@@ -1,4 +1,8 @@
-"""Convert between Kea's ``option-data`` and ddhcp's tables of options."""
+"""Convert between Kea's ``option-data`` and ddhcp's tables of options.
+
+In Kea's list, each option has its ``data`` either as comma-separated text (``csv-format``) or in hexadecimal. ddhcp's
+table maps an option's name to its value, and an empty value suppresses the option, like Kea's ``never-send``.
+"""
 
 from __future__ import annotations
 
@@ -30,6 +34,7 @@ _NAMES: Final = {
     141: "sip-ua-cs-domains", 159: "v4-portparams", 213: "v4-access-domain",
 }  # fmt: skip
 _CODES: Final = {name: code for code, name in _NAMES.items()}
+# The kinds of options that are always exchanged in hexadecimal.
 _OPAQUE: Final = (Kind.BYTES, Kind.SIP_SERVERS, Kind.SUBOPTIONS, Kind.VENDOR, Kind.FLAG, Kind.MESSAGE_TYPE)
 
 
@@ -64,6 +69,7 @@ def _text(code: int, value: bytes) -> str | None:
         text = value.decode(errors="replace")
         return text.replace(",", "\\,") if text.isprintable() and text.strip().encode() == value else None
     text = format_option(code, value)
+    # Kea puts a comma also within a pair of addresses, and writes a route as "NETWORK - ROUTER".
     text = re.sub(",? ", ", ", text) if kind is Kind.PAIRS else text.replace(" via ", " - ")
     try:
         return text if dhcp.OWN_OPTIONS.kind.read({str(code): _from_text(kind, text)}) == {code: value} else None
@@ -72,6 +78,7 @@ def _text(code: int, value: bytes) -> str | None:
 
 
 def _from_text(kind: Kind, text: str) -> str:
+    """Convert Kea's comma-separated text to ddhcp's spelling. Text that begins like a ddhcp prefix is escaped."""
     if kind is Kind.STRING:
         plain = text.replace("\\,", ",")
         return f"text:{plain}" if plain.startswith(("text:", "hex:")) else plain
@@ -90,20 +97,25 @@ def options_argument(arguments: Arguments, before: Mapping[str, object]) -> dict
     if len(values) < len(elements):
         raise unsupported("an option that is given twice")
     for code, value in dhcp.OWN_OPTIONS.kind.read(before).items():
-        if code >= IPV6_PART:
-            values[code - IPV6_PART] = ", ".join(filter(None, (values.get(code - IPV6_PART), *ipv6_addresses(value))))
+        if code >= IPV6_PART:  # a parsed table has the IPv6 addresses of an option under its code plus IPV6_PART
+            real_code = code - IPV6_PART
+            values[real_code] = ", ".join(filter(None, (values.get(real_code), *ipv6_addresses(value))))
     return {option_name(code) if code in OPTIONS else str(code): value for code, value in values.items()}
 
 
 def _option(element: Arguments) -> tuple[int, str]:
+    """Return the code of one element of ``option-data``, and its value in ddhcp's spelling."""
     if others := [key for key, value in element.items() if key not in _KEYS and value]:
         raise unsupported(f"{others[0][:40]!r} in an option")
     if element.get("space", _SPACE) != _SPACE:
         raise unsupported(f"an option space other than {_SPACE}")
     if bool_argument(element, "always-send"):
         raise unsupported("always-send")
-    name = "" if "code" in element else text_argument(element, "name")
-    code = _CODES.get(name) or option_code(name or int_argument(element, "code", None, _MAX_CODE, minimum=1))
+    if "code" in element:
+        code = option_code(int_argument(element, "code", None, _MAX_CODE, minimum=1))
+    else:
+        name = text_argument(element, "name")
+        code = _CODES.get(name) or option_code(name)
     if bool_argument(element, "never-send"):
         return code, ""
     if not (text := string_argument(element, "data", MAX_TEXT).strip()):

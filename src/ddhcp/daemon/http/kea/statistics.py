@@ -1,4 +1,4 @@
-"""The commands that report the swarm's leases per subnet, and this node's packet counters."""
+"""Kea's commands that report the leases of all servers per subnet, and this server's packet counters."""
 
 from __future__ import annotations
 
@@ -39,8 +39,8 @@ async def _usage(queries: Queries) -> dict[int, list[int]]:
         for _ in range(MAX_STEPS):
             page = await queries.command(commands.LEASES, everywhere=True, count=True, after=after, limit=MAX_PAGE)
             # This page has only totals by state. They suffice if all of its addresses lie in one subnet.
-            if page["next"] and (number := subnets.holding(after, page["next"])):
-                states[number].update(page["states"])
+            if page["next"] and (subnet_id := subnets.holding(after, page["next"])):
+                states[subnet_id].update(page["states"])
             else:  # the last page, or one that spans subnets: fetch its rows, which cost ten times as much
                 page = await queries.command(commands.LEASES, everywhere=True, after=after, limit=MAX_PAGE)
                 for row in page["leases"]:
@@ -51,10 +51,11 @@ async def _usage(queries: Queries) -> dict[int, list[int]]:
         return page
 
     await queries.scan(count())  # limits how many such scans run at once
-    return {
-        number: [row["size"], states[number]["leased"] + states[number]["declined"], states[number]["declined"]]
-        for number, row in subnets.rows.items()
-    }
+    usage = {}
+    for subnet_id, row in subnets.rows.items():
+        declined = states[subnet_id]["declined"]
+        usage[subnet_id] = [row["size"], states[subnet_id]["leased"] + declined, declined]
+    return usage
 
 
 def _timestamp() -> str:
@@ -66,8 +67,8 @@ async def _samples(queries: Queries) -> Object:
     usage = await _usage(queries)
     now = _timestamp()
     values = {name: counters.get(counter, 0) for name, counter in _PACKETS.items()}
-    for number, row in usage.items():
-        values |= {f"subnet[{number}].{name}": value for name, value in zip(_COLUMNS, row, strict=True)}
+    for subnet_id, row in usage.items():
+        values |= {f"subnet[{subnet_id}].{name}": value for name, value in zip(_COLUMNS, row, strict=True)}
     return {name: [[value, now]] for name, value in values.items()}
 
 
@@ -88,7 +89,7 @@ async def get_leases(queries: Queries, arguments: Arguments) -> Object:
     if "subnet-range" in arguments:
         raise unsupported("subnet-range")
     only = u32_argument(arguments, "subnet-id") if "subnet-id" in arguments else None
-    rows = [[number, *row] for number, row in (await _usage(queries)).items() if only in (None, number)]
+    rows = [[subnet_id, *row] for subnet_id, row in (await _usage(queries)).items() if only in (None, subnet_id)]
     if not rows:
         return reply("stat-lease4-get: no matching data", {}, Result.EMPTY)
     table = {"columns": ["subnet-id", *_COLUMNS], "rows": rows, "timestamp": _timestamp()}

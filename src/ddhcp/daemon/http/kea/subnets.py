@@ -1,4 +1,7 @@
-"""Subnets under Kea's ids, and the commands that read them."""
+"""Kea's commands that read subnets, and the subnet ids that all of Kea's commands use.
+
+Kea's configuration gives each subnet a numeric id. ddhcp has none, so the id is computed from the network address.
+"""
 
 from __future__ import annotations
 
@@ -15,8 +18,10 @@ if TYPE_CHECKING:
     from ....control_protocol import replies
 
 GLOBAL: Final = 0  # the id of a reservation that is for all subnets
-_ID_SHIFT: Final = 2  # no subnet is smaller than a /30
-_ENCLOSING: Final = 1 << 30  # is added to the id of a link's network that begins where a configured subnet does
+_ID_SHIFT: Final = 2  # the id is the network address without its last two bits; no subnet is smaller than a /30
+# An interface's network may begin at the same address as a smaller, configured subnet within it. The larger network
+# then has this added to its id.
+_ENCLOSING: Final = 1 << 30
 
 
 class Subnets:
@@ -26,14 +31,20 @@ class Subnets:
     """
 
     def __init__(self, rows: list[replies.Subnet]) -> None:
-        found: dict[int, replies.Subnet] = {}
-        for network, row in sorted(((IPv4Network(x["network"]), x) for x in rows), key=lambda x: -x[0].prefixlen):
-            number = int(network.network_address) >> _ID_SHIFT
-            found[number + _ENCLOSING * (number in found)] = row
-        self.rows = dict(sorted(found.items()))
-        self.networks = {number: IPv4Network(row["network"]) for number, row in self.rows.items()}
-        self.ids = {row["network"]: number for number, row in self.rows.items()}
-        self._by_prefix = {(int(x.network_address), int(x.netmask)): number for number, x in self.networks.items()}
+        by_id: dict[int, replies.Subnet] = {}
+        smallest_first = sorted(rows, key=lambda row: -IPv4Network(row["network"]).prefixlen)
+        for row in smallest_first:
+            subnet_id = int(IPv4Network(row["network"]).network_address) >> _ID_SHIFT
+            if subnet_id in by_id:
+                subnet_id += _ENCLOSING
+            by_id[subnet_id] = row
+        self.rows = dict(sorted(by_id.items()))
+        self.networks = {subnet_id: IPv4Network(row["network"]) for subnet_id, row in self.rows.items()}
+        self.ids = {row["network"]: subnet_id for subnet_id, row in self.rows.items()}
+        self._by_prefix = {
+            (int(network.network_address), int(network.netmask)): subnet_id
+            for subnet_id, network in self.networks.items()
+        }
         self._masks = sorted({mask for _, mask in self._by_prefix}, reverse=True)
 
     @staticmethod
@@ -43,31 +54,31 @@ class Subnets:
 
     def id_at(self, address: str) -> int:
         """Return the id of the subnet with this address. As in Kea, a lease in a removed one has an unlisted id."""
-        number = int(IPv4Address(address))
-        found = (self._by_prefix.get((number & mask, mask)) for mask in self._masks)
-        return next(filter(None, found), number >> _ID_SHIFT)
+        bits = int(IPv4Address(address))
+        longest_prefix_first = (self._by_prefix.get((bits & mask, mask)) for mask in self._masks)
+        return next(filter(None, longest_prefix_first), bits >> _ID_SHIFT)
 
     def holding(self, first: str, last: str) -> int | None:
         """Return the id of the subnet that has all addresses from ``first`` to ``last``, if there is one."""
-        number = self.id_at(first)
+        subnet_id = self.id_at(first)
         low = IPv4Address(first)
         high = IPv4Address(last)
-        is_cut = any(low < each.network_address <= high for each in self.networks.values())
-        return number if not is_cut and number == self.id_at(last) else None
+        another_begins_between = any(low < each.network_address <= high for each in self.networks.values())
+        return subnet_id if not another_begins_between and subnet_id == self.id_at(last) else None
 
     def argument(self, arguments: Arguments) -> int:
         """Return the argument ``subnet-id``, which must be that of a subnet, or :data:`GLOBAL`."""
-        number = u32_argument(arguments, "subnet-id")
-        if number != GLOBAL and number not in self.rows:
-            raise RequestError(f"IPv4 subnet with ID of '{number}' is not configured; subnet4-list has the IDs")
-        return number
+        subnet_id = u32_argument(arguments, "subnet-id")
+        if subnet_id != GLOBAL and subnet_id not in self.rows:
+            raise RequestError(f"IPv4 subnet with ID of '{subnet_id}' is not configured; subnet4-list has the IDs")
+        return subnet_id
 
-    def element(self, number: int) -> Object:
+    def element(self, subnet_id: int) -> Object:
         """Describe a subnet as Kea's configuration does, with the settings that the list of subnets has."""
-        row = self.rows[number]
+        row = self.rows[subnet_id]
         options = {"routers": row["routers"], "dns-servers": row["dns_servers"]}
         return {
-            "id": number,
+            "id": subnet_id,
             "subnet": row["network"],
             "pools": [{"pool": each, "option-data": []} for each in row["ranges"]],
             "option-data": option_data({name: value for name, value in options.items() if value}),
@@ -79,13 +90,21 @@ class Subnets:
 async def list_all(queries: Queries, arguments: Arguments) -> Object:
     """Execute ``subnet4-list``."""
     rows = (await Subnets.of(queries)).rows
-    return listing("subnets", [{"id": n, "subnet": x["network"], "shared-network-name": None} for n, x in rows.items()])
+    return listing(
+        "subnets",
+        [{"id": subnet_id, "subnet": row["network"], "shared-network-name": None} for subnet_id, row in rows.items()],
+    )
 
 
 async def get(queries: Queries, arguments: Arguments) -> Object:
     """Execute ``subnet4-get``."""
     subnets = await Subnets.of(queries)
-    number = u32_argument(arguments, "id") if "id" in arguments else subnets.ids.get(text_argument(arguments, "subnet"))
-    if number is None or number not in subnets.rows:
+    if "id" in arguments:
+        subnet_id: int | None = u32_argument(arguments, "id")
+    else:
+        subnet_id = subnets.ids.get(text_argument(arguments, "subnet"))
+    if subnet_id is None or subnet_id not in subnets.rows:
         return not_found("No such subnet found")
-    return reply(f"Info about IPv4 subnet {subnets.networks[number]} returned", {"subnet4": [subnets.element(number)]})
+    return reply(
+        f"Info about IPv4 subnet {subnets.networks[subnet_id]} returned", {"subnet4": [subnets.element(subnet_id)]}
+    )

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 MAX_U32: Final = 0xFFFFFFFF
 MAX_TEXT: Final = 4096  # characters of an argument
-_OPAQUE: Final = 224  # the code of an option without a type
+_OPAQUE: Final = 224  # any option code without a type; only its parser of hexadecimal is used
 
 
 class Result(IntEnum):
@@ -33,7 +33,7 @@ def reply(text: str, arguments: Object | None = None, result: Result = Result.SU
 
 
 def changed(text: str, answer: replies.Change | replies.Released) -> Object:
-    """Build the reply to a change. Kea's own text is followed by what of the change must wait."""
+    """Build the reply to a change. Kea's own text is followed by any warning that the change is delayed."""
     return reply(f"{text} {answer['warning']}" if "warning" in answer else text)
 
 
