@@ -67,8 +67,8 @@ def statistics_text(stats: Mapping[str, int]) -> str:
 
     All classic (ddhcpd) counters come first, in classic order and defaulting to 0; the rest are sorted by name.
     """
-    ours = sorted(stats.keys() - set(CLASSIC_STATISTICS))
-    return "".join(f"{name} {stats.get(name, 0)}\n" for name in (*CLASSIC_STATISTICS, *ours))
+    others = sorted(stats.keys() - set(CLASSIC_STATISTICS))
+    return "".join(f"{name} {stats.get(name, 0)}\n" for name in (*CLASSIC_STATISTICS, *others))
 
 
 def _limit_rows(blocks: list[BlockView]) -> list[BlockView]:

@@ -1,4 +1,9 @@
-"""A non-blocking control socket server with one request per connection."""
+"""A non-blocking control socket server with one request per connection.
+
+It runs on the daemon's event loop, so a slow or stuck client must never block it. A connection reads its request, may
+wait for a *deferred* answer that needs peers or a thread, sends the answer, and closes. ``REQUESTS`` and ``ANSWERS``
+are memory budgets for all connections together; ``hold`` raises ``OverBudget`` if a budget is used up.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +26,7 @@ from .peer_user import user_of
 MAX_CONNECTIONS = 32  # idle connections are evicted beyond this
 MAX_CONNECTION_S = 5.0  # for a client to send its request, and again to read the answer
 MAX_UPLOAD_S = 60.0  # to send a large request, which takes many turns of a loop that may be busy
-_UPLOAD_BYTES = 16 << 10
+_UPLOAD_BYTES = 16 << 10  # a request counts as large above this size
 MAX_DEFERRED_S = 120.0  # timeout of deferred responses, such as a large reload
 ACCEPT_PAUSE_S = 1.0  # back-off after a failed accept, because the listener stays readable
 _CONNECT_TIMEOUT_S = 1.0
@@ -36,7 +41,7 @@ class _Connection:
         self._upload_until = now + MAX_UPLOAD_S
         self.received = bytearray()
         self.refusal: OverBudget | None = None
-        self.answer: memoryview | None = None
+        self.answer: memoryview | None = None  # the part that is still to be sent; None until there is an answer
         self.is_deferred = False
 
     def receive(self, data: bytes) -> None:
@@ -52,7 +57,8 @@ class _Connection:
                 REQUESTS.hold(self, len(self.received) + len(data))
                 self.received += data
             except OverBudget as refusal:
-                self.refusal, self.received = refusal, bytearray()
+                self.refusal = refusal
+                self.received = bytearray()
 
     def take_request(self) -> Request:
         """Parse what was received. Raises ValueError or :class:`OverBudget`."""
@@ -61,6 +67,7 @@ class _Connection:
         data = bytes(self.received)
         self.received = bytearray()
         if data[0] == Command.JSON and len(data) <= MAX_REQUEST:
+            # Parsed JSON takes more memory than its text, so count its values before parsing.
             REQUESTS.hold(self, len(data) + VALUE_BYTES * count_values(data[1:]))
         return parse_request(data)
 
@@ -104,6 +111,7 @@ class ControlSocket:
         selector.register(self._listener, selectors.EVENT_READ, self._accept)
 
     def _remove_stale(self) -> None:
+        """Remove the socket file of a dead daemon. Raises :class:`StartError` if a daemon still answers there."""
         if not self.path.is_socket():
             if self.path.exists():
                 raise StartError(f"control socket {self.path}: the file exists and is not a socket; use -C PATH")
@@ -161,6 +169,7 @@ class ControlSocket:
         return False  # unread input is pending
 
     def _progress(self, sock: socket.socket, now: float) -> None:
+        """Advance a connection as far as possible without blocking: read, execute, send, and finally close."""
         connection = self._connections[sock]
         try:
             if connection.answer is None:

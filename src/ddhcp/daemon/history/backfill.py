@@ -20,13 +20,14 @@ from ..runtime.deferred import Deferred, settled
 from .recorder import HistoryRecorder
 
 CHECK_INTERVAL_S: Final = 10.0
-MAX_RETRY_S: Final = 3600.0  # a node of version 0.3 never answers
-MARGIN_S: Final = 300  # for the delay before a peer counts as silent, and for clocks that differ
+MAX_RETRY_S: Final = 3600.0  # the longest pause between attempts; a node of version 0.3 never answers
+# A copy begins this much earlier than needed: a peer counts as silent only after a delay, and clocks may differ.
+MARGIN_S: Final = 300
 
 
 @dataclass(slots=True)
 class _Progress:
-    complete_until: float | None = None  # Unix time; None before the first transfer
+    complete_until: float | None = None  # the Unix time up to which nothing is missing; None before the first transfer
     is_current: bool = False  # the peer has been reachable ever since a transfer
     fetch_at: float = 0.0  # infinity during a transfer
     retry_s: float = CHECK_INTERVAL_S
@@ -59,8 +60,9 @@ class HistoryBackfill:
             return
         self._check_at = now + CHECK_INTERVAL_S
         peers = self._cluster.reachable(now)
-        for peer in peers if len(peers) <= SMALL_SWARM else ():
-            self._peers.setdefault(peer, _Progress())
+        if len(peers) <= SMALL_SWARM:
+            for peer in peers:
+                self._peers.setdefault(peer, _Progress())
         for peer, progress in self._peers.items():
             if peer not in peers:
                 progress.is_current = False
@@ -69,12 +71,15 @@ class HistoryBackfill:
             elif now >= progress.fetch_at:
                 progress.fetch_at = math.inf
                 since = progress.complete_until
-                known = self._stopped_at if since is None else settled(since)
-                known.chain(partial(self._fetch, peer)).then(partial(self._finish, progress))
+                gap_start = self._stopped_at if since is None else settled(since)
+                gap_start.chain(partial(self._fetch, peer)).then(partial(self._finish, progress))
 
     @cached_property
     def _stopped_at(self) -> Deferred[float]:
-        """When this node last recorded anything before its start. Read once, as copied rows then fill the gap."""
+        """When this node last recorded anything before its start.
+
+        It is read only once: after the first transfer, copied rows fill the gap and would hide where it began.
+        """
         return self._last_before(self._started_at)
 
     def _fetch(self, peer: NodeIdentity, since: float) -> Deferred[Outcome]:
@@ -82,6 +87,7 @@ class HistoryBackfill:
         return self._cluster.history.fetch_since(peer, max(0, int(since) - MARGIN_S), store, self._now)
 
     def _finish(self, progress: _Progress, outcome: Outcome | Exception) -> None:
+        # ENDLESS: the peer has more pages than a transfer may have. Another attempt would end in the same way.
         progress.is_current = outcome in (Outcome.COMPLETE, Outcome.ENDLESS)
         progress.retry_s = CHECK_INTERVAL_S if progress.is_current else min(MAX_RETRY_S, 2 * progress.retry_s)
         progress.fetch_at = self._now + progress.retry_s

@@ -32,28 +32,35 @@ def combined(periods: Iterable[Period]) -> list[Period]:
             earlier[-1] = _joined(earlier[-1], period)
         else:
             earlier.append(period)
-    return sorted((x for each in by_lease.values() for x in each), key=lambda each: each.row.began_at, reverse=True)
+    joined = [period for of_one_lease in by_lease.values() for period in of_one_lease]
+    return sorted(joined, key=lambda each: each.row.began_at, reverse=True)
 
 
 def _continues(first: HistoryRow, second: HistoryRow) -> bool:
+    """Return whether ``second``, which began no earlier than ``first``, belongs to the same period."""
     ports = [(row.circuit_id, row.remote_id) for row in (first, second)]
-    has_moved = all(map(any, ports)) and ports[0] != ports[1]
+    has_moved = all(map(any, ports)) and ports[0] != ports[1]  # both rows name a switch port, and the ports differ
     is_repeat = int(second.began_at) == int(first.began_at)  # peers report whole seconds
-    return not has_moved and (first.ended_at is None or second.began_at < first.ended_at or is_repeat)
+    overlaps = first.ended_at is None or second.began_at < first.ended_at
+    return not has_moved and (overlaps or is_repeat)
+
+
+def _has_recorded_end(row: HistoryRow) -> bool:
+    return row.ended_at == row.heard_at
 
 
 def _joined(first: Period, second: Period) -> Period:
     """Join two overlapping periods.
 
-    If the newer row has a recorded end (``ended_at == heard_at``), that end counts. Otherwise the ends are estimates,
-    and the later one counts.
+    The newer row is the one with the later entry (``heard_at``). If that entry recorded the end of the lease, that end
+    counts. Otherwise both ends are estimates, and the later one counts. None means that the period still lasts.
     """
-    older, newer = sorted((first.row, second.row), key=lambda row: (int(row.heard_at), row.ended_at == row.heard_at))
-    ends = [newer.ended_at] if newer.ended_at == newer.heard_at else [older.ended_at, newer.ended_at]
+    older, newer = sorted((first.row, second.row), key=lambda row: (int(row.heard_at), _has_recorded_end(row)))
+    ends = [newer.ended_at] if _has_recorded_end(newer) else [older.ended_at, newer.ended_at]
     ended_at = None if None in ends else max(end or 0.0 for end in ends)
-    server = second if second.is_first_hand and not first.is_first_hand else first
+    best_source = second if second.is_first_hand and not first.is_first_hand else first
     row = replace(
         newer, began_at=first.row.began_at, ended_at=ended_at, hostname=newer.hostname or older.hostname,
         circuit_id=newer.circuit_id or older.circuit_id, remote_id=newer.remote_id or older.remote_id,
     )  # fmt: skip
-    return replace(server, row=row)
+    return replace(best_source, row=row)

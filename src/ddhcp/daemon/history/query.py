@@ -1,4 +1,9 @@
-"""Answers queries of the lease history of all nodes: which device had which address, and when."""
+"""Answers queries of the lease history of all nodes: which device had which address, and when.
+
+Each node records its own history. A query reads this node's rows, asks the peers for theirs, and joins them into
+*periods*, in each of which one device held one address. In a row of DHCPv6, ``address`` is a number from ``FIRST_SLOT``
+on, and ``mac`` is a key that also contains the real address and the DUID.
+"""
 
 from __future__ import annotations
 
@@ -30,7 +35,7 @@ from .recorder import HistoryRecorder
 if TYPE_CHECKING:
     from ...control_protocol import replies
 
-MAX_VERIFIED: Final = 8  # open rows per query that are checked against the current leases
+MAX_VERIFIED: Final = 8  # periods without an end, per query, that are checked against the current leases
 _OFF: Final = (
     "the lease history is off; set store.history in the file or, with a swarm key: ddhcpctl config set history=30d"
 )
@@ -51,7 +56,8 @@ class History:
         self._node = node
         self._recorder = recorder
         self._path = path
-        self._background = OneAtATime(background).run  # a thread for each request would exceed the unit's tasks
+        # Reads take turns, since a thread for each request could exceed the systemd unit's limit on tasks.
+        self._background = OneAtATime(background).run
         self._cluster = cluster
         self._clock = clock
         self._backfill = HistoryBackfill(recorder, cluster, self._last_before)
@@ -81,9 +87,10 @@ class History:
         if not self._recorder.retention_s and not self._cluster.shares_history:
             raise RequestError(_OFF, "conflict")
 
-        def merge(found: tuple[list[HistoryRow], Histories]) -> Deferred[replies.History]:
-            own, (reported, silent) = found
-            if query.is_of_ipv6:  # version 0.3 ignores such a query, and has nothing to add
+        def merge(results: tuple[list[HistoryRow], Histories]) -> Deferred[replies.History]:
+            own, (reported, silent) = results
+            if query.is_of_ipv6:
+                # Version 0.3 ignores such a query, and has nothing to add. So miss only the peers that use IPv6.
                 silent = set(filter(self._node.inspect.slots.is_used_by, silent))
             by_node = {**reported, self._node.inspect.address: own}
             periods = combined(self._period(row, node) for node, rows in by_node.items() for row in rows)
@@ -98,7 +105,8 @@ class History:
         """Close the periods whose end no node has recorded: if the lease is over, it ends at its last renewal."""
 
         def close(position: int, results: tuple[list[Period], bool]) -> list[Period]:
-            if results[1]:
+            _, is_over = results
+            if is_over:
                 row = periods[position].row
                 periods[position] = replace(periods[position], row=replace(row, ended_at=row.heard_at))
             return periods
@@ -111,10 +119,10 @@ class History:
         return result
 
     def _answer(self, query: HistoryQuery, periods: list[Period], silent: set[NodeIdentity]) -> replies.History:
-        found = [each for each in periods if query.matches(each.row)][:MAX_ROWS]
+        matching = [each for each in periods if query.matches(each.row)][:MAX_ROWS]
         return {
-            "history": [_row(each) for each in found if each.row.address < FIRST_SLOT],
-            "history6": [_row6(each) for each in found if each.row.address >= FIRST_SLOT],
+            "history": [_row(each) for each in matching if each.row.address < FIRST_SLOT],
+            "history6": [_row6(each) for each in matching if each.row.address >= FIRST_SLOT],
             "kept_s": self._recorder.retention_s,
             "silent": [str(self._name(node)) for node in sorted(silent)],
         }
@@ -135,17 +143,20 @@ def _query(arguments: Arguments) -> HistoryQuery:
 
 
 def _subject(text: str) -> int | bytes | str:
+    """Read an IPv4 address as a number, a MAC address as bytes, or a host name."""
     try:
         return int(IPv4Address(text))
     except AddressValueError:
         if (chaddr := parse_mac(text)) is not None:
             return chaddr[:ETHERNET_SIZE]
-    if ":" in text or not text.strip("0123456789.") or not text.isprintable():
+    is_mistyped_address = ":" in text or not text.strip("0123456789.")
+    if is_mistyped_address or not text.isprintable():
         raise RequestError(f"{text!r} is neither an IP address, a hardware address, a DUID nor a host name")
     return text
 
 
 def _end_of(row: HistoryRow) -> int | None:
+    """Return when a period ended; None if it has no end, or only an estimated end in the future."""
     return None if row.ended_at is None or row.ended_at > time.time() else int(row.ended_at)
 
 

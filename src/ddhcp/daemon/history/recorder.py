@@ -1,6 +1,11 @@
 """Records the lease history, from the ACKs that this node sends and from every lease that it stores.
 
 Replicas record a lease as its owner does, so the history is as redundant as the leases, without further traffic.
+
+A replica is another server's copy of a lease. An *entry* (``StoredPast``) says that a device had an address at the time
+``at``. Its ``until`` is None if a later entry will record the end, equal to ``at`` if this entry is the end, and else
+an estimate. The store joins the entries into periods. For DHCPv6, ``address`` is a number from ``FIRST_SLOT`` on, and
+``mac`` is a key that also contains the real address and the DUID.
 """
 
 from __future__ import annotations
@@ -48,10 +53,10 @@ class HistoryRecorder:
         self.retention_s = 0
         self._written: dict[Address, tuple[bytes, float]] = {}  # address -> holder and time of the last write
         self._prune_at = math.inf
-        self._unrecorded: list[tuple[bool, int]] = []  # what is left to record: (of replicas, first address)
+        self._unrecorded: list[tuple[bool, int]] = []  # cursors over the running leases: (among replicas, next address)
 
     def start(self, retention_s: int, now: float, *, has_history: bool) -> None:
-        """Set the retention time after the store is loaded. ``has_history``: it has rows."""
+        """Set the retention time after the store is loaded. ``has_history``: an earlier run has left entries."""
         if has_history:
             self.retention_s = retention_s
             self._prune_at = now
@@ -62,9 +67,12 @@ class HistoryRecorder:
         """Change the lease history's retention time."""
         if retention_s == self.retention_s:
             return
-        if not retention_s or not self.retention_s:
-            # Record all running leases, since clients with long leases may not be heard for days.
-            self._unrecorded = [(copies, at) for at in (FIRST_SLOT, 0) for copies in (True, False) if retention_s]
+        if not retention_s:
+            self._unrecorded = []
+            self._written.clear()
+        elif not self.retention_s:
+            # The history is turned on. Record all running leases, since a client may not be heard for days.
+            self._unrecorded = [(copies, first) for first in (FIRST_SLOT, 0) for copies in (True, False)]
             self._written.clear()
         self.retention_s = retention_s
         self._prune_at = now
@@ -77,7 +85,8 @@ class HistoryRecorder:
         """Prune rows older than the retention time, and record the leases that predate the history."""
         if now >= self._prune_at:
             self._prune_at = now + min(PRUNE_INTERVAL_S, self.retention_s) if self.retention_s else math.inf
-            self._save(SavePast(None, time.time() - self.retention_s if self.retention_s else math.inf))
+            kept_since = time.time() - self.retention_s if self.retention_s else math.inf  # infinity deletes all
+            self._save(SavePast(None, kept_since))
         if self._unrecorded:
             copies, first = self._unrecorded.pop()
             leases, following = self._node.inspect.leases(
@@ -95,7 +104,7 @@ class HistoryRecorder:
             rows += [self._of_lease(row.lease) for row in rows if isinstance(row, SaveLease)]
 
     def record(self, lease: StoredLease) -> None:
-        """Record a binding that is not kept in the lease store."""
+        """Record a binding that is not kept in the lease store, such as an address that a host has registered."""
         if self.retention_s:
             self._save(self._of_lease(lease))
 
@@ -103,10 +112,11 @@ class HistoryRecorder:
         """Record an ACK of this node, or the end of a lease, given as hook arguments."""
         if not self.retention_s or arguments[0] not in ("lease", "release", "lease6", "release6"):
             return
-        at, (address, mac) = time.time(), _address_and_holder(*arguments[1:])
+        at = time.time()
+        address, mac = _address_and_holder(*arguments[1:])
         if arguments[0].startswith("release"):
             self._written.pop(address, None)
-            self._save(_effect(StoredPast(address, mac, at, at)))
+            self._save(_appending(StoredPast(address, mac, at, at)))
             return
         written_for, written_at = self._written.get(address, (b"", 0.0))
         if written_for == mac and 0 <= at - written_at < WRITE_INTERVAL_S:
@@ -114,24 +124,28 @@ class HistoryRecorder:
         self._written[address] = (mac, at)
         if len(self._written) > MAX_CACHED_WRITES:
             del self._written[next(iter(self._written))]
+        # This node sees the end of its own leases. For another node's lease, it can only estimate the end.
         is_own = self._node.inspect.lease(address) is not None
-        self._save(_effect(StoredPast(address, mac, at, None if is_own else self._estimate_end(address, at))))
+        self._save(_appending(StoredPast(address, mac, at, None if is_own else self._estimate_end(address, at))))
 
     def copy(self, peer: NodeIdentity, rows: Sequence[HistoryRow]) -> None:
         """Add periods that a peer has recorded, unless this node knows them."""
+        if not self.retention_s:
+            return
         name = self._node.inspect.name_of(peer).encode()
         lasts_until = time.time() + COPY_LASTS_S
-        for row in rows if self.retention_s else ():
+        for row in rows:
             past = StoredPast(
                 row.address, row.mac, min(row.heard_at, lasts_until), min(row.ended_at or math.inf, lasts_until),
                 row.hostname, row.circuit_id, row.remote_id, row.node or name, min(row.began_at, lasts_until),
             )  # fmt: skip
-            self._save(_effect(past))
+            self._save(_appending(past))
 
     def _estimate_end(self, address: Address, at: float) -> float:
         return at + self._node.subnets.lease_time_at(address) + WRITE_INTERVAL_S
 
     def _of_lease(self, lease: StoredLease) -> SavePast:
+        """Return the entry for a stored lease: its end if it is not running, and else that its client has it now."""
         at = time.time()
         mac = lease.chaddr[:ETHERNET_SIZE]
         inspect = self._node.inspect
@@ -141,9 +155,10 @@ class HistoryRecorder:
             mac = holder_key(held.mac, held.address, held.length, held.duid)
             port = {_CIRCUIT_ID: held.interface_id, _REMOTE_ID: held.remote_id}
         if lease.state != "leased":
-            at -= max(0.0, self._clock() - lease.expires_at)  # it may have ended while this node was down
-            return _effect(StoredPast(lease.address, mac, at, at))
-        # A node may lose its replica before the lease ends, so it notes how long the row can last.
+            at -= max(0.0, self._clock() - lease.expires_at)  # the lease may have ended while this node was down
+            return _appending(StoredPast(lease.address, mac, at, at))
+        # A node may lose its replica before the lease ends, and would then never record the end. So the entry of a
+        # replica gets an estimate. ``held_until`` covers the renewals that the replica is not told of.
         is_own = inspect.lease(lease.address) is not None
         until = None if is_own else at + max(1.0, max(lease.expires_at, lease.held_until) - self._clock())
         server = inspect.place(lease.address) or lease.allocator
@@ -151,7 +166,7 @@ class HistoryRecorder:
             lease.address, mac, at, until, self._names().of(lease), port.get(_CIRCUIT_ID, b""),
             port.get(_REMOTE_ID, b""), inspect.name_of(server).encode() if server else b"",
         )  # fmt: skip
-        return _effect(past)
+        return _appending(past)
 
 
 def _address_and_holder(address: str, mac: str, duid: str | None = None) -> tuple[Address, bytes]:
@@ -165,5 +180,5 @@ def _address_and_holder(address: str, mac: str, duid: str | None = None) -> tupl
     return slot_of(first, length), holder_key(octets, first, length, bytes.fromhex(duid.replace(":", "")))
 
 
-def _effect(past: StoredPast) -> SavePast:
+def _appending(past: StoredPast) -> SavePast:
     return SavePast(past, 0.0)

@@ -1,8 +1,9 @@
 """Pass the addresses that hosts register (RFC 9686) to the history, and keep them in a file beside the lease store.
 
-They are saved because a host may not repeat a registration for weeks. Unlike an ACK, the reply promises the host
-nothing, so the file is written after the reply. Each change appends a line, and the last line about an address counts.
-A line with a lifetime of 0 ends the registration.
+The addresses are saved because a host may not repeat a registration for weeks. Unlike an ACK, the reply promises
+the host nothing, so the file is written after the reply. Each change appends a line, and the last line about an address
+counts. A line with a lifetime of 0 ends the registration. The file has Unix times, and the core has its own clock;
+``offset_s`` is added to convert from one to the other.
 """
 
 from __future__ import annotations
@@ -33,7 +34,7 @@ from ..runtime.files import read_text
 
 SAVE_AFTER_S: Final = 2.0  # changes within this time share one write
 RETRY_AFTER_S: Final = 60.0
-SPARE_LINES: Final = 1024  # the file is rewritten when it has so many more than two for each registration
+SPARE_LINES: Final = 1024  # the file is rewritten once it exceeds two lines per registration by this many
 
 
 class RegisteredAddresses:
@@ -57,14 +58,15 @@ class RegisteredAddresses:
         self._needs_rewrite = True  # the file is missing, damaged or mostly outdated
         self._unsaved: list[StoredLease] = []
         self._writes: deque[Callable[[], None]] = deque()
-        self._writing = threading.Lock()  # keeps the last write at a stop behind that of the thread
+        self._writing = threading.Lock()  # at a stop, ``close`` must wait for a write that the thread has begun
 
     def load(self, now: float) -> RestoreRegistrations:
         """Return the event that gives a new core the saved registrations. A damaged line is left out."""
         text = read_text(self._path) if self._path is not None else ""
         lines = text.splitlines()
         offset_s = now - time.time()
-        self._lines, self._needs_rewrite = len(lines), not text.endswith("\n")
+        self._lines = len(lines)
+        self._needs_rewrite = not text.endswith("\n")
         rows: dict[Address, StoredLease] = {}
         for line in lines:
             with contextlib.suppress(ValueError, TypeError, OverflowError):
@@ -104,7 +106,7 @@ class RegisteredAddresses:
 
     def _on_saved(self, began_at: float, outcome: object) -> None:
         self._is_saving = False
-        if isinstance(outcome, Exception):  # the lease store, on the same disk, reports the fault
+        if isinstance(outcome, Exception):  # not reported here: the lease store on the same disk reports the fault
             self._needs_rewrite = True
             self._save_at = began_at + RETRY_AFTER_S
 

@@ -1,4 +1,8 @@
-"""A bounded priority queue of hook calls."""
+"""A bounded queue of hook calls, which protects the important calls when the hook is slower than the events.
+
+Any host can trigger the LOW_PRIORITY calls at will, so they run last and are dropped first. A RECURRING call comes
+again at the client's next renewal, so it is dropped next. Other calls, such as a release, come only once.
+"""
 
 from __future__ import annotations
 
@@ -12,6 +16,7 @@ MAX_QUEUED = 16384  # enough for a burst of clients after a power cut
 MAX_LOW_PRIORITY = 1024  # limit for calls that any host can trigger
 LOW_PRIORITY = frozenset({"inform", "conflict", "conflict6"})
 RECURRING = frozenset({"lease", "lease6"})  # repeated at the next renewal, so safer to drop
+_LOW, _MIDDLE, _HIGH = range(3)  # the priorities of LOW_PRIORITY, RECURRING and other calls
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,6 +44,7 @@ class HookQueue:
 
     def __init__(self) -> None:
         self._number = 0  # latest sequence number
+        # For each priority, the calls by their sequence numbers, oldest first.
         self._by_priority = tuple(OrderedDict[int, Call]() for _ in range(3))
         # (is LOW_PRIORITY, IP or MAC address) -> sequence number of the latest queued call.
         self._latest: dict[tuple[bool, str], int] = {}
@@ -53,34 +59,37 @@ class HookQueue:
         """
         subjects = _dedup_keys(call)
         latest = {self._latest.get(subject, 0) for subject in subjects}
-        if len(latest) == 1:
+        if len(latest) == 1:  # the same queued call is the latest for both the IP address and the MAC address
             waiting = self._by_priority[_priority(call)].get(latest.pop())
             if waiting is not None and waiting.arguments == call.arguments:
                 return False
         self._number += 1
         evictable = self._eviction_candidates(call)
-        if evictable is not None and not evictable:
-            return True
-        if evictable is not None:
+        is_full = evictable is not None
+        if evictable:
             self._remove(next(iter(evictable)))
+        elif is_full:
+            return True  # all queued calls are more important, so the new call is dropped
         numbered = Call(call.arguments, {**call.values, "sequence": str(self._number)}, call.document)
         self._by_priority[_priority(call)][self._number] = numbered
         self._latest.update(dict.fromkeys(subjects, self._number))
-        return evictable is not None
+        return is_full
 
     def take(self, *, low_priority: bool) -> Call | None:
         """Pop the next hook call, or return None. ``low_priority``: LOW_PRIORITY calls are eligible."""
-        heads = [next(iter(calls)) for calls in self._by_priority[1:] if calls]
-        if heads:
-            return self._remove(min(heads))
-        return self._remove(next(iter(self._by_priority[0]))) if low_priority and self._by_priority[0] else None
+        oldest = [next(iter(calls)) for calls in self._by_priority[_MIDDLE:] if calls]
+        if oldest:
+            return self._remove(min(oldest))
+        if low_priority and self._by_priority[_LOW]:
+            return self._remove(next(iter(self._by_priority[_LOW])))
+        return None
 
     def _eviction_candidates(self, call: Call) -> OrderedDict[int, Call] | None:
         """Return the hook calls to evict from: None if there is room, empty if ``call`` itself should be dropped."""
         priority = _priority(call)
-        least = self._by_priority[0]
-        if priority == 0 and len(least) >= MAX_LOW_PRIORITY:
-            return least
+        low_calls = self._by_priority[_LOW]
+        if priority == _LOW and len(low_calls) >= MAX_LOW_PRIORITY:
+            return low_calls
         if len(self) < MAX_QUEUED:
             return None
         return next((calls for calls in self._by_priority[: priority + 1] if calls), OrderedDict())
@@ -102,7 +111,7 @@ def _dedup_keys(call: Call) -> list[tuple[bool, str]]:
 
 def _priority(call: Call) -> int:
     if call.event in LOW_PRIORITY:
-        return 0
+        return _LOW
     if call.event in RECURRING:
-        return 1
-    return 2
+        return _MIDDLE
+    return _HIGH

@@ -1,4 +1,8 @@
-"""Run hooks as child processes, with limits on concurrency and run time."""
+"""Run hooks as child processes, with limits on concurrency and run time.
+
+The hook is the operator's command, which is run once for each lease, release or other enabled event. Nothing here
+blocks the event loop, except :meth:`Hooks.finish` at shutdown: the loop polls each child's process descriptor.
+"""
 
 from __future__ import annotations
 
@@ -29,9 +33,9 @@ MAX_RUNNING_LOW_PRIORITY = 2  # limit for calls that any host can trigger
 MAX_RUNNING_AT_STOP = 16  # hooks may fork, and the systemd unit allows 64 tasks
 MAX_RUN_S = 30.0  # a hook that runs longer is killed
 MAX_VARIABLE = 100_000  # characters; execve(2) rejects strings of 128 KiB (MAX_ARG_STRLEN)
-DROP_REPORT_S = 600.0  # how long a dropped call is reported as a problem
+DROP_REPORT_S = 600.0  # how long the status reports a dropped call
 
-_ARGUMENT_NAMES = ("event", "address", "mac", "duid")  # only calls about DHCPv6 have the last
+_ARGUMENT_NAMES = ("event", "address", "mac", "duid")  # only calls about DHCPv6 have a DUID
 
 
 @dataclass(slots=True)
@@ -72,7 +76,8 @@ class Hooks:
         event = EVENTS.get(name) if self.events and self.command is not None else None
         if event is None or event not in self.events:
             return
-        values = {key: text for key, value in fields.items() if len(text := _environment_value(value)) <= MAX_VARIABLE}
+        texts = {key: _environment_value(value) for key, value in fields.items()}
+        values = {key: text for key, text in texts.items() if len(text) <= MAX_VARIABLE}
         document = {"event": event, "log_event": name, "time": round(time.time(), 3), **fields}
         self._put(Call((event,), {"event": event, **values}, json.dumps(document, default=str).encode()))
 
@@ -95,15 +100,17 @@ class Hooks:
         """Start queued hooks up to the concurrency limit, and return their descriptors to poll."""
         started: list[int] = []
         if self.command is None:
-            if self._queue:  # this runs in every iteration of the event loop
+            # A reload may have removed the hook. This runs in every loop iteration, so spare an empty queue.
+            if self._queue:
                 self._queue = HookQueue()
             return started
-        low_priority = sum(each.is_low_priority for each in self._running.values())
+        low_priority_count = sum(each.is_low_priority for each in self._running.values())
         while len(self._running) < self._max_running:
-            call = self._queue.take(low_priority=low_priority < self._max_low_priority)
+            call = self._queue.take(low_priority=low_priority_count < self._max_low_priority)
             if call is None:
                 break
-            low_priority += call.event in LOW_PRIORITY
+            if call.event in LOW_PRIORITY:
+                low_priority_count += 1
             descriptor = self._start(self.command, call)
             if descriptor is not None:
                 started.append(descriptor)
@@ -151,12 +158,12 @@ class Hooks:
 
     def kill_overdue(self, now: float) -> None:
         """Kill hooks that ran too long; they are reaped when they end."""
-        for each in self._running.values():
-            if each.until <= now:
-                self._log.write(logging.WARNING, "hook-killed", {"pid": each.process.pid, "seconds": int(MAX_RUN_S)})
+        for hook in self._running.values():
+            if hook.until <= now:
+                self._log.write(logging.WARNING, "hook-killed", {"pid": hook.process.pid, "seconds": int(MAX_RUN_S)})
                 with contextlib.suppress(ProcessLookupError):
-                    os.killpg(each.process.pid, signal.SIGKILL)
-                each.until = now + MAX_RUN_S
+                    os.killpg(hook.process.pid, signal.SIGKILL)
+                hook.until = now + MAX_RUN_S
 
     def finish(self, interrupt: int, within_s: float) -> None:
         """Run the queued hook calls at shutdown, and log how many did not finish.

@@ -15,6 +15,7 @@ _I = logging.INFO
 _W = logging.WARNING
 _E = logging.ERROR
 
+# The descriptions of fields that several events have.
 ADDRESS = "client's IPv4 address"
 MAC = "client's MAC address"
 LINK = "client interface"
@@ -48,7 +49,7 @@ FIELD_SETS: Mapping[str, Mapping[str, str]] = {"client": _CLIENT, "client6": _CL
 class LogEvent:
     """The definition of a log event.
 
-    ``fields`` maps each possible field to its description. ``action``: advice for the operator, if any.
+    ``fields`` maps each possible field to its description. ``action``: the remedy for the operator, if any.
     """
 
     name: str
@@ -59,6 +60,7 @@ class LogEvent:
 
 
 def _event(name: str, level: int | tuple[int, ...], meaning: str, action: str = "", /, **fields: str) -> LogEvent:
+    """Define an event. ``level`` is a tuple if it varies. Each keyword is a field's name, with its description."""
     return LogEvent(name, level if isinstance(level, tuple) else (level,), meaning, fields, action)
 
 
@@ -462,9 +464,9 @@ EVENTS: tuple[LogEvent, ...] = (
         of="name of that event", lines="number of suppressed lines",
     ),
     _event(
-        "finding", _I, "A problem began, became failing, or ended. Logged only if alerts or their hook event are on.",
-        state="`began` or `ended`", finding="the problem's name", subject="server, interface or subnet, if any",
-        severity="`warning` or `failing`", text="cause and cure",
+        "finding", _I, "A finding began, became failing, or ended. Logged only if alerts or their hook event are on.",
+        state="`began` or `ended`", finding="the finding's name", subject="server, interface or subnet, if any",
+        severity="`warning` or `failing`", text="cause and remedy",
     ),
     _event(
         "new-device", _I, "A device got its first lease. Logged only if its alert or hook event is on.",

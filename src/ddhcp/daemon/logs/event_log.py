@@ -1,4 +1,8 @@
-"""The daemon's event log, rate-limited per event name."""
+"""The daemon's event log, rate-limited per event name.
+
+An event has a name and fields, as listed in ``catalogue.py``. Any host can cause events by sending packets, so without
+the limit a flood would fill the disk and slow the daemon down.
+"""
 
 from __future__ import annotations
 
@@ -40,7 +44,7 @@ class EventLog:
     @level.setter
     def level(self, level: int) -> None:
         self._logger.setLevel(level)
-        self._lowest = min(level, _INFO)
+        self._lowest = min(level, _INFO)  # below this, an event goes neither to the log nor to ``recent``
 
     def write(
         self, level: int, event: str, fields: Mapping[str, object] | None = None, *, traceback: bool = False
@@ -63,6 +67,7 @@ class EventLog:
             self._logger.log(level, event, extra={"fields": _bounded(fields or {})}, exc_info=traceback)
 
     def _end_window(self, now: float) -> None:
+        """Report how many lines of each event were suppressed, and begin a new window of the rate limit."""
         for event, (level, lines) in self._lines.items():
             if lines > MAX_LINES_PER_EVENT:
                 fields = {"of": event, "lines": lines - MAX_LINES_PER_EVENT}

@@ -14,7 +14,7 @@ from .escaping import escape, printable
 
 SOCKET_PATH = "/run/systemd/journal/socket"
 MAX_FIELD_BYTES = 16384  # per value; more than any event needs
-_PRIORITIES = ((logging.ERROR, 3), (logging.WARNING, 4), (logging.INFO, 6))
+_PRIORITIES = ((logging.ERROR, 3), (logging.WARNING, 4), (logging.INFO, 6))  # syslog's priority for each level
 _DEBUG_PRIORITY = 7
 
 

@@ -88,9 +88,10 @@ class RecentEvents:
     def latest_of(self, name: str, field: str, value: str) -> Mapping[str, JsonValue] | None:
         """Return the fields of the latest ``name`` event whose ``field`` equals ``value``, or None."""
         with self._lock:
-            return next(
-                (x.fields for x in reversed(self._events) if x.name == name and x.fields.get(field) == value), None
-            )
+            for event in reversed(self._events):
+                if event.name == name and event.fields.get(field) == value:
+                    return event.fields
+        return None
 
     def since(self, name: str, at: float) -> list[Mapping[str, JsonValue]]:
         """Return the fields of the buffered ``name`` events since a Unix time, oldest first."""
@@ -103,7 +104,7 @@ class RecentEvents:
         A ``dhcp6-blocks-changed`` event counts as the event that its field ``change`` names.
         """
         with self._lock:
-            return sum(name in (x.name, x.fields.get("change")) and x.at >= at for x in self._events)
+            return sum(name in (event.name, event.fields.get("change")) and event.at >= at for event in self._events)
 
     def listen(self, listener: Callable[[], None]) -> None:
         """Call ``listener`` after every log event, in the thread that wrote it; it must return at once."""
