@@ -10,7 +10,7 @@ import pytest
 
 from ddhcp.console.errors import StartError
 from ddhcp.daemon.alerts.delivery import deliver
-from ddhcp.daemon.alerts.destinations import MAX_URLS, NO_TOPIC, parse_destinations, pinned, read_destinations
+from ddhcp.daemon.alerts.destinations import MAX_URLS, NO_TOPIC, parse_destinations, read_destinations, unambiguous_url
 from ddhcp.daemon.alerts.messages import Message
 from ddhcp.daemon.alerts.safeguards import REDIRECTED
 from ddhcp.setup.notify import wanted_destinations
@@ -102,7 +102,7 @@ def test_no_url_becomes_part_of_another(between):
 
 
 def test_the_public_ntfy_service_can_be_chosen_on_purpose():
-    assert pinned("ntfy://alarms?mode=cloud") == "ntfy://alarms?mode=cloud"
+    assert unambiguous_url("ntfy://alarms?mode=cloud") == "ntfy://alarms?mode=cloud"
 
 
 @pytest.mark.netns
