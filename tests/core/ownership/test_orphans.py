@@ -437,7 +437,7 @@ def test_an_adopter_does_not_allocate_before_the_former_owner_consents() -> None
     swarm.run_for(10)
     swarm.loses_multicasts = True
     swarm.cut = lambda sender, receiver: 0 in (sender, receiver)
-    adopter = next(n for n in range(1, 36) if swarm.nodes[n]._components.orphans.rank(index, swarm.now) > 5)
+    adopter = next(n for n in range(1, 36) if swarm.nodes[n]._components.orphans.turn(index, swarm.now) > 5)
     parts = swarm.nodes[adopter]._components
     block = parts.table.apply(index, BlockEvent.LAPSED)  # expire the claim on this node only
     block.orphan_until = swarm.now + 10

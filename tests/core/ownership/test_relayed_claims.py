@@ -320,7 +320,7 @@ def test_any_peer_explains_refused_consent_to_a_former_owner() -> None:
     for silent_s, known in ((0, 2), (100, 2)):
         swarm = swarm_of(5, pool=Pool(0x0A000000, 28, 2))
         own = next(v.index for v in swarm.nodes[0].block_views(swarm.now) if v.state == 4)
-        last = max(range(1, 5), key=lambda number: swarm.nodes[number]._components.orphans.rank(own, swarm.now))
+        last = max(range(1, 5), key=lambda number: swarm.nodes[number]._components.orphans.turn(own, swarm.now))
         swarm.stopped.add(0)
         swarm.run_for(silent_s)
         knowing = swarm.nodes[last]

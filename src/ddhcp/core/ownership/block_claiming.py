@@ -1,8 +1,17 @@
 """Decide when to claim free address blocks, and which.
 
-In order of preference: this node's former blocks, whose clients it remembers; never used blocks of its own share; other
-never used blocks; the blocks that have been free for longest. Blocks whose arbiters are unreachable are skipped. Blocks
-and addresses that a silent node may be using are *doubted*, and come last (``state/silences.py``).
+A node leases addresses only from blocks that it has claimed, so it claims more whenever a *scope* runs short. A scope
+is the addresses that serve the same clients, such as a subnet; scope 0 is the part of the ``-N`` prefix outside all
+subnets. ``spare_addresses.py`` says how many blocks are needed, and this module picks them, in this order:
+
+1. this node's former blocks, whose clients it remembers,
+2. never used blocks of its *share*, the part of the pool that a hash ring assigns to this node,
+3. other never used blocks,
+4. the blocks that have been free for longest.
+
+A block is skipped if one of its *arbiters*, the nodes that must consent to its claim, is unreachable. Blocks and
+addresses that a silent node may still be leasing are *doubted*, and come last; all others are *trusted*
+(``state/silences.py``).
 
 A mesh node that has heard nobody does not know its share, and prefers the blocks nearest to its points on the ring.
 """
@@ -35,7 +44,7 @@ from .claims import Claims
 from .multicast_claims import INQUIRIES, LAN_GAP_S, SOON_GAP_S, UNSPACED_GAP_S, URGENT_GAP_S
 from .spare_addresses import MAX_CLAIMING, RESCAN_AFTER_S, SpareAddresses
 
-CANDIDATES = 16  # blocks drawn for each block wanted, of those that may be free
+CANDIDATES = 16  # blocks drawn at random for each block wanted, since many of them are taken
 MAX_CANDIDATES = 4096  # bounds a selection to milliseconds in the largest pool
 MAX_FORMER = 1024  # formerly owned blocks that are remembered
 
@@ -43,7 +52,7 @@ MAX_FORMER = 1024  # formerly owned blocks that are remembered
 class BlockClaimer(Component):
     """Begins the claims that keep each scope supplied with addresses; ``claims`` carries them out.
 
-    ``supply`` is that of scope 0; those of subnets are created on demand.
+    ``supply`` forecasts the demand of scope 0. The forecasts of the other scopes are created on demand.
     """
 
     def __init__(
@@ -67,23 +76,24 @@ class BlockClaimer(Component):
         self._plan = self._leases.plan
         self.supply = SpareAddresses(state)
         self._supplies = {0: self.supply}
-        self._retries: Timers[ScopeNumber] = Timers()  # by scope
-        self._patience: Timers[ScopeNumber] = Timers()  # by scope: when to check that a safer block is still coming
+        self._retries: Timers[ScopeNumber] = Timers()  # by scope: when to look for free blocks again
+        # By scope: when to wake the clients that wait for a safer block, in case its claim has failed.
+        self._safer_block_checks: Timers[ScopeNumber] = Timers()
         self._former: OrderedDict[BlockIndex, None] = OrderedDict()  # the most recent last
-        self._not_before = LONG_AGO  # the link is not expected to work earlier
+        self._link_expected_at = LONG_AGO  # after a send failure, no inquiry is sent before this time
         self._expedited_at = LONG_AGO
         self._is_pool_full = False
 
     def deadline(self) -> float:
         """Return when to look for free blocks again, infinity if never."""
-        return min(self._retries.next_at(), self._patience.next_at())
+        return min(self._retries.next_at(), self._safer_block_checks.next_at())
 
     def run(self, now: float) -> None:
         """Retry the claims for scopes that were short of blocks."""
         while (scope := self._retries.pop(now)) is not None:
             if scope < self._leases.plan.scope_count:
                 self.ensure_supply(now, scope)
-        while self._patience.pop(now) is not None:
+        while self._safer_block_checks.pop(now) is not None:
             self._context.internal_events.append(AddressesFree())
 
     # --- demand -------------------------------------------------------------------------------------
@@ -92,13 +102,16 @@ class BlockClaimer(Component):
         context = self._context
         is_active = context.link_up and not context.stopping and not context.transport.is_checking
         index = context.pool.index_of(self._leases.plan.address_in(scope))
-        is_informed = not self._learning.is_running and self._waits.may_claim(index, now)
-        return is_active and is_informed and self._standing.may_claim
+        knows_claims = not self._learning.is_running and self._waits.may_claim(index, now)
+        return is_active and knows_claims and self._standing.may_claim
 
     def want(self, index: BlockIndex, now: float) -> None:
         """Begin claiming address block ``index``, which a client needs, if it is free."""
         is_free = self._table.state(index) is BlockState.FREE and not self._arbitration.is_off_limits(index, now)
-        if is_free and all(self._may_claim(scope, now) for scope in self._leases.plan.scopes_in(index) or [HOME_SCOPE]):
+        if not is_free:
+            return
+        scopes = self._leases.plan.scopes_in(index) or [HOME_SCOPE]
+        if all(self._may_claim(scope, now) for scope in scopes):
             self._silences.note_wanted(index, now)
             self._claim_free([index], now)
 
@@ -120,26 +133,36 @@ class BlockClaimer(Component):
         self._supply(scope, self._demand.in_scope(scope), now)
 
     def _supply(self, scope: ScopeNumber, waiting: int, now: float) -> None:
+        """Begin or speed up the claims that a scope needs while ``waiting`` clients have no address."""
+        # Scope 0 is supplied only if this node has clients outside the subnets.
         has_clients = scope > 0 or (self._context.config.serves_clients and (self._demand.is_at_home or waiting > 0))
         if not has_clients or not self._may_claim(scope, now):
             return
         supply = self._supply_of(scope)
-        if wanted := supply.missing_blocks(waiting, now):
-            chosen = self.choose(wanted, now, scope)
-            oldest = self._leases.oldest_doubt(scope)
-            if oldest is not None and self._leases.free_in_scope(scope) >= supply.needed(waiting, now):
-                chosen = [index for index in chosen if self._doubt(index, now) < oldest]
-            supply.note_begun(len(chosen), wanted, waiting, now)
-            self._claim_free(chosen, now)
-            self._note_shortage(scope, chosen, wanted, waiting)
+        wanted = supply.missing_blocks(waiting, now)
+        if wanted:
+            self._claim_best(scope, supply, wanted, waiting, now)
         if wanted or now >= self._expedited_at + LAN_GAP_S:
             is_burst = supply.is_lan_burst(now) and self._context.assumes_partition
             if is_burst or waiting:
                 self._expedite(now, is_burst=is_burst)
-        # A claim may be lost or yield nothing, and nothing else looks at a subnet behind a relay agent again.
-        retry_at = min(supply.retry_at, now + RESCAN_AFTER_S) if scope and waiting else supply.retry_at
+        retry_at = supply.retry_at
+        if scope and waiting:
+            # A claim may be lost or yield nothing, and no other event rechecks a subnet behind a relay agent.
+            retry_at = min(retry_at, now + RESCAN_AFTER_S)
         if retry_at < self._retries.at(scope) and (waiting or scope not in self._demand.full):
             self._retries.set(scope, retry_at)
+
+    def _claim_best(self, scope: ScopeNumber, supply: SpareAddresses, wanted: int, waiting: int, now: float) -> None:
+        """Begin to claim up to ``wanted`` free blocks of a scope."""
+        chosen = self.choose(wanted, now, scope)
+        least_doubt = self._leases.oldest_doubt(scope)
+        if least_doubt is not None and self._leases.free_in_scope(scope) >= supply.needed(waiting, now):
+            # There are enough addresses, but some are doubted. Only a safer block is worth claiming.
+            chosen = [index for index in chosen if self._doubt(index, now) < least_doubt]
+        supply.note_begun(len(chosen), wanted, waiting, now)
+        self._claim_free(chosen, now)
+        self._note_shortage(scope, chosen, wanted, waiting)
 
     def _note_shortage(self, scope: ScopeNumber, chosen: list[BlockIndex], wanted: int, waiting: int) -> None:
         """Record whether a scope had enough free blocks to claim. For scope 0, log once that the pool is full."""
@@ -158,14 +181,14 @@ class BlockClaimer(Component):
 
     def awaits_safer_block(self, scope: ScopeNumber, now: float) -> bool:
         """Return whether new clients should wait for a claim, because this node has only doubted addresses left."""
-        oldest = self._leases.oldest_doubt(scope)
-        if oldest is None or self._leases.trusted_in_scope(scope):
+        least_doubt = self._leases.oldest_doubt(scope)
+        if least_doubt is None or self._leases.trusted_in_scope(scope):
             return False
         self._supply(scope, max(1, self._demand.in_scope(scope)), now)
         for block in self._table.claiming.values():
             is_useful = block.was_free and self._leases.plan.is_useful(block.index, scope)
-            if is_useful and self._doubt(block.index, now) < oldest and not self.supply.keeps_failing(now):
-                self._patience.set(scope, min(self._patience.at(scope), now + RESCAN_AFTER_S))
+            if is_useful and self._doubt(block.index, now) < least_doubt and not self.supply.keeps_failing(now):
+                self._safer_block_checks.set(scope, min(self._safer_block_checks.at(scope), now + RESCAN_AFTER_S))
                 return True
         return False
 
@@ -180,11 +203,11 @@ class BlockClaimer(Component):
 
     def _log_full(self, waiting: int) -> None:
         if len(self._table.free):
-            advice = "a silent node may own or claim the rest; clients wait until it is back or its claim expires"
+            remedy = "a silent node may own or claim the rest; clients wait until it is back or its claim expires"
         else:
-            advice = "clients wait until leases end; use a larger pool (-N), shorter leases or smaller blocks (-b)"
+            remedy = "clients wait until leases end; use a larger pool (-N), shorter leases or smaller blocks (-b)"
         pool = str(self._context.pool)
-        self._context.log(logging.WARNING, "pool-full", pool=pool, waiting=waiting, advice=advice)
+        self._context.log(logging.WARNING, "pool-full", pool=pool, waiting=waiting, advice=remedy)
 
     def left_s(self, now: float) -> float:
         """Return the time until the next block claim completes if no peer objects, infinity if none is under way."""
@@ -206,18 +229,22 @@ class BlockClaimer(Component):
         """Return up to ``wanted`` FREE blocks of a scope, the best first."""
         self._placement.refresh(now)
         doubts: dict[BlockIndex, float] = {}
-        trusted = 0
+        trusted_count = 0
         for index in self._candidates(scope, CANDIDATES * (wanted + 3), now):
-            if trusted == wanted:
+            if trusted_count == wanted:
                 break
             is_free = self._table.state(index) is BlockState.FREE and self._leases.plan.is_useful(index, scope)
             if is_free and index not in doubts and self._arbitration.may_choose(index, now):
                 doubts[index] = self._doubt(index, now)
-                trusted += doubts[index] == TRUSTED
+                trusted_count += doubts[index] == TRUSTED
         return sorted(doubts, key=doubts.__getitem__)[:wanted]
 
     def _doubt(self, index: BlockIndex, now: float) -> float:
-        """Return how doubted a free block is. Blocks with lower values are claimed first."""
+        """Return a sort key for a free block: the lower the value, the safer the block.
+
+        The value is ``TRUSTED``, ``SILENT_SHARE`` for a block in a silent node's share, the time at which the block's
+        possible user fell silent, or infinity if a node with another block size claims the block.
+        """
         since = self._silences.of_block(index, now)
         if since == TRUSTED and self._silences.of_node(self._placement.first_sharer(index), now) != TRUSTED:
             return SILENT_SHARE
@@ -229,13 +256,14 @@ class BlockClaimer(Component):
         rng = self._context.rng
         count = min(count, MAX_CANDIDATES)
         blocks = self._leases.plan.blocks_of(scope)
-        if not self._context.has(Safeguard.BLOCK_CHOICE):  # as classic nodes do that start within one second
+        if not self._context.has(Safeguard.BLOCK_CHOICE):
+            # The simulator imitates ddhcpd, whose nodes draw the same blocks if they start within one second.
             yield from table.free.sample(random.Random(0), MAX_CANDIDATES, blocks)
             return
         yield from reversed(self._former)
         if self._silences.may_be_cut_off:
             yield from self._placement.nearest_blocks()
-        share = [part for each in blocks for part in self._placement.between(BlockIndex(each[0]), each[-1])]
+        share = [part for span in blocks for part in self._placement.between(BlockIndex(span[0]), span[-1])]
         yield from filter(self._is_new, table.free.sample(rng, count, share))
         drawn = table.free.sample(rng, count, blocks)  # at random, so that nodes seldom collide
         unused = [index for index in drawn if self._is_new(index)]
@@ -253,20 +281,23 @@ class BlockClaimer(Component):
     # --- begin --------------------------------------------------------------------------------------
 
     def _claim_free(self, indices: list[BlockIndex], now: float) -> None:
+        """Begin to claim these free blocks, with shorter pauses between the inquiries if the blocks are needed soon."""
         is_needed = self._demand.total > 0 or not self._table.ours or bool(self._peers.partners)
         blocks = [self._table.apply(index, BlockEvent.WE_INQUIRE) for index in indices]
-        self.begin(blocks, now, SOON_GAP_S if is_needed and self._has_listened(now) else math.inf, were_free=True)
+        gap_s = SOON_GAP_S if is_needed and self._has_listened(now) else math.inf
+        self.begin(blocks, now, gap_s, were_free=True)
 
     def _has_listened(self, now: float) -> bool:
+        """Return whether the server link has been up long enough for the peers to have reported their claims."""
         return now - self._context.link_up_at >= LISTENED_S
 
     def _expedite(self, now: float, *, is_burst: bool) -> None:
         """Speed up the pending claims of free blocks by shortening the interval between their inquiries."""
         context = self._context
         self._expedited_at = now
-        # Between partners, shares and consent prevent double claims; the inquiries only back them up.
+        # If all peers are failover partners, shares and consent prevent double claims, so inquiries can be very quick.
         is_lan = self.supply.is_lan() and context.assumes_partition
-        # A classic node stays unknown until its next announcement, but has blocks only in the home prefix.
+        # A ddhcpd node stays unknown until its next announcement, but has blocks only in the home prefix (-N).
         knows_all_owners = now >= context.link_up_at + context.config.block_timeout_s
         for block in self._table.claiming.values():
             is_quick = is_lan and (is_burst or knows_all_owners or not context.pool.is_home(block.index))
@@ -285,11 +316,11 @@ class BlockClaimer(Component):
             self._begin(block, now)
 
     def _begin(self, block: Block, now: float) -> None:
-        block.restart_claim(max(now, self._not_before))
+        block.restart_claim(max(now, self._link_expected_at))
         self.claims.begin(block, now)
 
     def restart(self, now: float) -> None:
         """Restart all pending block claims at ``now``, because inquiries or objections may have been lost."""
-        self._not_before = now
+        self._link_expected_at = now
         for block in self._table.claiming.values():
             self._begin(block, now)

@@ -1,7 +1,17 @@
 """Announce this node's block claims (UPDATECLAIM), and track when they expire.
 
-One jittered timer refreshes all claims together, and replies to contested claims are rate limited. Other nodes stay out
-of a block until its announced claim expires.
+Other nodes stay out of a block until its announced claim expires. So the owner repeats its claims, and no lease may
+outlast the claim on its block. One jittered timer refreshes all claims together. Replies to competing claims are rate
+limited.
+
+Two details shape the code:
+
+* A lifetime also says whether the block has leases. If so, it is an even number above the block timeout
+  (``state/claim_lifetime.py``).
+* An announcement extends the local expiry at once, but the multicast may wait for a commit, and may fail. Each such
+  *extension* is remembered, so that an ACK can wait for the multicast and a failure can restore the former expiry.
+
+``PROMISE``, the rule that a claim outlasts its leases, is off only in the simulator.
 """
 
 from __future__ import annotations
@@ -53,11 +63,12 @@ FIRST_OBJECTION_AFTER_S = 1.0  # between objections to a weaker claim; doubles e
 MAX_OBJECTION_AFTER_S = 3600.0
 CLAIMS_PER_MESSAGE = MAX_EXTENSION_TARGET // HEARD_CLAIM_SIZE  # in one HEARSAY
 
-_AT_ONCE: Final = 1 << 62  # greater than the number of any multicast
+# Multicasts that wait for a commit are numbered. This number, greater than all of those, marks one that does not wait.
+_UNNUMBERED: Final = 1 << 62
 
 
 class _Extension:
-    """An extension of a block claim's expiry from ``before``, to be undone if claim multicast ``number`` fails."""
+    """A later expiry of a block's claim, to be set back to ``before`` if the multicast ``number`` fails."""
 
     __slots__ = ("before", "block", "number", "sent_at")
 
@@ -95,7 +106,7 @@ class Announcer(Component):
         self._extensions: dict[BlockIndex, list[_Extension]] = {}  # possibly unsent extensions by block, oldest first
         self._last_sent_at = LONG_AGO
         self._leasing: Block | None = None  # the block that is about to get a lease
-        self._waits_until = LONG_AGO  # until then, announcements queue behind one that waits for a commit
+        self._queued_until = LONG_AGO  # until then, announcements queue behind one that waits for a commit
 
     def deadline(self) -> float:
         """Return when a reply is due, or the next full announcement, which ``Ownership.refresh`` sends."""
@@ -122,12 +133,13 @@ class Announcer(Component):
         if not self._context.has(PROMISE):
             return
         # A claim cannot outlast its registry entry.
-        last_at = now + min(lease_s + CLAIM_MARGIN_S, self._claims.left_s(block.index, now) - 1)
-        if block.expires_at < last_at and self._can_send(now):
+        needed_until = now + min(lease_s + CLAIM_MARGIN_S, self._claims.left_s(block.index, now) - 1)
+        if block.expires_at < needed_until and self._can_send(now):
             self._leasing = block
             self.announce([block], now)
             self._leasing = None
         elif not signals_leases(block.timeout_s, self._context.config.block_timeout_s):
+            # The peers still take the block for empty.
             self.refresh_at = min(self.refresh_at, now + SOON_S)
 
     def covered_s(self, block: Block, lease_s: int, now: float) -> int:
@@ -150,13 +162,16 @@ class Announcer(Component):
         return CLAIM_MARGIN_S + (0.0 if self._can_send(now) else DRIFT * block.timeout_s)
 
     def required_announcement(self, index: BlockIndex, lease_s: int, now: float) -> int:
-        """Return the number of the pending block claim multicast that must precede the ACK of a lease, or 0."""
-        if now >= self._waits_until or index not in self._extensions:
+        """Return the number of the multicast that must leave before the ACK of a lease, or 0 if there is none.
+
+        A lease must wait if only a claim extension that is still queued behind a commit covers it.
+        """
+        if now >= self._queued_until or index not in self._extensions:
             return 0
         until = now + lease_s + CLAIM_MARGIN_S
-        for each in reversed(self._extensions[index]):
-            if each.before < until and each.number < _AT_ONCE:
-                return each.number
+        for extension in reversed(self._extensions[index]):
+            if extension.before < until and extension.number < _UNNUMBERED:
+                return extension.number
         return 0
 
     def forget_extensions(self) -> None:
@@ -189,17 +204,19 @@ class Announcer(Component):
             self.refresh_at = min(self.refresh_at, now + self._period_s(blocks, now))
 
     def _announce(self, blocks: list[Block], now: float) -> None:
-        announced = [(block, seconds) for block in blocks if (seconds := self._announced_s(block, now))]
+        """Multicast the claims on these blocks, and extend their expiry in the block table and the store."""
+        lifetimes = [(block, self._announced_s(block, now)) for block in blocks]
+        announced = [(block, timeout_s) for block, timeout_s in lifetimes if timeout_s]
         if not self._context.link_up or not announced:
             return
-        if now > self._last_sent_at and now >= self._waits_until:
+        if now > self._last_sent_at and now >= self._queued_until:
             self._extensions.clear()
         self._last_sent_at = now
         # Keep announcements in order: an earlier one may wait for its block to be persisted.
-        waits = now < self._waits_until or not all(block.is_saved for block, _ in announced)
-        if waits:
-            self._waits_until = now + SLOW_DISK_S
-        number = self._context.durable_multicasts + 1 if waits else _AT_ONCE
+        waits_for_commit = now < self._queued_until or not all(block.is_saved for block, _ in announced)
+        if waits_for_commit:
+            self._queued_until = now + SLOW_DISK_S
+        number = self._context.durable_multicasts + 1 if waits_for_commit else _UNNUMBERED
         for block, timeout_s in announced:
             until = now + timeout_s
             is_unused = self._is_empty(block)
@@ -212,19 +229,22 @@ class Announcer(Component):
                 self._table.set_expiry(block, until)
             block.timeout_s = timeout_s
             block.is_saved = True
-        self._send([(block.index, timeout_s) for block, timeout_s in announced], now, durable=waits)
+        self._send([(block.index, timeout_s) for block, timeout_s in announced], now, durable=waits_for_commit)
 
     def _note_extension(self, latest: _Extension) -> None:
+        """Remember a claim extension, and forget those of the block whose failure can no longer be reported."""
         index = latest.block.index
         since = latest.sent_at - 2 * SLOW_DISK_S
-        kept = [x for x in self._extensions.get(index, []) if x.block is latest.block and x.sent_at >= since]
-        kept.append(latest)
-        self._extensions[index] = kept
+        earlier = self._extensions.get(index, [])
+        recent = [extension for extension in earlier if extension.block is latest.block and extension.sent_at >= since]
+        recent.append(latest)
+        self._extensions[index] = recent
 
     def _send(self, claims: Sequence[tuple[BlockIndex, int]], now: float, *, durable: bool = True) -> None:
         """Multicast (address block index, timeout in s) pairs in as many packets as needed.
 
-        Ownership changes are ``durable``. Refreshes are not, so that claims survive a failing disk.
+        A ``durable`` multicast waits for the next commit, as a change of ownership must. A refresh does not wait, so
+        that claims survive a failing disk.
         """
         context = self._context
         timeouts = dict(claims)
@@ -254,7 +274,7 @@ class Announcer(Component):
     # --- replies ----------------------------------------------------------------------------------
 
     def reply_soon(self, requester: Peer, now: float) -> None:
-        """Tell one peer all claims of this node, after a random delay."""
+        """Schedule a unicast of all this node's claims to one peer, after a random delay."""
         self._requesters[requester.address] = None
         if self._reply_at == math.inf:
             reply_at = now + spread_s(self._peers) * self._context.rng.random()
@@ -276,19 +296,19 @@ class Announcer(Component):
         The claims are not prolonged, because the other nodes would not learn of that.
         """
         context = self._context
-        left = {index: self._left_s(block, now) for index, block in self._table.ours.items()}
-        indices = [index for index, left_s in left.items() if left_s > 0]
+        remaining_s = {index: self._left_s(block, now) for index, block in self._table.ours.items()}
+        indices = [index for index, left_s in remaining_s.items() if left_s > 0]
 
-        def encode(some: list[BlockIndex]) -> bytes:
-            return context.codec.update_claim([(index, left[index]) for index in some])
+        def encode(batch: list[BlockIndex]) -> bytes:
+            return context.codec.update_claim([(index, remaining_s[index]) for index in batch])
 
         if not indices:
             context.send_extension(requester, self._discovery.keepalive())
         for data, _ in self._narrow.packets(indices, ENVELOPED_CLAIMS_PER_PACKET, encode, now):
-            context.multicast_to(requester, data, "updateclaim", durable=now < self._waits_until)
+            context.multicast_to(requester, data, "updateclaim", durable=now < self._queued_until)
 
     def _left_s(self, block: Block, now: float) -> int:
-        """Return the rest of a block's claim, rounded down to an odd number if the block is empty, else an even one."""
+        """Return the remaining seconds of a block's claim, rounded down to odd if the block is empty, else to even."""
         left_s = min(MAX_TIMEOUT_S, int(block.expires_at - now))
         return left_s - (left_s + self._is_empty(block)) % 2
 
@@ -297,7 +317,8 @@ class Announcer(Component):
         context = self._context
         if context.has(Safeguard.STICKY_CLAIMS):
             lifetimes = ((block.index, math.ceil(block.expires_at - now)) for block in blocks)
-            send_claims(context, peer, [HeardClaim(x, s, context.node_id, context.address) for x, s in lifetimes])
+            claims = [HeardClaim(index, left_s, context.node_id, context.address) for index, left_s in lifetimes]
+            send_claims(context, peer, claims)
 
     def may_answer(self, block: Block, now: float) -> bool:
         """Return whether the rate limit allows a reply to a peer's INQUIRE for ``block``."""
@@ -307,9 +328,9 @@ class Announcer(Component):
         return may_answer
 
     def may_object(self, block: Block, now: float) -> bool:
-        """Return whether to object to a lower-ranked peer's block claim now.
+        """Return whether to contradict a peer whose claim on a block loses against this node's, and record it if so.
 
-        Backs off exponentially, as the link may be one-way.
+        The pause between objections doubles, because the peer may never hear them over a one-way link.
         """
         since_s = now - block.objected_at
         if since_s < block.objection_wait_s:
@@ -339,19 +360,20 @@ class Announcer(Component):
         self.announce_all(now)
         self.refresh_at = min(self.refresh_at, now + REPEAT_S)
 
-    def send_failed(self, left: int, now: float) -> float:
+    def send_failed(self, sent_count: int, now: float) -> float:
         """After a send failure, undo the extensions of claims that were not sent, and return the retry delay.
 
-        ``left``: the number of claim multicasts that did leave this machine.
+        ``sent_count``: the number of claim multicasts that did leave this machine.
         """
-        # A later failure concerns some other packet.
-        is_recent = now <= max(self._last_sent_at + FAILURE_REPORTED_S, self._waits_until)
-        for extensions in self._extensions.values() if is_recent else ():
-            first = next((each for each in extensions if each.number > left), None)
-            if first and self._table.ours.get(first.block.index) is first.block:
-                self._table.set_expiry(first.block, first.before)
+        # A failure that is reported long after the last announcement concerns some other packet.
+        is_recent = now <= max(self._last_sent_at + FAILURE_REPORTED_S, self._queued_until)
+        if is_recent:
+            for extensions in self._extensions.values():
+                unsent = next((extension for extension in extensions if extension.number > sent_count), None)
+                if unsent and self._table.ours.get(unsent.block.index) is unsent.block:
+                    self._table.set_expiry(unsent.block, unsent.before)
         self._extensions.clear()
-        self._waits_until = LONG_AGO  # a failing disk must not delay refreshes
+        self._queued_until = LONG_AGO  # a failing disk must not delay refreshes
         if now > self._failed_at:
             is_next_try = self._has_just_failed(now)
             self._retry_s = min(MAX_RETRY_S, 2 * self._retry_s) if is_next_try else RETRY_S
@@ -379,10 +401,10 @@ class Announcer(Component):
         """
         claims = []
         for block in self._table.ours.values():
-            longest = max((lease.expires_at for lease in self._leases.in_block(block.index)), default=now)
+            leases_end_at = max((lease.expires_at for lease in self._leases.in_block(block.index)), default=now)
             may_be_renewed = self._replica_sets.is_shared(block.index)
             least_s = math.ceil(block.expires_at - now) if may_be_renewed else 1
-            timeout_s = min(MAX_TIMEOUT_S, max(1, least_s, math.ceil(longest - now + CLAIM_MARGIN_S)))
+            timeout_s = min(MAX_TIMEOUT_S, max(1, least_s, math.ceil(leases_end_at - now + CLAIM_MARGIN_S)))
             claimed_until = min(block.expires_at, now + timeout_s) if self._context.link_up else block.expires_at
             self._context.effects.append(SaveBlock(StoredBlock(block.index, claimed_until)))
             claims.append((block.index, timeout_s))

@@ -1,10 +1,20 @@
 """Prevent both sides of a partition from claiming one address block, by requiring consent from arbiters.
 
 The *arbiters* of a block are the first two nodes at its position on the hash ring (``ring_placement.py``). The block is
-in the *share* of the first, which may claim it directly; any other node needs the consent of both.
+in the *share* of the first, which may claim it directly; any other node needs the consent of both. Example: a block's
+arbiters are A and B, and a partition separates them. A may claim the block, while no node on B's side can get A's
+consent.
 
 An arbiter consents to one node at a time and persists this before it replies. It refuses others until that node
 *disclaims* the block, by saying that it neither owns nor claims it, or until the consent expires.
+
+Three situations need more care:
+
+* An *unmet* server is one that this node has heard of, but has never been in contact with, such as the server that it
+  replaces. That server divided the pool without this node, and may have leases in this node's share.
+* After a *long pause*, such as a suspended VM, peers may have claimed blocks without asking this node. A block whose
+  claim expired during the pause is *forfeited*, and needs consent again.
+* After a server is lost, its blocks are withheld for a *wait*, until its leases have ended (``authority/waits.py``).
 """
 
 from __future__ import annotations
@@ -66,9 +76,8 @@ class ClaimArbitration(Component):
         self._discovery = discovery
         self._placement = placement
         self._persisted_claims = persisted_claims
-        self._granted: dict[
-            BlockIndex, tuple[NodeIdentity, float]
-        ] = {}  # by block: the node that has consent, and since when
+        # By block: the node that has this node's consent, and since when.
+        self._granted: dict[BlockIndex, tuple[NodeIdentity, float]] = {}
         self._verified_at: dict[BlockIndex, float] = {}  # by block: when that node was last asked about it
         self._silent_until: dict[NodeIdentity, float] = {}  # arbiters that did not answer
         self._refused_until: dict[BlockIndex, float] = {}  # blocks that got no consent
@@ -82,28 +91,35 @@ class ClaimArbitration(Component):
         return self._context.has(Safeguard.ARBITERS) and self._context.assumes_partition
 
     def halves(self, scope: ScopeNumber) -> bool:
-        """Return whether a scope consists of delegated prefixes, which partners halve (``prefix_halves.py``)."""
+        """Return whether a scope is a pool of delegated IPv6 prefixes, of whose blocks each partner takes one half.
+
+        See ``prefix_halves.py``.
+        """
         plan = self._leases.plan
         context = self._context
-        if plan.slots is None or scope < plan.ipv4_scopes or not (context.assumes_partition and context.is_replicated):
+        if plan.slots is None or scope < plan.ipv4_scopes:  # an IPv4 scope
+            return False
+        if not (context.assumes_partition and context.is_replicated):
             return False
         return 0 < plan.slots.pools[scope - plan.ipv4_scopes].length < BITS
 
     def is_halved(self, index: BlockIndex) -> bool:
         """Return whether an address block lies in a scope that partners halve (:meth:`halves`)."""
-        return index > LOW_HALF and any(self.halves(scope) for scope in self._leases.plan.scopes_in(index))
+        is_ipv6 = index > LOW_HALF
+        return is_ipv6 and any(self.halves(scope) for scope in self._leases.plan.scopes_in(index))
 
     # --- finding arbiters --------------------------------------------------------------------------
 
     def _may_be_active(self, peer: Peer, now: float) -> bool:
         """Return whether a peer may be a ddhcp node that claims blocks, possibly beyond a partition."""
+        # A partner that has shut down may restart unheard. It counts unless it has handed its share over.
         is_running = (not peer.has_left or bool(peer.partner_address)) and not self._partners.has_left_share(peer)
         return is_running and Peers.may_be_ddhcp(peer, now) and Peers.active_until(peer, self._context.silence_s) > now
 
     def _may_arbitrate(self, address: NodeIdentity, index: BlockIndex, now: float) -> bool:
         """Return whether a node may arbitrate claims on an address block.
 
-        An unreachable peer stops counting after the exclusion time of the block's subnet.
+        An unreachable peer stops counting once other nodes need no longer stay out of its blocks in that subnet.
         """
         peer = self._peers.get(address)
         if peer is None or not self._may_be_active(peer, now):
@@ -125,7 +141,7 @@ class ClaimArbitration(Component):
 
         def is_alive(address: NodeIdentity) -> bool:
             peer = self._peers.get(address)
-            # Version 0.1 does not relay claims reliably.
+            # ``uses_arbiters`` leaves out version 0.1, which does not relay claims reliably.
             is_live_peer = (
                 peer is not None and peer is not requester and uses_arbiters(peer) and Peers.is_alive(peer, now)
             )
@@ -140,13 +156,16 @@ class ClaimArbitration(Component):
         ]
         required = [peer for peer in arbiters if peer is not None]
         # Version 0.1 has no arbiters, so each such node must be asked.
-        earlier = self._peers.older.of_version_0_1(now) if self._context.pool.is_home(index) else []
-        return required + [peer for peer in earlier if peer not in required]
+        of_version_0_1 = self._peers.older.of_version_0_1(now) if self._context.pool.is_home(index) else []
+        return required + [peer for peer in of_version_0_1 if peer not in required]
 
     # --- requesting consent -----------------------------------------------------------------------
 
     def is_off_limits(self, index: BlockIndex, now: float) -> bool:
-        """Return whether a block that looks free is left to nodes that would not understand this node's claim."""
+        """Return whether a block that looks free is left to nodes that would not understand this node's claim.
+
+        These are peers of version 0.4, which may confuse two IPv6 blocks, and nodes with another block size.
+        """
         return self._narrow.is_left_to_them(index, now) or self._other_sizes.is_left_to_them(index)
 
     def may_choose(self, index: BlockIndex, now: float) -> bool:
@@ -161,7 +180,7 @@ class ClaimArbitration(Component):
         return self.may_claim_alone(index, now) or not self._lacks_arbiter(index, now)
 
     def may_claim_alone(self, index: BlockIndex, now: float) -> bool:
-        """Return whether this node may claim an address block without consent, as the first node that arbitrates it."""
+        """Return whether a block needs no consent: it is in this node's share, and no unmet server may have used it."""
         return self._is_own_share(index, now) and not self._waits.unmet_with_leases(index, now)
 
     def _is_own_share(self, index: BlockIndex, now: float) -> bool:
@@ -170,13 +189,15 @@ class ClaimArbitration(Component):
     def _claims_unasked(self, index: BlockIndex, now: float) -> bool:
         """Return whether to claim a free block without asking for consent.
 
-        A newcomer may have to ask even in its own share, which may have been part of a missing partner's share.
+        A server that has joined in another's absence may have taken part of that server's share. While the partners
+        may still wait for that server's leases, the newcomer asks even in its own share, if the arbiters can be asked.
         """
         if not self.may_claim_alone(index, now):
             return False
         return not self._waits.may_others_wait(index, now) or self._lacks_arbiter(index, now)
 
     def _lacks_arbiter(self, index: BlockIndex, now: float) -> bool:
+        """Return whether consent cannot be had: an arbiter is silent, or none is left to speak for an unmet server."""
         required = self._required_peers(index, now)
         if not required:
             return bool(self._waits.unmet_with_leases(index, now))
@@ -187,10 +208,12 @@ class ClaimArbitration(Component):
         return bool(self._waits.unmet_with_leases(index, now)) and not self._required_peers(index, now)
 
     def is_withheld(self, index: BlockIndex, now: float) -> bool:
-        """Return whether no claim of a free block succeeds until a partner returns or a hold ends."""
+        """Return whether no claim of a free block succeeds until a partner returns or a wait ends."""
         if self.missing_arbiters(index, now) or self._waits_for_unmet(index, now):
             return True
-        is_refused = any(now < self._waits.for_lost_stores(x, index).ends_at for x in self.partners_to_ask(index, now))
+        # A partner that has lost its store gives no consent during its wait.
+        asked = self.partners_to_ask(index, now)
+        is_refused = any(now < self._waits.for_lost_stores(partner, index).ends_at for partner in asked)
         return is_refused or not self._waits.knows_own_share(index, now)
 
     def missing_arbiters(self, index: BlockIndex, now: float) -> list[Peer]:
@@ -210,8 +233,8 @@ class ClaimArbitration(Component):
         if not self._requires_consent or not unmet:
             return missing
         # A partner that has met those members can consent to any block outside their share.
-        is_open = self.partners_to_ask(index, now) and not self._placement.was_share_of(unmet, index)
-        if is_open:
+        partner_can_consent = self.partners_to_ask(index, now) and not self._placement.was_share_of(unmet, index)
+        if partner_can_consent:
             return missing
         return unmet if self._is_own_share(index, now) else missing + unmet
 
@@ -219,9 +242,8 @@ class ClaimArbitration(Component):
         """Return the running partners that decide whether this node may claim a free block."""
         if not self._requires_consent or self._claims_unasked(index, now):
             return []
-        return [
-            x.address for x in self._required_peers(index, now) if x.partner_address and not self._is_silent(x, now)
-        ]
+        required = self._required_peers(index, now)
+        return [peer.address for peer in required if peer.partner_address and not self._is_silent(peer, now)]
 
     def is_blocked_by(self, peer: Peer, index: BlockIndex, now: float) -> bool:
         """Return whether only the silence of a peer keeps this node from claiming a free address block."""
@@ -237,7 +259,7 @@ class ClaimArbitration(Component):
         since = context.absence.clock_resumed_at
         silent = [peer for peer in self._peers if peer.claims_at < since and self._may_be_active(peer, now)]
         if not silent:
-            context.absence.bypassed_until = LONG_AGO
+            context.absence.bypassed_until = LONG_AGO  # all peers have been heard, so the pause no longer matters
         return [peer for peer in silent if not self._is_dead_partner(peer, now)]
 
     def _is_dead_partner(self, peer: Peer, now: float) -> bool:
@@ -245,6 +267,7 @@ class ClaimArbitration(Component):
         return bool(peer.partner_address) and peer.is_silent_everywhere(self._context.config.heartbeat_s, now)
 
     def _is_silent(self, peer: Peer, now: float) -> bool:
+        """Return whether a peer is unlikely to answer: never heard, missing, or deaf to a recent consent request."""
         is_silent = peer.heard_at == LONG_AGO or peer.is_unreachable or Peers.is_missing(peer, now)
         return is_silent or self._silent_until.get(peer.address, LONG_AGO) > now
 
@@ -255,7 +278,9 @@ class ClaimArbitration(Component):
         if block.was_free and self._other_sizes.is_left_to_them(block.index):
             return False
         is_adopted = not block.was_free and not block.is_forfeited
-        return is_adopted or not (self.missing_consents(block, now) or self.has_granted(block.index, now))
+        if is_adopted:
+            return True
+        return not self.missing_consents(block, now) and not self.has_granted(block.index, now)
 
     def missing_consents(self, block: Block, now: float) -> list[Peer]:
         """Return the peers yet to consent to a block claim: its arbiters, and a former owner that may be alive."""
@@ -273,14 +298,14 @@ class ClaimArbitration(Component):
 
     def request_consent(self, blocks: Iterable[Block], now: float) -> None:
         """Request the outstanding consent to this node's claims of these address blocks."""
-        required: dict[tuple[NodeIdentity, bool], list[BlockIndex]] = {}
+        requests: dict[tuple[NodeIdentity, bool], list[BlockIndex]] = {}  # by peer and ``are_owned``
         for block in blocks:
             self._verify_consent(block.index, now)
             for peer in self.missing_consents(block, now):
-                # Version 0.1 confirms ownership only while the claim is announced.
+                # Version 0.1 confirms ownership only while a claim is announced, so it is asked as for a free block.
                 are_owned = block.is_forfeited and uses_arbiters(peer)
-                required.setdefault((peer.address, are_owned), []).append(block.index)
-        for (address, are_owned), indices in islice(required.items(), MAX_PROBED):
+                requests.setdefault((peer.address, are_owned), []).append(block.index)
+        for (address, are_owned), indices in islice(requests.items(), MAX_PROBED):
             self._discovery.probe(address, for_one_hello(indices), are_owned=are_owned)
 
     def request_confirmation(self, peer: Peer, blocks: list[Block]) -> None:
@@ -312,7 +337,7 @@ class ClaimArbitration(Component):
             return False
         node, since = granted
         if (peer := self._peers.get(node)) is None:
-            may_use = node not in self._peers.retired  # such a peer is removed after its wait
+            may_use = node not in self._peers.retired  # a retired peer leaves the table only after its wait
         else:
             may_use = now < self._waits.for_share(peer.address, index).ends_at
         if may_use and now < since + self._context.silence_s:
@@ -323,7 +348,8 @@ class ClaimArbitration(Component):
     def grant(self, index: BlockIndex, peer: Peer, now: float, *, was_owner: bool = False) -> bool:
         """Consent to a peer's claim of an unowned address block and persist that, or return False.
 
-        ``was_owner``: the peer has the block's leases, and also asks its former owner.
+        ``was_owner``: the peer has adopted or forfeited the block, and has its leases. Such a peer asks not only the
+        arbiters, but also the block's former owner.
         """
         if not self._requires_consent:
             return True
@@ -333,12 +359,13 @@ class ClaimArbitration(Component):
         arbiters = self._arbiters_of(index, now)
         if uses_arbiters(peer) and self._context.address not in arbiters:
             return was_owner  # this node is not an arbiter of the block
-        missing = [x.address for x in self._peers.partners.values() if x is not peer and x.is_unreachable]
+        partners = self._peers.partners.values()
+        missing = [partner.address for partner in partners if partner is not peer and partner.is_unreachable]
         if not was_owner and any(self._may_use_unasked(node, index, now) for node in missing):
             return False  # the peer may never have met that partner, and would not wait for its leases
         if self.has_granted(index, now) and self._granted[index][0] != peer.address:
             self._verify_consent(index, now)
-            return False
+            return False  # another node has the consent
         if index not in self._granted and len(self._granted) >= MAX_GRANTED:
             return False
         granted_at = self._granted.get(index, (b"", LONG_AGO))[1]
@@ -349,15 +376,26 @@ class ClaimArbitration(Component):
         return True
 
     def _has_witness(self, index: BlockIndex, claimant: Peer, now: float) -> bool:
-        """Return False if neither this node nor the claimant can tell whether a lost store had a block."""
-        own = self._ledger.present(claimant.address)
-        rows = [row for row in self._waits.unmet_with_leases(index, now) if not row.is_stand_in]
-        return not tells_terms(claimant) or own is None or all(own.identifier in row.witnesses for row in rows)
+        """Return False if a block may have leases of a server that neither this node nor the claimant has met.
+
+        The ledger has a row for each server's store, and a row's *witnesses* are the servers that have met that store.
+        """
+        claimant_row = self._ledger.present(claimant.address)
+        unmet = [row for row in self._waits.unmet_with_leases(index, now) if not row.is_stand_in]
+        if not tells_terms(claimant) or claimant_row is None:  # it is unknown whom the claimant has met
+            return True
+        return all(claimant_row.identifier in row.witnesses for row in unmet)
 
     def _may_use_unasked(self, node: NodeIdentity, index: BlockIndex, now: float) -> bool:
-        """Return whether a partner may have claimed a block as its share or this node's, or taken half of it."""
-        is_open = self._standing.is_back_from_stop or self.is_halved(index)
-        return self._arbiters_of(index, now)[0] == node or (is_open and self._may_arbitrate(node, index, now))
+        """Return whether a partner may be using a block without having asked this node.
+
+        A partner may use its own share. It may also use this node's share after this node's handover, and its half of
+        any block of delegated prefixes.
+        """
+        reaches_beyond_share = self._standing.is_back_from_stop or self.is_halved(index)
+        if self._arbiters_of(index, now)[0] == node:
+            return True
+        return reaches_beyond_share and self._may_arbitrate(node, index, now)
 
     def restore(self, claim: StoredClaim) -> None:
         """Load a consent to a peer's block claim that this node gave before its restart."""
@@ -375,17 +413,21 @@ class ClaimArbitration(Component):
         An unused consent could otherwise close the block for days.
         """
         granted = self._granted.get(index)
-        if granted is not None and now > max(granted[1], self._verified_at.get(index, 0.0)) + SILENT_S:
+        if granted is None:
+            return
+        _, granted_at = granted
+        if now > max(granted_at, self._verified_at.get(index, 0.0)) + SILENT_S:
             self._verify_consent(index, now)
 
     def disclaimed(self, blocks: Iterable[BlockIndex], now: float) -> tuple[BlockIndex, ...]:
         """Return the blocks among these that this node is sure neither to own nor to claim."""
-        others = [x for x in blocks if x not in self._table.ours and x not in self._table.claiming]
-        return for_one_hello([x for x in others if self._waits.knows_own_share(x, now)])
+        others = [index for index in blocks if index not in self._table.ours and index not in self._table.claiming]
+        return for_one_hello([index for index in others if self._waits.knows_own_share(index, now)])
 
     def note_disclaimed(self, index: BlockIndex, peer: Peer, now: float) -> None:
         """Withdraw the consent to a claim by a peer that reports not owning the address block."""
-        if self._granted.get(index, (b"", 0.0))[0] == peer.address:
+        grantee, _ = self._granted.get(index, (b"", 0.0))
+        if grantee == peer.address:
             self._revoke(index, now)
 
     def note_claimed(self, index: BlockIndex) -> None:

@@ -1,6 +1,11 @@
 """Handle the consent requests and replies for block claims, which HELLO messages carry.
 
-See also ``claim_arbitration.py``.
+Before a node claims a block, it asks the block's two *arbiters* for consent, so that both sides of a partition cannot
+get the block. ``claim_arbitration.py`` has the rules; this module reads the messages. A HELLO that lists blocks asks
+one of two questions, and the reply lists the blocks for which the answer is yes:
+
+* "May I claim these blocks?" With ``are_owned``, the sender has their leases already.
+* With ``are_doubted``: "I have consented to your claim of these blocks. Are you sure not to own or claim them?"
 """
 
 from __future__ import annotations
@@ -67,10 +72,14 @@ class ClaimConsent(Component):
         """
         if self._context.stopping:
             return ()
-        known = [(index, self._table.get(index)) for index in blocks]
-        agreed = {index for index, block in known if are_owned and block and block.is_claimed_by(peer.address)}
+        agreed: set[BlockIndex] = set()
+        if are_owned:  # this node may have accepted the peer's claims already
+            for index in blocks:
+                known = self._table.get(index)
+                if known is not None and known.is_claimed_by(peer.address):
+                    agreed.add(index)
         wanted = [index for index in blocks if index not in agreed]
-        self._claims.on_wanted(peer, wanted, now)
+        self._claims.on_wanted(peer, wanted, now)  # makes the free blocks TENTATIVE, and objects for own ones
         refused: list[Block] = []
         for block in filter(None, map(self._table.get, wanted)):
             if self._may_have(peer, block, now, was_owner=are_owned):

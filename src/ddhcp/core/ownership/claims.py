@@ -1,4 +1,8 @@
-"""The interface by which a node obtains address blocks: from its peers by multicast, or from etcd."""
+"""The interface by which a node obtains address blocks: from its peers by multicast, or from etcd.
+
+A node may lease from a block only after it has *claimed* the block, so that no other node uses it. The rest of this
+package decides which blocks to claim, and leaves the procedure to ``multicast_claims.py`` or ``etcd_claims.py``.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +19,7 @@ from ..views import RegistryView
 class Claims(Component):
     """Decides whether this node gets the blocks that are CLAIMING, and for how long it may announce its blocks.
 
-    The defaults describe claims that no third party limits.
+    The default methods suit multicast claims, whose lifetime no registry limits.
     """
 
     @property
@@ -42,7 +46,7 @@ class Claims(Component):
         """Record a peer's consent to this node's claim of a block."""
 
     def may_take_over(self, block: Block, now: float) -> bool:
-        """Return whether this node may announce a fellow replica's block now; if not, apply for it."""
+        """Return whether this node may announce a block that it stores for another owner; if not, apply for it."""
         return True
 
     def left_s(self, index: BlockIndex, now: float) -> float:

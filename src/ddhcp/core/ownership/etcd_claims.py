@@ -46,15 +46,15 @@ class EtcdClaims(Claims):
         self.problem = ""
         self._warning = ""
         self._listed_at: dict[NodeIdentity, float] = {}  # when each other node was first seen in the registry
-        self._registered = frozenset[BlockIndex]()
-        self._until = 0.0
+        self._registered = frozenset[BlockIndex]()  # the blocks that etcd lists for this node
+        self._registered_until = 0.0  # this node's entries certainly last until then
         self._transfers: dict[BlockIndex, NodeIdentity] = {}  # blocks that are being handed to this node, and by whom
         self._holders: dict[BlockIndex, NodeIdentity] = {}  # the registered owners of the blocks that were last refused
-        self._number = 0
-        self._ttl_s = 0
+        self._request_number = 0  # tells the result of the latest request from stale ones
+        self._ttl_s = 0  # the lifetime that this node requests for its entries; 0 before the first request
         self._requested_at = LONG_AGO
         self._is_in_flight = False
-        self._request_at = math.inf
+        self._next_request_at = math.inf
 
     @property
     def is_defended_by_peers(self) -> bool:
@@ -63,9 +63,8 @@ class EtcdClaims(Claims):
 
     def take_granted(self, now: float) -> list[Block]:
         """Return the claimed blocks that etcd has registered to this node."""
-        return [
-            x for x in self._table.claiming.values() if x.next_inquiry_at <= now and self.is_registered(x.index, now)
-        ]
+        claiming = self._table.claiming.values()
+        return [block for block in claiming if block.next_inquiry_at <= now and self.is_registered(block.index, now)]
 
     def on_peer_seen(self, address: NodeIdentity) -> None:
         """Count a node that joined after the last request among the registered ones."""
@@ -78,11 +77,11 @@ class EtcdClaims(Claims):
 
     def left_s(self, index: BlockIndex, now: float) -> float:
         """Return the longest claim lifetime that the etcd entry of address block ``index`` covers."""
-        return self._until - now if index in self._registered else 0.0
+        return self._registered_until - now if index in self._registered else 0.0
 
     def member_s(self, now: float) -> float:
         """Return for how much longer this node is certainly registered in etcd."""
-        return self._until - now
+        return self._registered_until - now
 
     def view(self, now: float) -> RegistryView:
         """Return the state of the etcd registry for status displays."""
@@ -90,7 +89,7 @@ class EtcdClaims(Claims):
         return RegistryView(
             self.problem,
             away_s,
-            max(0.0, self._until - now),
+            max(0.0, self._registered_until - now),
             len(self._context.nodes),
             self._warning,
             self._unreachable(now),
@@ -98,28 +97,28 @@ class EtcdClaims(Claims):
 
     def _unreachable(self, now: float) -> tuple[NodeIdentity, ...]:
         """Return the nodes registered in etcd that have sent nothing since this node learned of them."""
-        if len(self._listed_at) > MAX_PEERS:  # the peer table forgets some
+        if len(self._listed_at) > MAX_PEERS:  # the peer table evicts peers, so a missing entry proves nothing
             return ()
-        found = []
+        unreachable = []
         for address, listed_at in self._listed_at.items():
             peer = self._peers.get(address)
             is_seen = peer is not None and (peer.is_up or peer.heard_at >= listed_at - RENEW_S)
             if not is_seen and now - listed_at >= UNREACHABLE_AFTER_S:
-                found.append(address)
-        return tuple(sorted(found))
+                unreachable.append(address)
+        return tuple(sorted(unreachable))
 
     # --- requests -------------------------------------------------------------------------------
 
     def begin(self, block: Block, now: float) -> None:
         """Ask etcd for a block."""
-        self._request_at = min(self._request_at, now)
+        self._next_request_at = min(self._next_request_at, now)
 
     def on_link_up(self, now: float) -> None:
         """Have etcd confirm this node's entries."""
-        self._request_at = min(self._request_at, now)
+        self._next_request_at = min(self._next_request_at, now)
 
     def may_take_over(self, block: Block, now: float) -> bool:
-        """Return whether a fellow replica's block is registered to this node; if not, ask etcd to transfer it."""
+        """Return whether a block that this node stores for another owner is registered here; if not, ask for that."""
         if self.is_registered(block.index, now):
             return True
         self._transfers[block.index] = block.owner_address
@@ -128,7 +127,7 @@ class EtcdClaims(Claims):
 
     def deadline(self) -> float:
         """Return when :meth:`run` must next send an etcd request, infinity if never."""
-        return self._requested_at + REQUEST_TIMEOUT_S if self._is_in_flight else self._request_at
+        return self._requested_at + REQUEST_TIMEOUT_S if self._is_in_flight else self._next_request_at
 
     def run(self, now: float) -> None:
         """Send an etcd request if one is due."""
@@ -138,7 +137,8 @@ class EtcdClaims(Claims):
             self._failed("no answer", now)
         self._requested_at = now
         self._is_in_flight = True
-        self._request_at = math.inf
+        self._next_request_at = math.inf
+        # The entries must cover a full claim that is announced just before the next keepalive, despite clock drift.
         ttl_s = max(full_timeout_s(self._context), min(MAX_REGISTERED_S, 2 * self._context.longest_term_s))
         self._ttl_s = math.ceil((ttl_s + RENEW_S) * (1 + 2 * DRIFT))
         self._send_request(tuple(self._wanted(now)[:MAX_CHANGES]))
@@ -149,17 +149,18 @@ class EtcdClaims(Claims):
             self._send_request(())
 
     def _send_request(self, wanted: tuple[tuple[BlockIndex, NodeIdentity], ...]) -> None:
-        self._number += 1
+        """Ask etcd to prolong this node's entries, to add the ``wanted`` blocks, and to delete the released ones."""
+        self._request_number += 1
         free = (index for index in self._registered if self._table.state(index) is BlockState.FREE)
         unwanted = tuple(islice(free, MAX_CHANGES))
         self._registered -= set(unwanted)  # peers may claim them before the reply arrives
-        self._context.effects.append(AskRegistry(self._number, self._ttl_s, wanted, unwanted))
+        self._context.effects.append(AskRegistry(self._request_number, self._ttl_s, wanted, unwanted))
 
     def _wanted(self, now: float) -> list[tuple[BlockIndex, NodeIdentity]]:
         """Return the blocks to register in etcd, each with the address of the node whose entry may be replaced."""
-        own = self._context.address
-        known = [*self._table.claiming.values(), *self._table.ours.values()]
-        wanted = [(block.index, own if self._is_known_own(block) else UNKNOWN_ADDRESS) for block in known]
+        own_address = self._context.address
+        blocks = [*self._table.claiming.values(), *self._table.ours.values()]
+        wanted = [(block.index, own_address if self._is_known_own(block) else UNKNOWN_ADDRESS) for block in blocks]
         return [
             (index, self._member_holding(index) or holder)
             for index, holder in (*self._transfers.items(), *wanted)
@@ -167,13 +168,17 @@ class EtcdClaims(Claims):
         ]
 
     def _member_holding(self, index: BlockIndex) -> NodeIdentity | None:
-        """Return the member under which etcd lists a block that this node must announce, or None.
+        """Return the node whose etcd entry for a block this node may replace, or None.
 
-        That member may have lost a race for the announcement, or be this node before a restart.
+        Several nodes, the *members* of a replica set, store a block's leases, and their leader announces the block. The
+        leader may replace the entry of another member, which may have lost a race for the announcement, and its own
+        entry from before a restart.
         """
         holder = self._holders.get(index)
         replicas = self._replica_sets.get(index)
-        if holder is None or replicas is None or not replicas.epoch or replicas.syncing_since is not None:
+        if holder is None or replicas is None:
+            return None
+        if not replicas.epoch or replicas.syncing_since is not None:  # never claimed, or this node may lack records
             return None
         is_member = holder == self._context.address or replicas.has_live(holder)
         return holder if is_member and self._replica_sets.is_leader(replicas) else None
@@ -186,7 +191,7 @@ class EtcdClaims(Claims):
 
     def on_answered(self, event: RegistryAnswered, now: float) -> bool:
         """Apply the result of an etcd request. Return False if it is stale or a failure."""
-        if event.number != self._number or not self._is_in_flight:
+        if event.number != self._request_number or not self._is_in_flight:
             return False  # superseded by a later request
         self._is_in_flight = False
         if event.problem:
@@ -196,7 +201,7 @@ class EtcdClaims(Claims):
             self._context.log(logging.WARNING, "registry-back", seconds=int(now - self.failing_since))
         self.failing_since = None
         self.problem = ""
-        self._until = self._requested_at + event.ttl_s * (1 - DRIFT)
+        self._registered_until = self._requested_at + event.ttl_s * (1 - DRIFT)
         self._registered = frozenset(event.standing)
         self._holders = {index: holder for index, _, holder in event.refused}
         self._context.nodes = frozenset(event.nodes) - {self._context.address}
@@ -206,19 +211,20 @@ class EtcdClaims(Claims):
             self._context.log(logging.WARNING, "registry-degraded", because=event.warning)
         self._warning = event.warning
         self._transfers.clear()  # pending transfers are requested again
-        self._request_at = min(self._request_at, now + (RETRY_S if event.warning or self._wanted(now) else RENEW_S))
+        pause_s = RETRY_S if event.warning or self._wanted(now) else RENEW_S
+        self._next_request_at = min(self._next_request_at, now + pause_s)
         return True
 
     def _failed(self, problem: str, now: float) -> None:
         self.problem = problem
-        self._request_at = now + RETRY_S
+        self._next_request_at = now + RETRY_S
         self._context.has_node_list = False
         if self.failing_since is None:
             self.failing_since = now
-            left_s = max(0, int(self._until - now))
+            left_s = max(0, int(self._registered_until - now))
             self._context.log(logging.WARNING, "registry-away", because=problem, seconds=left_s)
 
     def on_clock_stop(self, seconds: float) -> None:
         """Shorten the lifetime of this node's etcd entries by the time that the machine was suspended."""
-        self._until -= seconds
+        self._registered_until -= seconds
         self._requested_at -= seconds

@@ -1,4 +1,9 @@
-"""Claim address blocks by multicast: obtain the arbiters' consent, then inquire three times for objections."""
+"""Claim address blocks by multicast: obtain consent, then ask three times whether any node objects.
+
+A block's *arbiters* are the two nodes that must consent before another node claims it (``claim_arbitration.py``). Once
+they have, the claimant *inquires*: it multicasts an INQUIRE, which an owner answers by announcing the block. If three
+inquiries meet no objection, the claimant owns the block.
+"""
 
 from __future__ import annotations
 
@@ -14,11 +19,11 @@ from .claim_arbitration import CONSENT_RETRY_S, CONSENT_WITHIN_S, ClaimArbitrati
 from .claims import Claims
 
 INQUIRIES: Final = 3  # any other node that owns or wants the block has three chances to object
-# Intervals between inquiries that are shorter than a third of the tentative timeout.
+# Inquiries are normally a third of the tentative timeout (-t) apart. These are the shorter intervals.
 SOON_GAP_S: Final = 0.5  # for a free block that is needed soon, at a node that has listened for a while
 URGENT_GAP_S: Final = 0.15  # for a block whose client waits; it retransmits after 2 s or more
 LAN_GAP_S: Final = 0.04  # for a free block that clients need now, at a node without peers other than its partners
-UNSPACED_GAP_S: Final = 0.001  # as classic nodes send them
+UNSPACED_GAP_S: Final = 0.001  # for the simulator, which imitates ddhcpd with it
 
 
 class MulticastClaims(Claims):
@@ -56,24 +61,25 @@ class MulticastClaims(Claims):
         if now < self._next_at:
             return []
         claiming = self._table.claiming.values()
-        lacking: list[Block] = []
-        inquired: list[Block] = []
-        owned: list[Block] = []
+        lacking_consent: list[Block] = []
+        to_inquire: list[Block] = []
+        granted: list[Block] = []
         for block in claiming:
             if self._was_paused(block, now):
-                block.restart_claim(now)  # objections may wait unread
+                block.restart_claim(now)  # an objection may still be unread in the socket
             if block.next_inquiry_at > now:
                 continue
             if not self._arbitration.have_consented(block, now):
-                lacking.append(block)
+                lacking_consent.append(block)
             elif block.claim_count < INQUIRIES:
-                inquired.append(block)
+                to_inquire.append(block)
             else:
-                owned.append(block)
-        self._request_consent(lacking, now)
-        self._inquire(inquired, now)
-        self._next_at = min((x.next_inquiry_at for x in claiming if x.next_inquiry_at > now), default=math.inf)
-        return owned
+                granted.append(block)
+        self._request_consent(lacking_consent, now)
+        self._inquire(to_inquire, now)
+        scheduled = [block.next_inquiry_at for block in claiming if block.next_inquiry_at > now]
+        self._next_at = min(scheduled, default=math.inf)
+        return granted
 
     def on_consent(self, block: Block, peer: Peer, now: float) -> None:
         """Record an arbiter's consent to a block claim, and start the inquiries once all have consented."""
@@ -82,6 +88,7 @@ class MulticastClaims(Claims):
             block.next_inquiry_at = self._next_at = now
 
     def _was_paused(self, block: Block, now: float) -> bool:
+        """Return whether a block's next inquiry is so overdue that the process must have stalled during the claim."""
         is_spaced = self._context.has(Safeguard.SPACED_INQUIRIES)
         is_late = now - block.next_inquiry_at > max(block.inquiry_gap_s, URGENT_GAP_S)
         return is_spaced and block.claim_count > 0 and is_late
@@ -89,8 +96,8 @@ class MulticastClaims(Claims):
     def _request_consent(self, blocks: list[Block], now: float) -> None:
         """Request the missing consents to block claims, and abandon the overdue claims.
 
-        A *forfeited* block is never abandoned: it was this node's until its claim expired in a pause, so it has
-        clients.
+        A *forfeited* block was this node's until its claim expired while the machine was suspended. Such a block has
+        clients, so its claim is never abandoned.
         """
         pending: list[Block] = []
         for block in blocks:

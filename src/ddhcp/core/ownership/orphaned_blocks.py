@@ -1,8 +1,12 @@
 """Quarantine and adopt orphans: address blocks whose claim expired while leases in them may still run.
 
-An orphan cannot be claimed as free until its last possible lease has ended. One surviving node adopts it to renew those
-leases. Nodes try in the order of the hash ring, with staggered delays, and back off when they see another node's
-INQUIRE.
+When a block's owner dies and no other node stores its leases, the clients still use their addresses. So an orphan
+cannot be claimed as free until its last possible lease has ended. One surviving node *adopts* the orphan, by claiming
+it, in order to renew those leases. Nodes try in the order of the hash ring, with staggered delays, and back off when
+they see another node's INQUIRE.
+
+A silent owner may also be alive beyond a partition. Its block then stays CLAIMED past the claim's expiry, and is called
+*overdue*. A *relayed* claim is one that this node has not heard in the owner's own announcement.
 """
 
 from __future__ import annotations
@@ -27,7 +31,7 @@ from ..state.timers import Timers
 from .block_claiming import BlockClaimer
 from .multicast_claims import URGENT_GAP_S
 
-MAX_RANK = 16  # nodes of a higher rank share the last time slot
+MAX_TURN = 16  # nodes that come later in the order of adoption all try at the same time
 URGENCY = 8  # divides the adoption delays if the block has clients
 FORWARD_TIMEOUT_S = 4.0  # the longest time for which a forwarded request is retried
 BATCH_S = 0.1  # adoptions within this time share one INQUIRE
@@ -77,7 +81,7 @@ class Orphans(Component):
         return owner is None or owner.claims_at <= block.announced_at + MISSING_AFTER * owner.expected_s
 
     def is_released(self, block: Block) -> bool:
-        """Return whether the owner no longer announces a block and no first-hand claim of it is still valid."""
+        """Return whether a block that is only known as relayed or overdue is missing from its owner's announcements."""
         return (block.is_relayed or block.is_overdue) and not self.may_still_own(block)
 
     def leases_end_at(self, block: Block) -> float:
@@ -100,7 +104,7 @@ class Orphans(Component):
             max(self._context.longest_lease_s, self._times.longest_s(block.index))
         )
         until = Peers.active_until(owner, claim_lifetime_s)
-        # Longer claims of the same owner concern other blocks.
+        # ``until`` covers the owner's longest claim, which may be on another block with longer leases.
         return until if owner.heard_at == LONG_AGO else min(until, owner.heard_at + claim_lifetime_s)
 
     def owned_until(self, block: Block, now: float) -> float:
@@ -125,14 +129,15 @@ class Orphans(Component):
             had_leases = signals_leases(block.timeout_s, self._context.config.block_timeout_s)
             has_leases = block.orphan_until > now and (had_leases or self._knows_leases(block.index, now))
             active_until = self.active_until(block, now)
+            # The owner may go on leasing from this block beyond a partition, long after the claim's expiry.
             outlasts_claim = active_until > block.claim_expires_at + self._context.claim_lifetime_s / 2 and had_leases
             if active_until > now and (outlasts_claim or not has_leases):
                 if outlasts_claim or block.index not in self._awaited:
-                    # Adoption could start a dispute with a partitioned owner. Check again soon, since its next
-                    # announcement may show that it released the block.
+                    # The block stays CLAIMED, since an adoption could start a dispute with a partitioned owner. Check
+                    # again soon, since the owner's next announcement may show that it released the block.
                     self._table.set_expiry(block, min(active_until, now + self._context.config.block_timeout_s))
                     return
-                block.orphan_until = active_until
+                block.orphan_until = active_until  # a client waits for the block, so it becomes an orphan
         self._silences.note_lost_claim(block, now)
         if block.orphan_until <= now:
             self._table.apply(block.index, BlockEvent.TIMED_OUT)
@@ -148,6 +153,7 @@ class Orphans(Component):
         return self._known_until(index) > now
 
     def _known_until(self, index: BlockIndex) -> float:
+        """Return when the last lease ends that this node stores for a block, or 0."""
         return max((lease.expires_at for lease in self._leases.in_block(index) if lease.state in TAKEN), default=0.0)
 
     def _has_clients(self, index: BlockIndex, now: float) -> bool:
@@ -156,7 +162,7 @@ class Orphans(Component):
 
     # --- adoption order ---------------------------------------------------------------------------
 
-    def rank(self, index: BlockIndex, now: float) -> int:
+    def turn(self, index: BlockIndex, now: float) -> int:
         """Return how many live ddhcp nodes precede this one in taking over the ownerless address block ``index``."""
         own_address = self._context.address
 
@@ -165,13 +171,14 @@ class Orphans(Component):
             is_alive = peer is not None and peer.is_ddhcp and peer.claimed_until > now and Peers.is_alive(peer, now)
             return is_alive or address == own_address
 
-        first = self._placement.replica_candidates(index, MAX_RANK, is_living, now)
-        return first.index(own_address) if own_address in first else MAX_RANK
+        order = self._placement.replica_candidates(index, MAX_TURN, is_living, now)
+        return order.index(own_address) if own_address in order else MAX_TURN
 
     def _schedule_adoption(self, block: Block, now: float, *, is_urgent: bool, wait_s: float = 0.0) -> None:
-        """Schedule the takeover of an ownerless block after ``wait_s`` plus a delay growing with this node's rank."""
+        """Schedule the takeover of an ownerless block after ``wait_s`` plus a delay growing with this node's turn."""
         pace_s = self._context.config.tentative_timeout_s / (URGENCY if is_urgent else 1)
-        at = now + wait_s + pace_s * (self.rank(block.index, now) * 1.5 + 0.25 * self._context.rng.random())
+        # Turns are 1.5 paces apart, with a quarter of a pace of jitter.
+        at = now + wait_s + pace_s * (self.turn(block.index, now) * 1.5 + 0.25 * self._context.rng.random())
         self._adoptions.set(block.index, math.ceil(at / BATCH_S) * BATCH_S)
 
     def _may_adopt(self) -> bool:
@@ -187,11 +194,8 @@ class Orphans(Component):
         """Start the takeovers of ownerless address blocks that are due, and time out waiting clients."""
         begun = 0
         while (index := self._adoptions.pop(now)) is not None:
-            if (
-                self._table.state(index) is not BlockState.ORPHAN
-                or not self._may_adopt()
-                or not self._context.pool.has_block(index)
-            ):
+            is_orphan = self._table.state(index) is BlockState.ORPHAN
+            if not (is_orphan and self._may_adopt() and self._context.pool.has_block(index)):
                 continue
             if begun >= MAX_AT_ONCE:
                 self._adoptions.set(index, now + BATCH_S)
@@ -200,7 +204,7 @@ class Orphans(Component):
             self._adopt(index, now)
         while (index := self._awaited.pop(now)) is not None:
             if self._has_no_owner(index, now):
-                self._backoff_until = {index: until for index, until in self._backoff_until.items() if until > now}
+                self._backoff_until = {other: until for other, until in self._backoff_until.items() if until > now}
                 self._backoff_until[index] = now + self._context.config.block_timeout_s
             self._context.internal_events.append(BlockSettled(index))
 
@@ -238,8 +242,9 @@ class Orphans(Component):
         if block is None or block.state in (BlockState.TENTATIVE, BlockState.ORPHAN):
             return True
         if block.is_overdue or not self.is_missing(block, now):
-            return self.is_adopting(block, now)  # otherwise the owner may still be allocating
-        # A relayed claim omits the original lifetime.
+            return self.is_adopting(block, now)  # in any other state, an owner may still be allocating
+        # The owner is missing. Shortly before its claim expires, too little time is left for a lease under that claim.
+        # A relayed claim has the maximum in place of its original lifetime, hence the limit.
         claim_lifetime_s = min(block.timeout_s, self._context.claim_lifetime_s)
         margin_s = 2 * TRANSIT_S + DRIFT * claim_lifetime_s + SHORTEST_GRANT_S + FORWARD_TIMEOUT_S
         return now > block.claim_expires_at - margin_s
@@ -255,8 +260,8 @@ class Orphans(Component):
     def must_adopt_now(self, index: BlockIndex, peer: Peer, now: float) -> bool:
         """Handle a peer's intent to claim a block that may be ownerless. Returns whether to take it over at once.
 
-        A ddhcp peer is adopting the block, so this node backs off. A classic peer treats it as free, and only a claim
-        will stop it.
+        A ddhcp peer that inquires an orphan is adopting it, so this node backs off. A classic (ddhcpd) peer takes the
+        block for free and would lease its addresses again; only a claim stops that peer.
         """
         block = self._table.get(index)
         if block is None or not self._may_adopt() or not self._context.pool.has_block(index):
@@ -268,11 +273,11 @@ class Orphans(Component):
                 )
             return False
         is_due = self.is_adopting(block, now)
-        is_others = block.owner_address != peer.address and self.is_missing(block, now)
-        if is_others:
+        is_of_missing_owner = block.owner_address != peer.address and self.is_missing(block, now)
+        if is_of_missing_owner:
             block.orphan_until = self.leases_end_at(block)
-        if is_others or block.state is BlockState.ORPHAN:
-            is_due = self.rank(index, now) == 0
+        if is_of_missing_owner or block.state is BlockState.ORPHAN:
+            is_due = self.turn(index, now) == 0
             self._schedule_adoption(block, now, is_urgent=True)
         if is_due:
             self._context.count("swarm.adopted_at_once")
@@ -283,8 +288,11 @@ class Orphans(Component):
         replicas = self._replica_sets.get(block.index)
         plan = self._leases.plan
         taken = [lease.address for lease in self._leases.in_block(block.index) if lease.state in TAKEN]
-        if replicas is not None and not replicas.epoch and all(plan.reservation(x) is not None for x in taken):
-            return  # never claimed, and reserved addresses need no claim; a quarantine would deny the winner consent
+        is_never_claimed = replicas is not None and not replicas.epoch
+        if is_never_claimed and all(plan.reservation(address) is not None for address in taken):
+            # Reserved addresses are leased without a claim. A quarantine for them would make this node refuse its
+            # consent to the winner.
+            return
         block.orphan_until = max(block.orphan_until, self._known_until(block.index) - block.clock_stopped_s)
 
     # --- new owner --------------------------------------------------------------------------------
@@ -294,7 +302,7 @@ class Orphans(Component):
         self._adoptions.cancel(block.index)
         until = block.orphan_until
         block.orphan_until = 0.0
-        # The minimum is time for the clients that waited for the adoption.
+        # Allow at least one tentative timeout, so that the clients that waited for the adoption can still renew.
         return max(until, now + self._context.config.tentative_timeout_s) if until else 0.0
 
     def on_claimed(self, block: Block, now: float) -> None:

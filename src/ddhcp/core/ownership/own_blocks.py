@@ -1,9 +1,13 @@
 """Acquire, hold and release this node's address blocks.
 
-``block_claiming.py`` decides when to claim a block, and ``claim_announcements.py`` for how long.
+``block_claiming.py`` decides when to claim a block, and ``claim_announcements.py`` for how long. This module records
+the outcome. A block's *replica set* is the nodes that store its leases; they are its *members*.
 
-A block that was adopted or disputed is *held*: it may contain unknown leases of another node. An adopted one may also
-be in use beyond a partition, until its arbiters and its former owner have consented or timed out.
+A block is *adopted* if this node took it over after its owner's claim had expired, and *disputed* if another node
+claims it too. Either block may contain leases that this node does not know, so it is put on *hold*: this node renews
+there, but allocates nothing. The hold lasts until those leases have ended or are known. An adopted block may also be in
+use beyond a partition, so its hold lasts until its arbiters (``claim_arbitration.py``) and its former owner have
+consented or timed out.
 """
 
 from __future__ import annotations
@@ -61,24 +65,29 @@ class OwnBlocks(Component):
         block.clock_stopped_s = 0.0
         block.consents = frozenset()
         self._persisted_claims.forget(block.index, now)
-        replicas = self._replica_sets.get(block.index)
-        is_complete = (
-            replicas is not None
-            and replicas.epoch != 0
-            and (replicas.is_represented_by(former) or (bool(replicas.peers) and not any(former)))
-        )
+        has_all_leases = self._has_stored_leases(block.index, former)
         self._replica_sets.found(block.index)
         self._leases.set_own(block.index, True)
         if until := self._orphans.on_owned(block, now):
-            self._note_adopted(block, now if is_complete else until, now)
+            self._note_adopted(block, now if has_all_leases else until, now)
         if self.is_adopted(block.index):
-            if former == self._context.address:  # or a restart would take this node for a missing peer
+            if former == self._context.address:
+                # After a restart, a stored claim under this node's own address would look like a missing peer's.
                 former = UNKNOWN_ADDRESS
             block.former_owner = former
             until = now + self._context.claim_lifetime_s
             self._persisted_claims.save_possible_owner(StoredClaim(block.index, former_id, former, until))
 
+    def _has_stored_leases(self, index: BlockIndex, former_owner: NodeIdentity) -> bool:
+        """Return whether this node was in the replica set of a block's former owner, and so knows its leases."""
+        replicas = self._replica_sets.get(index)
+        if replicas is None or replicas.epoch == 0:  # the epoch is 0 until a member has claimed the block
+            return False
+        is_owner_unknown = not any(former_owner)
+        return replicas.is_represented_by(former_owner) or (bool(replicas.peers) and is_owner_unknown)
+
     def _note_adopted(self, block: Block, unknown_until: float, now: float) -> None:
+        """Log an adoption, and hold the block if unknown leases may run in it until ``unknown_until``."""
         if unknown_until > now:
             self.hold_adopted(block.index, now)
             self.hold(block.index, unknown_until)
@@ -134,7 +143,7 @@ class OwnBlocks(Component):
         self.holds.set(index, max(now, self.holds.at(index, now)))
 
     def lift(self, index: BlockIndex, now: float) -> None:
-        """Stop waiting for the unknown leases of a held block, because they have become known."""
+        """End the hold for a block's unknown leases early, because they have become known."""
         if index in self.holds:
             self.holds.set(index, now)
 
@@ -160,10 +169,10 @@ class OwnBlocks(Component):
             block = self._table.ours.get(index) or self._table.claiming.get(index)  # its claim may have expired
             adopted_at = replicas.adopted_at
             if block is not None and adopted_at is not None:
-                lacking = self._arbitration.missing_consents(block, now)
-                for peer in lacking:
+                yet_to_consent = self._arbitration.missing_consents(block, now)
+                for peer in yet_to_consent:
                     requests.setdefault(peer.address, (peer, []))[1].append(block)
-                if lacking:
+                if yet_to_consent:
                     self.holds.set(index, now + min(MAX_RETRY_S, max(MIN_RETRY_S, now - adopted_at)))
                     continue
             self._end_hold(index)
@@ -188,7 +197,7 @@ class OwnBlocks(Component):
         replicas = self._replica_sets.get(block.index)
         self._disown(block)
         if replicas is not None and replicas.is_represented_by(winner.address):
-            return
+            return  # the winner is in the same replica set, so only the announcer has changed
         self._replica_sets.close(block.index)
         if was_owned:
             self._claimer.supply.note_failed_claim(now)
@@ -216,14 +225,14 @@ class OwnBlocks(Component):
     def release_unused(self, now: float) -> None:
         """Release blocks that were unused for ``needless-timeout``, newest first, keeping enough spare addresses."""
         config = self._context.config
-        keep = self._claimer.supply.needed(self._demand.at_home, now)
+        spares_needed = self._claimer.supply.needed(self._demand.at_home, now)
         released: list[BlockIndex] = []
         for block in reversed(list(self._table.ours.values())):
             if not self._may_release(block.index) or self._has_hosts(block.index):
                 block.empty_since = now
             elif (
                 now - block.empty_since >= config.needless_timeout_s
-                and self._leases.free_without_block(block.index) >= keep
+                and self._leases.free_without_block(block.index) >= spares_needed
             ):
                 released.append(block.index)
                 self._drop(block, now)
@@ -236,8 +245,8 @@ class OwnBlocks(Component):
         is_all_ours = leases.is_unused(index) and leases.allocators(index) == [SELF] and leases.is_open(index)
         if not is_all_ours or replicas is None or not replicas.is_connected():
             return False
-        # Prevents: a partner is down; this node releases the block and claims it again, so that its generations start
-        # over; the partner returns, and its old records outrank the leases granted meanwhile.
+        # Keep the block while a partner is down. A release and a new claim would restart the version numbers of its
+        # records. When the partner returned, its old records would then win over the leases granted meanwhile.
         return all(replicas.has_live(node) for node in replicas.members if node in self._peers.partners)
 
     def _has_partner(self, index: BlockIndex) -> bool:
@@ -262,13 +271,15 @@ class OwnBlocks(Component):
         if (replicas := self._replica_sets.get(block.index)) is not None:
             self._silences.note_release(replicas, now)
         self._replica_sets.drop(block.index)
-        self._persisted_claims.forget(block.index, now, is_free=True)  # or a restart would revive a former owner's
+        # Otherwise a restart would load the stored claim of a former owner.
+        self._persisted_claims.forget(block.index, now, is_free=True)
 
     def abandon(self, now: float) -> None:
         """Cancel pending claims and release empty address blocks at shutdown."""
         for block in list(self._table.claiming.values()):
             self._table.apply(block.index, BlockEvent.WE_RELEASE)
-        # A partner would reclaim a released block, and list this node as a member that has lost its records.
+        # Blocks that a partner stores are not released: the partner would claim them again, and list this node as a
+        # member that has lost its records.
         unshared = [block for block in self._table.ours.values() if not self._has_partner(block.index)]
         unused = [block for block in unshared if self._may_release(block.index)]
         for block in unused:

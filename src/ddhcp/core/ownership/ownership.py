@@ -1,4 +1,8 @@
-"""The entry point of the address block ownership layer: queries, timers and server link events."""
+"""The entry point of the address block ownership layer: queries, timers and server link events.
+
+A node *owns* a block while it announces a *claim* on it, which keeps other nodes out until it expires. The higher
+layers call this module, which passes each event to the components of this package in the right order.
+"""
 
 from __future__ import annotations
 
@@ -53,7 +57,11 @@ class Ownership(Component):
         return is_receiving and self._table.state(index) is BlockState.FREE and self._peers.have_all_announced(now)
 
     def find_owner(self, index: BlockIndex, now: float, *, is_needed: bool) -> None:
-        """Start claiming a block so that its unknown owner objects; without etcd, only if the block ``is_needed``."""
+        """Start to claim a block that looks free, which either wins the block or reveals its owner.
+
+        An owner objects to the claim, or etcd names that owner. Without etcd, this is done only if the block
+        ``is_needed``.
+        """
         if is_needed or not self._claims.is_defended_by_peers:
             self._claimer.want(index, now)
 
@@ -80,16 +88,16 @@ class Ownership(Component):
 
     def catch_up(self, now: float) -> None:
         """Expire overdue block claims. Called before every event, since the process may have been paused."""
-        fenced = []
+        expired_own = []
         while (block := self._table.pop_timed_out(now)) is not None:
             if block.state is BlockState.OURS:
-                fenced.append(block)
+                expired_own.append(block)
                 continue
             self._orphans.on_timed_out(block, now)
             if block.state is BlockState.FREE:
                 self._arbitration.forget_owner(block.index, now)
-        if fenced:
-            self._own_blocks.fence(fenced, now)
+        if expired_own:
+            self._own_blocks.fence(expired_own, now)
 
     def own_granted(self, now: float) -> None:
         """Advance this node's claims, and own the blocks whose claim is complete."""
@@ -123,7 +131,8 @@ class Ownership(Component):
     def on_clock_stop(self, seconds: float, now: float) -> None:
         """Shorten this node's block claims by the time that its clock was stopped.
 
-        Expired claims are inquired again before their blocks are served; the others are announced.
+        The peers' clocks have kept running while this machine was suspended. A block whose claim has expired meanwhile
+        is *forfeited*, and is claimed again before it is served. The other blocks are announced.
         """
         self._announcer.forget_extensions()
         self._claims.on_clock_stop(seconds)
@@ -136,12 +145,13 @@ class Ownership(Component):
         if self._context.link_up:
             self.link_up(now)
 
-    def send_failed(self, left: int, now: float) -> None:
+    def send_failed(self, sent_count: int, now: float) -> None:
         """After a send failure, undo and retry the announcements and inquiries that were not sent.
 
-        ``left``: the number of claim multicasts that did leave this machine.
+        ``sent_count``: the number of claim multicasts that did leave this machine.
         """
-        self._claimer.restart(now + self._announcer.send_failed(left, now))
+        retry_s = self._announcer.send_failed(sent_count, now)
+        self._claimer.restart(now + retry_s)
 
     # --- announcing -----------------------------------------------------------------------------
 

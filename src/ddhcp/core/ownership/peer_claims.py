@@ -1,7 +1,15 @@
 """Process other nodes' intended and announced claims, and resolve disputes over address blocks.
 
-An INQUIRE never weakens a known claim. A relayed claim lasts only as long as reported. Within a replica set, seniority
-decides a dispute; otherwise the higher node id wins, then the higher address.
+A node first multicasts its intent to claim a block (INQUIRE), and then repeats its claim (UPDATECLAIM). If the owner is
+unreachable, a third node may *relay* the claim (HEARSAY). An INQUIRE never weakens a known claim, and a relayed claim
+lasts only as long as reported.
+
+A *dispute* arises when two nodes claim one block. If both are *members* of the block's replica set, and so store the
+same leases, the first claimant or else the oldest member wins. Otherwise the *stronger* node wins: the one with the
+higher node id, then the higher address. The winner *holds* the block, that is, allocates nothing in it, until the
+loser's leases are merged or have ended.
+
+An *orphan* is a block whose claim has expired while leases may run; another node *adopts* it.
 """
 
 from __future__ import annotations
@@ -63,15 +71,16 @@ class PeerClaims(Component):
         self._orphans = orphans
         self._own_blocks = own_blocks
         self._relayed = relayed
-        self._included = 0
+        self._included = 0  # blocks that ``include`` has added to the pool
 
     def include(self, index: BlockIndex) -> bool:
-        """Add a peer's block of IPv6 slots to the pool, since an edit may have reached the peer first.
+        """Add a peer's block of IPv6 addresses or prefixes to the pool, and return whether the block is in the pool.
 
-        Returns whether the block is now in the pool.
+        An edit of the configuration that adds the block may have reached the peer before this node.
         """
         pool = self._context.pool
-        if index > LOW_HALF and not pool.has_block(index) and self._included < MAX_OUTSIDE:
+        is_ipv6 = index > LOW_HALF
+        if is_ipv6 and not pool.has_block(index) and self._included < MAX_OUTSIDE:
             self._included += 1
             first = pool.first_address(index)
             self._context.pool = pool.including([(first, first)])
@@ -86,18 +95,20 @@ class PeerClaims(Component):
         If this node owns the block too, this node had adopted it, and the block is held again.
         """
         self._persisted_claims.restored(claim)
-        is_closed = self._context.pool.is_index(claim.index) and claim.closed_until > now
+        is_in_force = self._context.pool.is_index(claim.index) and claim.closed_until > now
         replicas = self._replica_sets.get(claim.index)
-        is_members = replicas is not None and claim.owner in replicas.members
-        # A stored consent is not rewritten if it outlasts the claim that followed. The replica set shows that claim.
-        was_claimed = is_members and replicas is not None and replicas.epoch != 0
-        if is_closed and claim.index in self._table.ours and not is_members:
+        is_of_member = replicas is not None and claim.owner in replicas.members
+        # A row without a node id is a consent. That row is not rewritten if it outlasts the claim that followed, so
+        # only the replica set shows that the peer has claimed the block since.
+        was_claimed = is_of_member and replicas is not None and replicas.epoch != 0
+        is_consent = claim.owner_id == ZERO_ID and claim.owner != UNKNOWN_ADDRESS and not was_claimed
+        if is_in_force and claim.index in self._table.ours and not is_of_member:
             self._activity.on_indirect_claim(claim.owner, claim.owner_id, claim.closed_until, now)
             self._own_blocks.hold_adopted(claim.index, now)
             self._table.ours[claim.index].former_owner = claim.owner
-        elif not is_closed or self._table.state(claim.index) is not BlockState.FREE:
+        elif not is_in_force or self._table.state(claim.index) is not BlockState.FREE:
             self._persisted_claims.forget(claim.index, now)
-        elif claim.owner_id == ZERO_ID and claim.owner != UNKNOWN_ADDRESS and not was_claimed:
+        elif is_consent:
             self._arbitration.restore(claim)
         else:
             closed_s = math.ceil(claim.closed_until - now)
@@ -115,24 +126,28 @@ class PeerClaims(Component):
         """Record a peer's intent to claim address blocks, and object for those that this node owns."""
         stronger = self._context.outranks_us(peer.node_id, peer.address)
         event = BlockEvent.INQUIRED_BY_STRONGER if stronger else BlockEvent.INQUIRED_BY_WEAKER
-        claims: list[Block] = []
+        defended: list[Block] = []
         for index in indices:
             if not self._is_tracked(index, peer):
                 self._context.count("swarm.drop.bad-index")
                 continue
             block = self._inquired(index, event, peer, now)
             if block.state is BlockState.OURS and self._announcer.may_answer(block, now):
-                claims.append(block)
-        if claims:
-            self._announcer.announce(claims, now)
-            self._announcer.unicast_claims(claims[:CLAIMS_PER_MESSAGE], peer, now)
+                defended.append(block)
+        if defended:
+            self._announcer.announce(defended, now)
+            self._announcer.unicast_claims(defended[:CLAIMS_PER_MESSAGE], peer, now)
         self._claimer.ensure_supply(now)
 
     def _is_tracked(self, index: BlockIndex, peer: Peer) -> bool:
-        """Return whether to track an address block that a peer names. A reload may add the peer's subnets here."""
+        """Return whether to track a block that a peer names.
+
+        A block outside the pool is tracked too, up to a limit, since a reload may add the peer's subnet to this node.
+        """
         return self._context.pool.has_block(index) or (has_subnets(peer) and self._table.has_room_for(index))
 
     def _inquired(self, index: BlockIndex, event: BlockEvent, peer: Peer, now: float) -> Block:
+        """Apply a peer's intent to claim one block to the block table, and return the block."""
         before = self._table.state(index)
         if before is BlockState.CLAIMED and not self._context.has(Safeguard.STICKY_CLAIMS):
             self._table.apply(index, BlockEvent.TIMED_OUT)
@@ -177,8 +192,9 @@ class PeerClaims(Component):
         if block is None or block.state not in (BlockState.CLAIMED, BlockState.OURS):
             is_new = True
         elif block.is_claimed_by(peer.address):
+            # With slack, the known expiry is only an upper bound, from the store or a third node.
             is_new = block.slack_s > 0 or now + claim_s > block.claim_expires_at + 2 * TRANSIT_S
-        else:  # a late section must not displace a newer announcement
+        else:  # another node has the block, and a delayed SYNC must not displace a newer announcement
             is_new = block.state is BlockState.CLAIMED and (
                 block.is_overdue or (block.is_relayed and now > block.announced_at + TRANSIT_S)
             )
@@ -187,14 +203,17 @@ class PeerClaims(Component):
             self._take(peer, [Claim(replicas.index, claim_s)], now, is_relayed=True)
 
     def on_claim_confirmed(self, index: BlockIndex) -> None:
-        """Reclaim a block without consent after a clock jump, because a replica reports that the claim never lapsed."""
+        """Let a block be reclaimed without consent, because a replica reports that its claim never expired.
+
+        A forward step of the wall clock looks like a suspension, in which this node's claims would have expired.
+        """
         if index in self._table.claiming:
             self._table.claiming[index].is_forfeited = False
 
     def _take(self, peer: Peer, claims: Sequence[Claim], now: float, *, is_relayed: bool = False) -> list[Block]:
         """Record a peer's claims, and return the disputed address blocks that this node keeps.
 
-        ``is_relayed``: the timeouts are remaining times, whose parity does not signal leases.
+        ``is_relayed``: the timeouts are remaining times, so an even one does not mean that the block has leases.
         """
         context = self._context
         stronger = context.outranks_us(peer.node_id, peer.address, is_claim=True)
@@ -207,15 +226,13 @@ class PeerClaims(Component):
                 self._on_released(claim.index, peer, now)
             else:
                 replicas = self._replica_sets.get(claim.index)
-                is_member = replicas is not None and peer.address in replicas.members
+                peer_wins = stronger
                 if replicas is not None:
+                    is_member = peer.address in replicas.members
                     self._replica_sets.note_claim(replicas, peer.address, now)
-                wins = (
-                    self._replica_sets.precedes(replicas, peer.address)
-                    if replicas is not None and is_member
-                    else stronger
-                )
-                event = BlockEvent.CLAIMED_BY_STRONGER if wins else BlockEvent.CLAIMED_BY_WEAKER
+                    if is_member:
+                        peer_wins = self._replica_sets.precedes(replicas, peer.address)
+                event = BlockEvent.CLAIMED_BY_STRONGER if peer_wins else BlockEvent.CLAIMED_BY_WEAKER
                 block = self._claimed(claim, event, peer, now, is_relayed=is_relayed)
                 if block.state is BlockState.OURS and not context.stopping:
                     # Only authenticated peers can pause allocation.
@@ -225,13 +242,14 @@ class PeerClaims(Component):
         return contested
 
     def _contest(self, blocks: list[Block], now: float) -> None:
-        """Announce own address blocks that a lower-ranked node has also claimed, subject to backoff."""
+        """Announce own blocks again that a peer has claimed although it loses the dispute, subject to backoff."""
         contested = [block for block in blocks if self._announcer.may_object(block, now)]
         if contested:
             self._context.count("swarm.disputes_won", len(contested))
             self._announcer.announce(contested, now)
 
     def _claimed(self, claim: Claim, event: BlockEvent, peer: Peer, now: float, *, is_relayed: bool = False) -> Block:
+        """Apply a peer's claim of one block to the block table, give the block up if this node loses, and return it."""
         before = self._table.state(claim.index)
         block = self._table.apply(claim.index, event)
         self._arbitration.note_claimed(claim.index)
@@ -244,23 +262,23 @@ class PeerClaims(Component):
             self._replica_sets.note_new_claimant(replicas, peer)
         if self._leases.is_own(block.index):
             self._own_blocks.lose(block, peer, now, was_owned=before is BlockState.OURS)
-        is_rival = before is BlockState.CLAIMED and block.owner_address != peer.address
-        if is_rival:
+        replaces_other_claim = before is BlockState.CLAIMED and block.owner_address != peer.address
+        if replaces_other_claim:
             self._silences.note_lost_claim(block, now)
-        is_disputed = is_rival and not self._replica_sets.is_shared(block.index)
+        is_disputed = replaces_other_claim and not self._replica_sets.is_shared(block.index)
         if is_disputed and not self._orphans.is_missing(block, now):  # otherwise this is a regular takeover
-            self._relayed.on_rival(block, peer, now)
+            self._relayed.on_competing_claim(block, peer, now)
         self._table.enter_claim(block, peer.node_id, peer.address, claim.timeout_s, now, is_relayed=is_relayed)
         block.claim_count = 0
         self._orphans.on_claimed(block, now)
         self._persisted_claims.on_claim(block, now)
         return block
 
-    def _hold_contested(self, block: Block, rival: NodeIdentity, now: float) -> None:
+    def _hold_contested(self, block: Block, contender: NodeIdentity, now: float) -> None:
         """Stop allocating in a block that a non-replica claims too, until its leases are merged or have ended."""
         replicas = self._replica_sets.get(block.index)
-        if replicas is not None and not replicas.has_live(rival) and self._context.has(Safeguard.DISPUTES):
-            self._replica_sets.note_contender(replicas, rival)
+        if replicas is not None and not replicas.has_live(contender) and self._context.has(Safeguard.DISPUTES):
+            self._replica_sets.note_contender(replicas, contender)
             self._own_blocks.hold(block.index, now + self._context.longest_lease_s + CLAIM_MARGIN_S)
 
     def _free(self, index: BlockIndex, now: float) -> None:
@@ -270,13 +288,14 @@ class PeerClaims(Component):
 
     def on_set_dropped(self, index: BlockIndex, peer: Peer, now: float) -> None:
         """Forget a stored or relayed claim of an empty block whose owner says that it no longer stores the block."""
-        # Prevents: the owner releases the block and restarts; this node is restored from an older backup, and convinces
-        # the owner that it has lost its disk.
+        # Example: the owner releases the block and restarts, and this node is restored from an older backup. If the
+        # stored claim stayed, this node would convince the owner that the owner has lost its disk.
         block = self._table.get(index)
         if block is not None and block.is_relayed and block.is_claimed_by(peer.address):
             self._on_released(index, peer, now)
 
     def _on_released(self, index: BlockIndex, peer: Peer, now: float) -> None:
+        """Free a block that a peer has released, unless it is another node's or may have an orphan's leases."""
         block = self._table.get(index)
         if block is None:
             return
@@ -290,12 +309,13 @@ class PeerClaims(Component):
 
     def senders_claims(self, message: Hearsay, peer: Peer) -> tuple[Claim, ...]:
         """Return the sender's own block claims in a HEARSAY message that are new to this node."""
-        own = (claim for claim in message.claims if claim.owner == peer.address and claim.closed_s)
-        return tuple(
-            Claim(claim.index, min(MAX_TIMEOUT_S, claim.closed_s))
-            for claim in own
-            if (block := self._table.get(claim.index)) is None or not block.is_claimed_by(peer.address)
-        )
+        news: list[Claim] = []
+        for claim in message.claims:
+            if claim.owner == peer.address and claim.closed_s:
+                block = self._table.get(claim.index)
+                if block is None or not block.is_claimed_by(peer.address):
+                    news.append(Claim(claim.index, min(MAX_TIMEOUT_S, claim.closed_s)))
+        return tuple(news)
 
     def on_hearsay(self, message: Hearsay, peer: Peer, now: float) -> None:
         """Handle the third-party block claims in a HEARSAY message. First-hand claims take precedence."""
@@ -307,11 +327,14 @@ class PeerClaims(Component):
         self._claimer.ensure_supply(now)
 
     def _on_relayed_claim(self, claim: HeardClaim, now: float) -> None:
-        """Accept a relayed claim of an unowned address block, or stop allocating in a disputed, restored own block."""
+        """Accept a relayed claim of a block without a known owner.
+
+        If this node has loaded the block from its store as its own, the store may be outdated, so the block is held.
+        """
         block = self._table.get(claim.index)
         own_address = self._context.address
         if block is not None and claim.owner == UNKNOWN_ADDRESS and self._orphans.is_adopting(block, now):
-            pass  # consent is requested before anything is allocated from an adopted block
+            pass  # the orphan that this node is adopting; nothing is allocated from it without consent anyway
         elif block is not None and block.state is BlockState.OURS:
             if block.is_resumed and claim.owner not in (own_address, UNKNOWN_ADDRESS):
                 self._hold_contested(block, claim.owner, now)
@@ -329,10 +352,11 @@ class PeerClaims(Component):
         if block is not None and block.state is BlockState.OURS:
             self._enter(claim, now)
         elif block is not None and (block.was_free or block.owner_address != owner):
-            self._on_relayed_claim(claim, now)  # otherwise the entry of the unreachable owner has yet to expire
+            # Not so if etcd names the owner from which this node is adopting the block: that entry has yet to expire.
+            self._on_relayed_claim(claim, now)
 
     def cede_all(self, owner: NodeIdentity, owner_id: bytes, now: float) -> None:
-        """Attribute this node's claims to the node of which it has turned out to be a clone."""
+        """Record this node's blocks as owned by ``owner``, because this node has turned out to be a clone of it."""
         for index in list(self._leases.own_indices):
             block = self._table.get(index)
             left_s = math.ceil(block.expires_at - now) if block is not None else 0
@@ -344,7 +368,8 @@ class PeerClaims(Component):
         owner = self._activity.on_indirect_claim(claim.owner, claim.owner_id, now + closed_s, now)
         event = BlockEvent.CLAIMED_BY_STRONGER
         block = self._claimed(Claim(claim.index, closed_s), event, owner, now, is_relayed=True)
-        # That time includes a quarantine or is a guess. It keeps this node out, but no lease may rely on it.
+        # ``closed_s`` may overstate the claim. All of it counts as slack: it keeps this node out of the block, but no
+        # lease may rely on it.
         if block.state is BlockState.CLAIMED:
             block.slack_s = float(closed_s)
         self._context.count("swarm.hearsay_taken")

@@ -1,10 +1,13 @@
 """Relay the claims of unreachable owners (HEARSAY), so that new nodes do not treat their blocks as free.
 
-For each block, only the first two live nodes on the hash ring reply.
+A node that starts learns the blocks in use from their owners' announcements. An owner that is dead or cut off announces
+nothing, although its clients keep their addresses, so other nodes report its claims. For each block, only the first two
+live nodes on the hash ring reply. This module also refers a peer that has asked the wrong node about an address to the
+owner (REDIRECT).
 
 A block is *overdue* if its claim has expired, but it stays CLAIMED because the owner may be beyond a partition. It is
-an *orphan* if it has left that state, while its leases may still run. *Silent* covers orphans, overdue blocks of owners
-that are not heard, and blocks whose owner has missed a refresh: nobody can be expected to defend them.
+an *orphan* if it has left that state, while its leases may still run. A block is *silent* if nobody can be expected to
+defend it: it is an orphan, it is overdue and its owner is not heard, or its owner has missed a refresh.
 """
 
 from __future__ import annotations
@@ -52,8 +55,8 @@ class RelayedClaims(Component):
 
     def answer(self, peer: Peer, now: float) -> None:
         """Answer a request for all claims (an empty INQUIRE) from a peer that has started or reconnected."""
-        # If etcd decides the claims instead of the peers, a multicast would be sent as one unicast per node.
         if not self._claims.is_defended_by_peers:
+            # With etcd there is no multicast link, and a multicast would be sent as one unicast per node.
             self._announcer.unicast_claims(self._table.ours.values(), peer, now)
         elif self._context.has(Safeguard.SYNC):
             # A node that has no blocks and is still learning has just started too, and has nothing to announce.
@@ -71,8 +74,8 @@ class RelayedClaims(Component):
     def _relay_lost_claims(self, peer: Peer, now: float) -> None:
         """Tell a mesh node that has just started which free blocks a node beyond a partition may still use.
 
-        The blocks are sent as claims that expire at once. The peer thus remembers each silent owner, and prefers other
-        blocks, but is not kept out of these (``state/silences.py``).
+        The blocks are sent as claims that expire after a second. The peer thus remembers each silent owner, and
+        prefers other blocks, but is not kept out of these (``state/silences.py``).
         """
         if self._context.has_partner or now > peer.joined_at + self._context.config.block_timeout_s:
             return
@@ -84,14 +87,15 @@ class RelayedClaims(Component):
         send_claims(self._context, peer, claims[:MAX_REPORTED])
 
     def _relay_silent_owners(self, peer: Peer, now: float) -> None:
-        """Send a new peer the block claims of unreachable owners, and its own if it may have lost its lease store."""
+        """Send a new peer the claims of unreachable owners, and its own former claims if it may have lost its store."""
+        # The peer has valid claims, but has announced none since its restart.
         has_forgotten = peer.claimed_until > now and peer.claims_at < peer.restarted_at
         if not has_forgotten and not self._table.counts[BlockState.ORPHAN] and not self._peers.is_any_missing(now):
             return
 
         def is_new(block: Block) -> bool:
-            is_its_own = has_forgotten and block.owner_address == peer.address and block.state is BlockState.CLAIMED
-            is_unannounced = is_its_own or self._orphans.is_silent(block, now)
+            is_peers_own = has_forgotten and block.owner_address == peer.address and block.state is BlockState.CLAIMED
+            is_unannounced = is_peers_own or self._orphans.is_silent(block, now)
             return is_unannounced and self._arbitration.is_relay_for(block.index, peer, now)
 
         self.send(list(islice(filter(is_new, self._table.known.values()), MAX_REPORTED)), peer, now)
@@ -106,14 +110,14 @@ class RelayedClaims(Component):
         is_owned = block.state is BlockState.CLAIMED and self._orphans.may_still_own(block)
         return is_owned and self._arbitration.is_relay_for(block.index, peer, now)
 
-    def on_rival(self, block: Block, peer: Peer, now: float) -> None:
+    def on_competing_claim(self, block: Block, peer: Peer, now: float) -> None:
         """Send the existing claim of an address block to a second claimant, since the two may not reach each other."""
         owner = self._peers.get(block.owner_address)
         if owner is not None and not owner.has_left and self._must_relay(peer, block, now):
             self.send([block], peer, now)
 
     def answer_for(self, address: Address, xid: int, chaddr: bytes, peer: Peer, now: float) -> None:
-        """Refer a peer to the third node that owns an address, or relay its block claim if it is unreachable."""
+        """Answer a peer that asks this node about a third node's address: name the owner, or relay a silent claim."""
         block = self._table.get(self._context.pool.index_of(address))
         if block is not None and block.state is BlockState.CLAIMED and self._orphans.is_silent(block, now):
             self.send([block], peer, now)
@@ -143,13 +147,13 @@ class RelayedClaims(Component):
         The time is rounded down, so that relaying a claim back and forth cannot extend it.
         """
         is_orphan = block.state is BlockState.ORPHAN
-        is_its_own = block.owner_address == peer.address
+        is_peers_own = block.owner_address == peer.address
         if is_orphan:
             until = block.orphan_until
-        elif block.is_overdue and is_its_own:  # the owner is reachable, so only leases matter
+        elif block.is_overdue and is_peers_own:  # the owner is reachable, so only leases matter
             until = self._orphans.leases_end_at(block)
         else:
             until = self._orphans.owned_until(block, now)
-        is_named = is_its_own or not is_orphan
+        is_named = is_peers_own or not is_orphan
         owner = (block.owner_id, block.owner_address) if is_named else (ZERO_ID, UNKNOWN_ADDRESS)
         return HeardClaim(block.index, math.floor(until - now), *owner)

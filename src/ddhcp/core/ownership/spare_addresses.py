@@ -1,4 +1,9 @@
-"""Decide when and how many address blocks to claim, for spare addresses, waiting clients and forecast demand."""
+"""Decide when and how many address blocks to claim, for spare addresses, waiting clients and forecast demand.
+
+Claiming a block takes time, so a node keeps free addresses in stock. ``block_claiming.py`` asks this module how many
+blocks each *scope* lacks: a subnet, a class's ranges or an IPv6 pool. Only *trusted* addresses count as stock, which
+are those that no silent node may still be leasing.
+"""
 
 from __future__ import annotations
 
@@ -19,6 +24,7 @@ LAN_BATCH_S: Final = 0.01  # the same while clients wait on a LAN, where multica
 RESCAN_AFTER_S: Final = 1.0  # between searches for free blocks that found too few
 BACKOFF_RESET_S: Final = 600.0  # without a failure, after which the back-off starts over
 MAX_WAIT_S: Final = 60.0  # the longest back-off
+MAX_DOUBLINGS: Final = 16  # of the back-off; keeps the power of two small
 
 
 class SpareAddresses(Component):
@@ -32,7 +38,7 @@ class SpareAddresses(Component):
     def __init__(self, state: State, scope: ScopeNumber = HOME_SCOPE) -> None:
         super().__init__(state)
         self._scope = scope
-        self._arrived = self._leases.allocated_in_scope(scope)
+        self._arrived = self._leases.allocated_in_scope(scope)  # clients at the last count, served or waiting
         self._recent = DecayingCount(self._context.config.tentative_timeout_s)
         self._burst = BurstDetector()
         self._tokens = float(self._context.config.max_new_blocks_per_min)
@@ -40,8 +46,8 @@ class SpareAddresses(Component):
         self._failures = 0
         self._failed_at = LONG_AGO
         self._round_at = LONG_AGO  # of the latest round of claims
-        self._not_before = LONG_AGO
-        self._spares_not_before = LONG_AGO
+        self._not_before = LONG_AGO  # the pause after a search that found too few free blocks
+        self._spares_not_before = LONG_AGO  # the back-off after failures, for claims that no client waits for
         self.retry_at = math.inf
 
     def is_lan(self) -> bool:
@@ -64,9 +70,9 @@ class SpareAddresses(Component):
         if expected > forecast and self.is_lan():
             forecast = expected
         block_size = self._context.pool.block_size
-        share = int(FORECAST_SHARE * self._leases.plan.size_of(self._scope))
-        most = min(max(share, block_size), MAX_CLAIMING * block_size)
-        return self._context.config.spare_leases + waiting + min(most, forecast)
+        part_of_scope = int(FORECAST_SHARE * self._leases.plan.size_of(self._scope))
+        forecast_limit = min(max(part_of_scope, block_size), MAX_CLAIMING * block_size)
+        return self._context.config.spare_leases + waiting + min(forecast_limit, forecast)
 
     def missing_blocks(self, waiting: int, now: float) -> int:
         """Return how many address blocks to begin claiming now."""
@@ -77,14 +83,16 @@ class SpareAddresses(Component):
         if now < self._next_try_at(waiting):
             self.retry_at = self._next_try_at(waiting)
             return 0
-        wanted = -(-missing // self._context.pool.block_size) - self._in_progress(waiting, now)
+        lacking_blocks = -(-missing // self._context.pool.block_size)  # rounded up
+        wanted = lacking_blocks - self._in_progress(waiting, now)
         room = MAX_CLAIMING - len(self._table.claiming)
-        if wanted > 0 >= room:
+        if wanted > 0 and room <= 0:
             self.retry_at = now + RESCAN_AFTER_S
         if wanted > 0 and room > 0:
             return min(wanted, room, self._claims_allowed(now))
         if self._burst.expected(now):
-            self._round_at = now  # counting the claims for every client would be slow
+            # Count this as a round, since counting the pending claims again for every client of a burst would be slow.
+            self._round_at = now
         return 0
 
     def _in_progress(self, waiting: int, now: float) -> int:
@@ -96,12 +104,12 @@ class SpareAddresses(Component):
 
     def _claims_allowed(self, now: float) -> int:
         """Return how many block claims the token bucket allows: one node's demand must not empty the pool at once."""
-        most = float(self._context.config.max_new_blocks_per_min)
-        self._tokens = min(most, self._tokens + (now - self._tokens_at) * most / SECONDS_PER_MINUTE)
+        per_minute = float(self._context.config.max_new_blocks_per_min)
+        self._tokens = min(per_minute, self._tokens + (now - self._tokens_at) * per_minute / SECONDS_PER_MINUTE)
         self._tokens_at = now
         if self._tokens < 1:
             self._context.count("swarm.claims_rationed")
-            self.retry_at = now + SECONDS_PER_MINUTE / most
+            self.retry_at = now + SECONDS_PER_MINUTE / per_minute
         return int(self._tokens)
 
     def note_begun(self, blocks: int, wanted: int, waiting: int, now: float) -> None:
@@ -115,7 +123,9 @@ class SpareAddresses(Component):
             self.retry_at = self._next_try_at(waiting)
 
     def _next_try_at(self, waiting: int) -> float:
-        at = max(self._not_before, self._round_at + (LAN_BATCH_S if waiting and self.is_lan() else BATCH_S))
+        """Return the earliest time for the next round of claims."""
+        batch_s = LAN_BATCH_S if waiting and self.is_lan() else BATCH_S
+        at = max(self._not_before, self._round_at + batch_s)
         return at if waiting else max(at, self._spares_not_before)
 
     def keeps_failing(self, now: float) -> bool:
@@ -126,7 +136,7 @@ class SpareAddresses(Component):
         """Back off exponentially after a failed or lost block claim. Claims for waiting clients are exempt."""
         if now == self._failed_at:
             return  # several blocks at once count as one
-        self._failures = min(self._failures + 1, 16) if now - self._failed_at < BACKOFF_RESET_S else 0
+        self._failures = min(self._failures + 1, MAX_DOUBLINGS) if now - self._failed_at < BACKOFF_RESET_S else 0
         self._failed_at = now
         wait_s = min(MAX_WAIT_S, RESCAN_AFTER_S * 2.0**self._failures)
         self._spares_not_before = now + wait_s * (0.5 + self._context.rng.random())
