@@ -1,7 +1,9 @@
-"""Count the used and free addresses of each scope in the whole swarm.
+"""Count the used and free addresses of each scope (a subnet, a class's ranges or an IPv6 pool) in the whole swarm.
 
-In a small swarm every node stores every lease. In a larger one each node multicasts the counts of the blocks that it
-announces. Classic (ddhcpd) and older nodes report nothing, so no address in their blocks counts as free.
+In a small swarm every node stores every lease, and can count by itself. In a larger one each node multicasts a
+*report*: how many addresses are used in the blocks that it announces, by scope. Since scope numbers differ between
+nodes, a report names each scope by one of its addresses. Classic (ddhcpd) and older nodes report nothing, so no address
+in their blocks counts as free.
 """
 
 from __future__ import annotations
@@ -36,17 +38,19 @@ class AddressUsage(Component):
         super().__init__(state)
         self._plan = self._leases.plan
         self._reports: dict[NodeIdentity, dict[Address, int]] = {}  # by peer, then by an address of the scope
-        self._report_size = 0
+        self._report_size = 0  # the number of counts in all reports
         self._reported_blocks: dict[NodeIdentity, int] = {}  # by peer: how many blocks its report is about
-        self._caps: dict[NodeIdentity, dict[ScopeNumber, int]] = {}  # by peer that has lost blocks since, then by scope
-        self._remote: dict[ScopeNumber, int] = {}  # by scope: the sum of the reports
-        self._opaque: dict[ScopeNumber, int] = {}  # by scope: addresses in blocks of nodes that do not report
+        # By peer that has lost blocks since its report, then by scope: how many leases its remaining blocks can have.
+        self._caps: dict[NodeIdentity, dict[ScopeNumber, int]] = {}
+        self._used_at_peers: dict[ScopeNumber, int] = {}  # by scope: the sum of the reports
+        self._unreported: dict[ScopeNumber, int] = {}  # by scope: addresses in blocks of nodes that do not report
         self._blocked: dict[ScopeNumber, int] = {}  # by scope: addresses of servers and routers
-        self._counted_at = self._sent_at = self._full_at = LONG_AGO
-        self._sent: dict[Address, int] = {}
-        self._sent_version = 0
-        self._moves = 0  # of blocks, as last counted
-        self._moves_due_at = math.inf
+        self._counted_at = self._sent_at = LONG_AGO
+        self._full_at = LONG_AGO  # when the next report repeats the unchanged counts too
+        self._sent: dict[Address, int] = {}  # this node's counts, as last reported
+        self._sent_version = 0  # the lease table's ``usage_version`` at that report
+        self._block_moves = 0  # how often this node has gained or lost a block, as last seen
+        self._moves_due_at = math.inf  # when to report after such a change
 
     def count(self, scope: ScopeNumber, now: float) -> tuple[int, int, int]:
         """Return the size of a scope, and how many of its addresses are used and free."""
@@ -54,8 +58,10 @@ class AddressUsage(Component):
         if self._plan is not leases.plan or now >= self._counted_at + RECOUNT_S:
             self._recount(now)
         size = self._plan.size_of(scope) - self._blocked.get(scope, 0)
-        used = min(size, max(leases.used_in_scope(scope), leases.own_in_scope(scope) + self._remote.get(scope, 0)))
-        return size, used, max(leases.free_in_scope(scope), size - used - self._opaque.get(scope, 0))
+        reported = leases.own_in_scope(scope) + self._used_at_peers.get(scope, 0)
+        used = min(size, max(leases.used_in_scope(scope), reported))
+        free = max(leases.free_in_scope(scope), size - used - self._unreported.get(scope, 0))
+        return size, used, free
 
     def is_scarce(self, scope: ScopeNumber, now: float) -> bool:
         """Return whether few addresses of a scope are neither used nor offered."""
@@ -63,12 +69,13 @@ class AddressUsage(Component):
         return (free - self._leases.offered_in_scope(scope)) * FEW_FREE < size
 
     def _recount(self, now: float) -> None:
-        if self._plan is not self._leases.plan:  # scope numbers have changed
+        """Sum up the peers' reports by scope, and drop those of peers that have left the peer table."""
+        if self._plan is not self._leases.plan:  # scope numbers have changed, so have all caps computed again
             self._reported_blocks.update(dict.fromkeys(self._caps, self._context.pool.block_count))
         plan = self._plan = self._leases.plan
         self._counted_at = now
-        self._remote = {}
-        self._opaque = {}
+        self._used_at_peers = {}
+        self._unreported = {}
         self._blocked = {}
         for address in filter(plan.is_dynamic, self._leases.blocked()):
             self._add(self._blocked, address, 1)
@@ -80,14 +87,15 @@ class AddressUsage(Component):
                 del self._reported_blocks[node]
                 self._caps.pop(node, None)
                 continue
+            # With None the report counts in full. A peer without blocks has empty caps, so its report counts as 0.
             caps = self._caps.get(node) if node in self._table.claims_of else {}
             if peer.has_left and now < peer.stopped_at + REBOOT_S:
                 caps = None
             for address, used in report.items():
                 scope = plan.scope_at(address)
                 if scope is not None:
-                    self._add(self._remote, address, used if caps is None else min(used, caps.get(scope, 0)))
-        self._count_opaque()
+                    self._add(self._used_at_peers, address, used if caps is None else min(used, caps.get(scope, 0)))
+        self._count_unreported()
 
     def _cap_outdated_reports(self) -> None:
         """Limit the reports of peers that have lost blocks to what their remaining blocks can hold.
@@ -116,21 +124,26 @@ class AddressUsage(Component):
         is_empty = block.timeout_s > 0 and not signals_leases(block.timeout_s, self._context.config.block_timeout_s)
         return 0 if is_empty else self._context.pool.block_size
 
-    def _count_opaque(self) -> None:
+    def _count_unreported(self) -> None:
+        """Count the addresses in the blocks of nodes that send no reports and share no leases with this node."""
         pool = self._context.pool
         claims = self._table.claims_of
-        silent = {node for node in claims if (peer := self._peers.get(node)) is None or not has_subnets(peer)}
-        silent = {node for node in silent if not self._replica_sets.shared_with(node)}
+        unreporting: set[NodeIdentity] = set()
+        for node in claims:
+            peer = self._peers.get(node)
+            sends_reports = peer is not None and has_subnets(peer)
+            if not sends_reports and not self._replica_sets.shared_with(node):
+                unreporting.add(node)
         if self._plan.scope_count == 1:
-            self._opaque[HOME_SCOPE] = sum(claims[node] for node in silent) * pool.block_size
-        elif silent:
+            self._unreported[HOME_SCOPE] = sum(claims[node] for node in unreporting) * pool.block_size
+        elif unreporting:
             for index, block in self._table.known.items():
-                if block.state is BlockState.CLAIMED and block.owner_address in silent:
+                if block.state is BlockState.CLAIMED and block.owner_address in unreporting:
                     first = pool.first_address(index)
                     for scope in self._plan.scopes_in(index):
                         for low, high in self._plan.dynamic_spans(scope):
                             overlap = min(high + 1, first + pool.block_size) - max(low, first)
-                            self._add(self._opaque, Address(low), max(0, overlap))
+                            self._add(self._unreported, Address(low), max(0, overlap))
 
     def _add(self, counts: dict[ScopeNumber, int], address: Address, count: int) -> None:
         scope = self._plan.scope_at(address)
@@ -168,17 +181,18 @@ class AddressUsage(Component):
         if len(self._peers) <= context.config.replicas or not context.link_up:
             return math.inf
         gap_s = REPORT_GAP_S * len(self._peers)
-        if self._moves != self._leases.block_moves:
-            return context.link_up_at
+        if self._block_moves != self._leases.block_moves:
+            return context.link_up_at  # at once, so that ``run`` notes the change
         if self._leases.usage_version != self._sent_version:
             return max(context.link_up_at, self._sent_at + gap_s)
-        return min(max(self._moves_due_at, self._sent_at + gap_s), self._full_at if self._sent else math.inf)
+        full_report_at = self._full_at if self._sent else math.inf
+        return min(max(self._moves_due_at, self._sent_at + gap_s), full_report_at)
 
     def run(self, now: float) -> None:
         """Send peers the address usage counts that changed, or all of them."""
-        if self._moves != self._leases.block_moves:
-            self._moves = self._leases.block_moves
-            stopped = [x for x in self._peers if x.has_left and self._replica_sets.shared_with(x.address)]
+        if self._block_moves != self._leases.block_moves:
+            self._block_moves = self._leases.block_moves
+            stopped = [peer for peer in self._peers if peer.has_left and self._replica_sets.shared_with(peer.address)]
             self._moves_due_at = max([now, *[peer.stopped_at + REBOOT_S for peer in stopped]])
         if now < self.deadline():
             return

@@ -1,8 +1,12 @@
 """Request all peers' block claims at startup and after a partition.
 
-The request is an empty INQUIRE, which classic nodes ignore. A mesh floods every multicast, so a single requester gets
-its replies by unicast. While many nodes ask, replies are multicast, and a node that sees another's request skips one of
-its own. N starting nodes thus cause about N replies rather than N x N.
+A node must know which blocks are taken before it claims one, and owners repeat their claims only rarely. So the node
+asks. The request is an empty INQUIRE, which classic (ddhcpd) nodes ignore. A *round* is one request and its repeats,
+which make up for lost packets.
+
+A mesh floods every multicast, so a single requester gets its replies by unicast. While many nodes ask, replies are
+multicast, and a node that sees another's request skips one of its own. N starting nodes thus cause about N replies
+rather than N x N.
 """
 
 from __future__ import annotations
@@ -41,7 +45,7 @@ class ClaimSync(Component):
         self._incomplete_after = 0  # the last request of this round after which a reply was missing
         self._began_at = LONG_AGO
         self._requesters: OrderedDict[NodeIdentity, float] = OrderedDict()  # with their latest request, oldest first
-        self._is_first = False
+        self._is_first = False  # the next request is the first since the server link came up
         self._requested_at = LONG_AGO
         self._returned: dict[NodeIdentity, float] = {}  # when owners with expired claims reappeared
 
@@ -73,7 +77,7 @@ class ClaimSync(Component):
         If several peers return together, a partition has healed, and this node requests all claims.
         """
         if peer.restarted_at > peer.claimed_until:
-            return  # it was switched off, not cut off
+            return  # the peer was switched off, not cut off
         since = now - max(RETURNS_WITHIN_S, peer.expected_s)
         self._returned = {address: at for address, at in self._returned.items() if at > since}
         self._returned[peer.address] = now
@@ -86,7 +90,8 @@ class ClaimSync(Component):
         if now < self._request_at:
             return
         replies, heard = self._count_replies()
-        is_incomplete = 0 < replies < heard  # without any reply, all peers have just started
+        # No reply at all is no sign of loss: all peers have just started, and have nothing to announce.
+        is_incomplete = 0 < replies < heard
         if is_incomplete:
             self._incomplete_after = self._requests
         if self._requests >= self._requests_needed(replies, is_incomplete=is_incomplete):
@@ -100,7 +105,10 @@ class ClaimSync(Component):
         self._count_request(now)
 
     def _count_replies(self) -> tuple[int, int]:
-        """Return how many peers have replied in this round, and how many were heard at all."""
+        """Return how many peers have replied in this round, and how many were heard at all.
+
+        Only mesh nodes whose version can reply by unicast are counted (``economises``).
+        """
         heard = [peer for peer in self._peers if economises(peer) and peer.heard_at >= self._began_at]
         return sum(peer.claims_at >= self._began_at or peer.has_left for peer in heard), len(heard)
 
@@ -118,7 +126,8 @@ class ClaimSync(Component):
         if self._request_at < math.inf:
             self._requests += 1
             wait_s = RETRY_S if self._requests == 1 else 2 * RETRY_S
-            # Closely spaced requests suppress none, so in a large swarm hundreds would follow.
+            # The pause grows with the swarm. A node can skip its request only if another's arrives first, so without
+            # that spread hundreds of nodes would all send theirs.
             self._request_at = now + spread_s(self._peers) + wait_s * self._context.rng.uniform(0.75, 1.25)
 
     def _note_requester(self, node: NodeIdentity, now: float) -> None:
@@ -127,9 +136,9 @@ class ClaimSync(Component):
     def is_answered_to_all(self, requester: Peer, now: float) -> bool:
         """Return whether the replies to a peer's request are multicast."""
         are_many = sum(now - at < TOGETHER_S for at in self._requesters.values()) == MANY_REQUESTERS
-        return (
-            are_many or not economises(requester) or self._context.authenticator.is_unauthenticated(requester.address)
-        )
+        if are_many or not economises(requester):  # partners and older versions expect a multicast
+            return True
+        return self._context.authenticator.is_unauthenticated(requester.address)
 
     def on_peer_request(self, requester: Peer, now: float) -> None:
         """Record a peer's request for all claims.

@@ -1,9 +1,12 @@
 """Discover ddhcp peers, their capabilities and their restarts (HELLO).
 
-A starting node multicasts a HELLO. Replies are jittered, and merged into one multicast if several nodes have asked.
+A peer may run ddhcp or the *classic* C daemon ddhcpd, and their common messages look alike. Only ddhcp sends HELLO, so
+a peer is *unidentified* until its HELLO arrives. A starting node multicasts a HELLO. Replies are jittered, and merged
+into one multicast if several nodes have asked.
 
-An unidentified peer is queried on the ddhcp group, because a classic node would log the unknown message. A peer that
-ignores those queries is assumed to be classic, and gets one unicast HELLO in case multicasts do not reach it.
+An unidentified peer is queried on a multicast group that only ddhcp joins, because a classic node would log the unknown
+message. A peer that ignores those queries is assumed to be classic, and gets one unicast HELLO in case multicasts do
+not reach it.
 """
 
 from __future__ import annotations
@@ -36,7 +39,8 @@ ANSWER_PAUSE_S = 5.0  # minimum interval between replies to multicast HELLOs
 ANSWERED_WITHIN_S = ANSWER_PAUSE_S + MAX_SPREAD_S  # the longest wait for replies to a multicast HELLO
 BATCH_S = 1.0  # queries for peers seen within this time are batched
 MULTICAST_THRESHOLD = 3  # from this many requesters on, the reply is multicast
-# Without a limit, a mixed mesh that boots would send a unicast, and a neighbour solicitation, for each pair of nodes.
+# The rate limit of unicast HELLOs to classic peers. Without it, a mixed mesh that boots would send a unicast, and a
+# neighbour solicitation, for each pair of nodes.
 UNICAST_BURST = 8
 UNICAST_INTERVAL_S = 120.0
 
@@ -58,6 +62,7 @@ class PeerDiscovery(Component):
     def _hello(self, *, wants_answer: bool) -> Hello:
         """Build a HELLO message that describes this node."""
         context = self._context
+        # A scope is floating if this node's only address there is the router's, which may move to a partner.
         capabilities = CAPABILITIES | (WANTS_STANDBY if self._demand.floating else 0)
         return Hello(
             wants_answer, capabilities, context.incarnation, context.config.software, plan=self._leases.plan.digest,
@@ -94,13 +99,17 @@ class PeerDiscovery(Component):
         return replace(self._hello(wants_answer=False), owns_nothing=True)
 
     def announce_shutdown(self, now: float, *, hands_over: bool) -> None:
-        """Multicast a HELLO message that announces this node's shutdown."""
+        """Announce this node's shutdown (HELLO). ``hands_over``: its partners may claim its part of the free blocks."""
         hello = replace(self._hello(wants_answer=False), is_leaving=True)
-        # A handover binds this node, so it leaves after the commit. Twice, as nothing is retransmitted any more.
-        for address in [*self._peers.partners] * 2 if hands_over else []:
-            self._context.send_extension(address, replace(hello, hands_over=True), durable=True)
-        if self._context.link_up and not (hands_over and len(self._peers) == len(self._peers.partners)):
-            # The last announcement waits for a commit. If it arrived later, the peers would take it for a return.
+        if hands_over:
+            # This node must remember the handover after a restart, so the message waits for the commit. It is sent
+            # twice, since a stopping node retransmits nothing.
+            for address in [*self._peers.partners] * 2:
+                self._context.send_extension(address, replace(hello, hands_over=True), durable=True)
+        are_all_informed = hands_over and len(self._peers) == len(self._peers.partners)
+        if self._context.link_up and not are_all_informed:
+            # The last announcement of claims waits for a commit, so this HELLO does too. If the announcement arrived
+            # after the HELLO, the peers would think that this node has returned.
             self._multicast(hello, now, durable=self._context.can_commit)
 
     def identify(self, peer: Peer, now: float) -> None:
@@ -111,7 +120,7 @@ class PeerDiscovery(Component):
         if is_classic(peer) and not peer.was_asked_by_unicast and self._unicasts.allows(0, now):
             peer.was_asked_by_unicast = True
             self.probe(peer.address)
-        elif is_due and peer.awaited_until > now:  # multicasts may not reach it
+        elif is_due and peer.awaited_until > now:  # a stored partner or routed peer, which multicasts may not reach
             self.probe(peer.address)
         elif is_due:
             self._wanted[peer.address] = None
@@ -221,6 +230,7 @@ class PeerDiscovery(Component):
         is_new = not was_identified or peer.incarnation != message.incarnation
         if is_new:
             peer.restarted_at = now if peer.is_ddhcp else LONG_AGO
+            # A peer that answers this node's first HELLO was there before, and has not just joined.
             peer.joined_at = now if now > self._context.link_up_at + ANSWERED_WITHIN_S else LONG_AGO
         peer.is_ddhcp = True
         peer.awaited_until = LONG_AGO
@@ -251,6 +261,7 @@ class PeerDiscovery(Component):
                     # Until it has the reply, the peer keeps learning, or claims this node's share without asking.
                     self._answer_at = min(self._answer_at, now + spread_s(self._peers))
         elif is_handover_probe(message, peer):
+            # A stopping node of version 0.1 would hand its leases to a peer that answers quickly, and so lose them.
             self._answer_later(peer, now)
             self._answer_at = max(self._answer_at, now + HANDOVER_PROBE_S)
         else:
@@ -258,9 +269,10 @@ class PeerDiscovery(Component):
             self._context.send_extension(peer.address, answer, durable=bool(consents))  # consent must survive a crash
 
     def plan_changed(self, now: float) -> None:
-        """Compare a changed address plan with those of the peers, and advertise it."""
+        """After an edit of the subnets or reservations, compare their digest with the peers', and advertise it."""
         for peer in self._peers:
-            self._compare(peer.plans[1], peer)
+            _, peers_digest = peer.plans
+            self._compare(peers_digest, peer)
         self.advertise(now)
 
     def advertise(self, now: float) -> None:

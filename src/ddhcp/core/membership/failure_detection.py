@@ -1,7 +1,15 @@
 """Failure detection: which peers are failover partners, and when a peer counts as down.
 
 A peer is *unreachable* when it stops acknowledging (``replication/lease_sync.py``). That never frees an address:
-silence does not prove death. It is *down* once the operator, the timer or the registry declares it so.
+silence does not prove death. The peer is *down* once the operator, a timer or the etcd registry declares it so. It is
+*retired* if it is down for good.
+
+Partners that cannot reach each other on the server link exchange *beacons* on the client link, so that a broken sync
+cable is not taken for a death. A beacon carries the sender's *takeover rank*, which says how far the sender serves
+alone: from 0, not at all, to 4, after it has retired the receiver (``authority/partners.py``). A forged beacon can only
+make a node that lacks its partner more cautious.
+
+Addresses are integers. Those from ``FIRST_SLOT`` on are no IPv4 addresses, but stand for IPv6 ones.
 """
 
 from __future__ import annotations
@@ -27,12 +35,15 @@ from ..state.component import Component, State
 from ..state.internal_events import PeerChanged
 
 MAX_PARTNERS: Final = 7  # further servers of a link are treated as mesh nodes
-BEACON: Final = b"ddhcp-alive:"  # followed by the sender's identity, rank and flags; no BOOTP message begins so
+# A beacon is this prefix, with which no BOOTP message begins, and the sender's identity. One byte for the takeover rank
+# and one for flags may follow.
+BEACON: Final = b"ddhcp-alive:"
 _RANK_AT: Final = len(BEACON) + 16
+_FLAGS_AT: Final = _RANK_AT + 1
 _RETIRED: Final = bytes((AFTER_RETIREMENT,))
 _DHCP6_SERVERS: Final = 0xFF02 << 112 | 0x10002  # RFC 8415 7.1
 _DHCP6_PORT: Final = 547
-FORGOTTEN_AFTER_S: Final = 7 * 86400.0  # a partner that is still down when a client is heard this much later
+FORGOTTEN_AFTER_S: Final = 7 * 86400.0  # a partner is forgotten if it is still down this long after its wait
 SLOT_ALONE: Final = 32  # the prefix length of an entry in HELLO that is an IPv6 address of its sender
 
 
@@ -50,20 +61,16 @@ def beacon_sender(data: bytes) -> NodeIdentity:
 
 
 class FailureDetector(Component):
-    """Tracks the failover partners: the servers of the same client link or relayed subnets.
-
-    Partners that cannot reach each other on the server link exchange beacons on the client link, so that a broken sync
-    cable is not taken for a death. A forged beacon can only make a node that lacks its partner more cautious.
-    """
+    """Tracks the failover partners: the servers of the same client link or relayed subnets."""
 
     def __init__(self, state: State, standing: Standing, partners: Partners) -> None:
         super().__init__(state)
         self._standing = standing
         self._partners = partners
         self._links: dict[str, ClientLink] = {}
-        self._served: dict[NodeIdentity, tuple[ServedLink, ...]] = {}
+        self._served: dict[NodeIdentity, tuple[ServedLink, ...]] = {}  # by peer: the client links in its last HELLO
         self._removed: Peer | None = None  # the last retired partner, once it has left the tables
-        self._listening_since = math.inf
+        self._listening_since = math.inf  # infinity while this node has no link on which it could hear a partner
         self._check_at = math.inf
 
     def set_links(self, links: dict[str, ClientLink], now: float) -> None:
@@ -89,20 +96,18 @@ class FailureDetector(Component):
             return
         if peer.address in self._served or len(self._served) < MAX_PARTNERS:
             self._served[peer.address] = served  # for client links that come up later
-        # In a mesh all nodes have the same address.
-        theirs = [each.address for each in served if not is_own_slot(each)]
+        theirs = [link.address for link in served if not is_own_slot(link)]
+        # In a mesh all nodes have the same address, each on its own client network. That makes no partner.
         addresses = [address for address in theirs if not any(link.has(address) for link in self._links.values())]
         shared = [address for address in addresses if self._link_to(address) is not None]
         if not shared and addresses and self._shares_relays(peer):
             shared = addresses
-        if (
-            shared
-            and self._context.is_replicated
-            and (peer.partner_address or len(self._peers.partners) < MAX_PARTNERS)
-        ):
+        has_room = bool(peer.partner_address) or len(self._peers.partners) < MAX_PARTNERS
+        if shared and self._context.is_replicated and has_room:
             self._set_partner(peer, shared[0])
 
     def _shares_relays(self, peer: Peer) -> bool:
+        """Return whether this node has relayed subnets, and a peer serves some of the same addresses."""
         context = self._context
         theirs = peer.served
         if theirs is None or not context.config.policy.has_relays:
@@ -131,7 +136,7 @@ class FailureDetector(Component):
         """Return the client link in whose network ``address`` lies, and this node's address there."""
         for link in self._links.values():
             for own, prefix_len in link.addresses:
-                if not (address ^ own) >> (32 - prefix_len):
+                if address >> (32 - prefix_len) == own >> (32 - prefix_len):
                     return link.name, own
         return None
 
@@ -164,13 +169,13 @@ class FailureDetector(Component):
     # --- down -------------------------------------------------------------------------------------
 
     def down_at(self, peer: Peer, index: BlockIndex | None) -> float:
-        """Return when a peer that stays silent counts as down in a block, or for None in all."""
+        """Return when a peer that stays silent counts as down in block ``index``, or in all blocks if that is None."""
         context = self._context
         if peer.is_down:
             return LONG_AGO
         if not peer.is_unreachable:
             return math.inf
-        if context.has_node_list and peer.address not in context.nodes:
+        if context.has_node_list and peer.address not in context.nodes:  # its etcd registration has expired
             return LONG_AGO
         lease_s = self._times.timer_term_s(peer, index)
         return self._standing.after_wait(self._silence_began_at(peer) + context.down_after_s(lease_s))
@@ -188,12 +193,13 @@ class FailureDetector(Component):
     def declare_down(self, peer: Peer, now: float, by: str) -> None:
         """Declare a peer down in all subnets, until its next message arrives."""
         if not peer.is_down:
-            # The timer assumes that a silent peer is off. The operator knows only that it is off now.
-            self._partners.declare_down(peer, self._standing.unconfirmed_at if by == "timer" else now, now)
+            # The timer assumes that a silent peer has been off all along. The operator knows only that it is off now.
+            off_since = self._standing.unconfirmed_at if by == "timer" else now
+            self._partners.declare_down(peer, off_since, now)
             self._context.log(logging.WARNING, "peer-declared-down", by=by, **peer.log_fields())
 
     def on_handover(self, peer: Peer) -> None:
-        """Count a partner that has handed over as stopped."""
+        """Count a partner as stopped that has shut down cleanly, and has left its leases to this node."""
         if peer.partner_address and not self._partners.is_stopped(peer):
             self._partners.on_handover(peer)
             self._context.log(logging.INFO, "peer-stopped", **peer.log_fields())
@@ -204,7 +210,7 @@ class FailureDetector(Component):
         self._set_partner(peer, NO_ADDRESS)
 
     def remove_retired(self, peer: Peer) -> None:
-        """Forget a retired peer. A partner still gets beacons, since it may return unheard."""
+        """Forget a retired peer. A former partner still gets beacons, since it may return without its server link."""
         if peer.partner_address:
             self._removed = replace(peer)
         self.forget(peer)
@@ -217,9 +223,11 @@ class FailureDetector(Component):
         # Reply at once: the partner may detect a partition seconds before this node does, and the operator could
         # declare this node down meanwhile. The interval prevents a reply loop.
         heartbeat_s = self._context.config.heartbeat_s
-        is_due = now >= peer.beacon_at + (0.9 * heartbeat_s if peer.is_unreachable else heartbeat_s / 2)
-        rank = data[_RANK_AT] if len(data) > _RANK_AT else None
-        if not self._partners.on_beacon(peer, rank, int.from_bytes(data[_RANK_AT + 1 : _RANK_AT + 2], "big"), now):
+        reply_interval_s = 0.9 * heartbeat_s if peer.is_unreachable else heartbeat_s / 2
+        is_due = now >= peer.beacon_at + reply_interval_s
+        takeover_rank = data[_RANK_AT] if len(data) > _RANK_AT else None
+        flags = data[_FLAGS_AT] if len(data) > _FLAGS_AT else 0
+        if not self._partners.on_beacon(peer, takeover_rank, flags, now):
             return
         peer.awaited_until = now + self._context.silence_s
         if is_due:
@@ -229,7 +237,9 @@ class FailureDetector(Component):
         """Tell a retired partner that has returned without its server link to leave new clients to this node."""
         sender = beacon_sender(beacon)
         is_removed = sender in self._peers.retired and sender not in self._peers.partners
-        if is_removed and beacon[_RANK_AT:] not in (b"", _RETIRED):  # two such answers would never end
+        # Such an answer is not answered, or two nodes that have retired each other would never stop. Nor is a beacon of
+        # the older form, without a takeover rank.
+        if is_removed and beacon[_RANK_AT:] not in (b"", _RETIRED):
             self._send(source, _RETIRED)
 
     def send_beacons(self, now: float) -> None:
@@ -238,35 +248,42 @@ class FailureDetector(Component):
             self._send_beacon(peer, now)
 
     def _send_beacon(self, peer: Peer, now: float) -> None:
-        # A replacement may have the address of a partner that is down, and would think that the beacon's rank is about
-        # itself.
+        # A new server may have the address of a partner that is down, and would apply the beacon's takeover rank to
+        # itself. So of the partners with one address, only the one that was heard last gets beacons.
         sharing = [other for other in self._peers.partners.values() if other.partner_address == peer.partner_address]
         if any(peer.last_sign_at < other.last_sign_at for other in sharing):
             return
-        rank = _RETIRED if peer is self._removed else bytes((self._partners.rank(peer),))
-        rank = rank if takes_handovers(peer) else b""
+        rank_byte = _RETIRED if peer is self._removed else bytes((self._partners.rank(peer),))
+        if not takes_handovers(peer):  # its version knows no takeover rank
+            rank_byte = b""
         config = self._context.config
         if not reads_beacon_flags(peer) or not peer.is_silent_everywhere(config.heartbeat_s, now):
-            self._send(peer.partner_address, rank)
+            self._send(peer.partner_address, rank_byte)
             return
+        flags = HEARS_NO_PARTNER
         is_idle = now > self._context.absence.client_heard_at + config.lead_time_s
-        flags = HEARS_NO_PARTNER | (HEARS_NO_CLIENT if is_idle and peer.partner_address < FIRST_SLOT else 0)
-        self._send(peer.partner_address, rank + bytes((flags,)), may_lack_arp=True)
-        if rank and rank[0] >= AFTER_DECLARATION and self._context.has_carrier and not self._context.is_muted:
-            self._context.multicast_extension(Roster((), (RosterBeacon(peer.address, rank[0], flags),)), for_ddhcp=True)
+        if is_idle and peer.partner_address < FIRST_SLOT:
+            flags |= HEARS_NO_CLIENT
+        self._send(peer.partner_address, rank_byte + bytes((flags,)), may_lack_arp=True)
+        # If this node has declared the partner down, a copy goes over the server link, which may still work one way.
+        if rank_byte and rank_byte[0] >= AFTER_DECLARATION and self._context.has_carrier and not self._context.is_muted:
+            copy = RosterBeacon(peer.address, rank_byte[0], flags)
+            self._context.multicast_extension(Roster(entries=(), beacons=(copy,)), for_ddhcp=True)
 
-    def _send(self, address: Address, rank: bytes, *, may_lack_arp: bool = False) -> None:
-        """Send a beacon. ``may_lack_arp``: the receiver's frames may be lost, so a copy goes in a broadcast frame."""
+    def _send(self, address: Address, rank_and_flags: bytes, *, may_lack_arp: bool = False) -> None:
+        """Send a beacon. ``may_lack_arp``: the receiver's ARP replies may be lost, so also send a broadcast frame."""
         route = self._link_to(address)
         if route is None or self._context.is_muted:
             return
-        beacon = BEACON + self._context.address + rank
+        link, source = route
+        effects = self._context.effects
+        beacon = BEACON + self._context.address + rank_and_flags
         if address >= FIRST_SLOT:  # the link has no IPv4
-            self._context.effects.append(SendDhcp6(route[0], beacon, _DHCP6_SERVERS, _DHCP6_PORT))
+            effects.append(SendDhcp6(link, beacon, _DHCP6_SERVERS, _DHCP6_PORT))
         else:
-            self._context.effects.append(SendDhcp(route[0], beacon, route[1], address, SERVER_PORT, None))
-            if may_lack_arp and any(self._links[route[0]].mac):
-                self._context.effects.append(SendDhcp(route[0], beacon, route[1], address, SERVER_PORT, BROADCAST_MAC))
+            effects.append(SendDhcp(link, beacon, source, address, SERVER_PORT, None))
+            if may_lack_arp and any(self._links[link].mac):
+                effects.append(SendDhcp(link, beacon, source, address, SERVER_PORT, BROADCAST_MAC))
 
     def watch(self, now: float) -> None:
         """Begin to send liveness beacons on the client link, as a failover partner may have become unreachable."""
@@ -282,7 +299,7 @@ class FailureDetector(Component):
             return
         context = self._context
         missing = [peer for peer in self._peers.partners.values() if peer.is_unreachable]
-        # Any peer may be the replacement, at the same address.
+        # Beacons to a retired partner end once there is any peer, which may be its replacement at the same address.
         if self._removed is not None and (self._peers or now > self._removed.gone_at + FORGOTTEN_AFTER_S):
             self._removed = None
         if self._removed is not None:
@@ -290,8 +307,8 @@ class FailureDetector(Component):
         self._check_at = now + context.config.heartbeat_s if missing or self._removed is not None else math.inf
         for peer in missing:
             self._send_beacon(peer, now)
-            # Only a client's message makes this node forget a partner (Return). Example: this node is unplugged for
-            # weeks; plugged in again, it must still look for its partners.
+            # Time alone does not make this node forget a partner; a client must be heard afterwards. Example: this node
+            # is unplugged for weeks. Plugged in again, it must still look for its partners.
             forgotten_at = self._partners.held_until(peer) + FORGOTTEN_AFTER_S
             down_at = self.down_at(peer, None)
             if context.absence.client_heard_at > forgotten_at:

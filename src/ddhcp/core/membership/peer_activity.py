@@ -1,4 +1,8 @@
-"""Record each peer's last message, and how often it refreshes its block claims."""
+"""Record each peer's last message, and how often it refreshes its block claims.
+
+The owner of a block repeats its claim periodically. From the times recorded here, other modules tell whether a peer is
+alive or has missed a refresh, and until when its blocks may be in use.
+"""
 
 from __future__ import annotations
 
@@ -32,11 +36,12 @@ class PeerActivity(Component):
 
     def on_message(self, source: NodeIdentity, node_id: bytes, home: Pool | None, received_at: float) -> Peer:
         """Record a message and return its sender. ``home``: the sender's ``-N`` prefix, if it is not this node's."""
-        if self._other_sizes.nodes:
+        if self._other_sizes.nodes:  # the sender may have had another block size until now
             self._other_sizes.forget(source)
         known = self._peers.get(source)
         if known is not None and not known.partner_address and not Peers.is_alive(known, received_at):
-            self._replica_sets.review_incomplete()  # it was passed over while it was silent
+            # While the peer was silent, it was not chosen as a replica. Blocks that lack replicas may use it now.
+            self._replica_sets.review_incomplete()
             self._usage.on_return(known)
         if known is not None and known.is_down:
             self._partners.on_return(known)
@@ -50,7 +55,7 @@ class PeerActivity(Component):
     def on_announcement(self, peer: Peer, claims: Sequence[Claim], waited_s: float, now: float) -> None:
         """Update a peer's claim expiry and refresh interval from an announcement that was queued for ``waited_s``."""
         peer.note_refresh(now - waited_s)
-        if LONG_AGO < peer.claimed_until <= now:
+        if LONG_AGO < peer.claimed_until <= now:  # the peer had claims, and all have expired
             self._sync.on_return(peer, now)
         timeouts = [claim.timeout_s for claim in claims if claim.timeout_s]
         if timeouts:

@@ -1,4 +1,8 @@
-"""Log when peers appear and disappear. This is for operators and hooks only, and affects no decision."""
+"""Log when peers appear and disappear. This is for operators and hooks only, and affects no decision.
+
+A *swarm* is the nodes that share one pool. A node on the server link with another prefix or block size belongs to a
+*foreign* swarm, which often means a wrong setting, and is logged too.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +25,7 @@ class PeerLog(Component):
         super().__init__(state)
         self._present: dict[NodeIdentity, None] = {}
         self._check_at = 0.0
-        self._others: dict[str, float] = {}  # time of the last message, by swarm parameters
+        self._foreign_swarms: dict[str, float] = {}  # time of the last message, by swarm parameters
 
     def on_peer_up(self, peer: Peer) -> None:
         """Log peer-up for a peer that is new or has returned."""
@@ -33,17 +37,19 @@ class PeerLog(Component):
     def on_foreign_swarm(self, pool: Pool, now: float) -> None:
         """Record a message from a swarm with another prefix or address block size, and warn the first time."""
         swarm = _parameters(pool)
-        if swarm not in self._others:
-            if len(self._others) >= MAX_OTHERS:
-                self._others = {other: at for other, at in self._others.items() if now - at <= OTHERS_COUNT_S}
-            if len(self._others) >= MAX_OTHERS:
+        if swarm not in self._foreign_swarms:
+            if len(self._foreign_swarms) >= MAX_OTHERS:
+                self._foreign_swarms = {
+                    other: at for other, at in self._foreign_swarms.items() if now - at <= OTHERS_COUNT_S
+                }
+            if len(self._foreign_swarms) >= MAX_OTHERS:
                 return
             self._context.log(logging.WARNING, "other-swarm", theirs=swarm, ours=_parameters(self._context.pool))
-        self._others[swarm] = now
+        self._foreign_swarms[swarm] = now
 
     def other_swarms(self, now: float) -> list[str]:
         """Return the prefix and address block size of each recently seen foreign swarm."""
-        return [swarm for swarm, at in self._others.items() if now - at <= OTHERS_COUNT_S]
+        return [swarm for swarm, at in self._foreign_swarms.items() if now - at <= OTHERS_COUNT_S]
 
     def run(self, now: float) -> None:
         """Log peer-down for silent peers, checking at most once per block timeout."""

@@ -1,7 +1,8 @@
 """Persist peers' block claims, so that a node that restarts in a partition does not treat their blocks as free.
 
-A stored row has *slack*: it expires later than its claim, so most refreshes need no write. Rows that are nearly due are
-written in the same commit, which makes the commit rate independent of the number of nodes.
+A stored row has *slack*: it expires later than its claim, so most refreshes need no write. Example: a claim lasts until
+13:00, and its row until 15:00. Refreshes cause no write of their own until the claim passes 15:00. A row that has used
+up half of its slack is written with the next batch, which makes the commit rate independent of the number of nodes.
 """
 
 from __future__ import annotations
@@ -30,7 +31,7 @@ class PersistedClaims(Component):
     def __init__(self, state: State) -> None:
         super().__init__(state)
         self._rows: dict[BlockIndex, tuple[NodeIdentity, float]] = {}  # persisted owner and expiry, by block
-        self._stale: dict[BlockIndex, None] = {}
+        self._stale: dict[BlockIndex, None] = {}  # the blocks whose rows the next batch rewrites or deletes
         self._save_at = math.inf
         self._saved_at = LONG_AGO
 
@@ -59,10 +60,8 @@ class PersistedClaims(Component):
 
     def save_possible_owner(self, claim: StoredClaim) -> None:
         """Persist at once that a peer may own an address block, by this node's consent or as its former owner."""
-        if self._context.has(Safeguard.CLAIM_MEMORY) and self._rows.get(claim.index) != (
-            claim.owner,
-            claim.closed_until,
-        ):
+        is_stored = self._rows.get(claim.index) == (claim.owner, claim.closed_until)
+        if self._context.has(Safeguard.CLAIM_MEMORY) and not is_stored:
             self._stale.pop(claim.index, None)
             self.restored(claim)
             self._context.effects.append(SaveClaim(claim))
@@ -73,13 +72,14 @@ class PersistedClaims(Component):
 
     def on_claim(self, block: Block, now: float) -> None:
         """Schedule a write if the persisted row no longer matches a peer's claim of ``block``."""
-        owner, until = self._rows.get(block.index, (b"", LONG_AGO))
+        stored_owner, stored_until = self._rows.get(block.index, (b"", LONG_AGO))
         slack_s = self._slack_s(block)
-        is_too_long = until > block.expires_at + MAX_SLACK * slack_s and not block.is_relayed
-        if block.owner_address == owner and block.expires_at + slack_s / 2 <= until and not is_too_long:
+        is_too_long = stored_until > block.expires_at + MAX_SLACK * slack_s and not block.is_relayed
+        has_slack_left = block.expires_at + slack_s / 2 <= stored_until
+        if block.owner_address == stored_owner and has_slack_left and not is_too_long:
             return
         self._stale[block.index] = None
-        if block.owner_address != owner or block.expires_at > until:
+        if block.owner_address != stored_owner or block.expires_at > stored_until:
             self._save_by(now + SAVE_AFTER_S)
         elif is_too_long:
             self._save_by(now + self._context.longest_lease_s)
@@ -107,11 +107,12 @@ class PersistedClaims(Component):
             self._save(index)
 
     def _save(self, index: BlockIndex) -> None:
+        """Write a block's row as its claim is now, or delete the row if no peer claims the block."""
         if not self._context.has(Safeguard.CLAIM_MEMORY):
             return
         block = self._table.get(index)
         if block is not None and block.state is BlockState.ORPHAN:
-            return  # the row covers the quarantine
+            return  # the claim has expired, but its row must stay while leases in the block may run
         if block is None or block.state is not BlockState.CLAIMED:
             if self._rows.pop(index, None) is not None:
                 self._context.effects.append(ForgetClaim(index))

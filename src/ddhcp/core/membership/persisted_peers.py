@@ -2,6 +2,10 @@
 
 A row records until when its peer may be active, including the time to the next write. New peers are written promptly,
 and all rows are refreshed together.
+
+The row of a failover partner also has the partner's state, how long it has been silent, and its *commit sequence*. That
+counter grows with the partner's writes, so a lower value later shows that its disk was rolled back. A peer that is
+*retired*, down for good, keeps a minimal row, a *tombstone*.
 """
 
 from __future__ import annotations
@@ -36,9 +40,9 @@ class PersistedPeers(Component):
         self._detector = detector
         self._silence_saved_at = self._sequences_saved_at = LONG_AGO
         self._rows: dict[NodeIdentity, float] = {}  # persisted expiry, by peer address
-        self._states: dict[NodeIdentity, tuple[object, ...]] = {}  # the stored values that must be current
+        self._states: dict[NodeIdentity, tuple[object, ...]] = {}  # by peer: ``_state_of`` at the last write
         self._sequences: dict[NodeIdentity, int] = {}  # the stored commit sequences of the partners
-        self._new: dict[NodeIdentity, None] = {}
+        self._new: dict[NodeIdentity, None] = {}  # the peers that await their first write
         self._save_new_at = math.inf
         self._saved_at = LONG_AGO
         self._save_all_at = LONG_AGO
@@ -47,7 +51,8 @@ class PersistedPeers(Component):
         """Return the persisted peers."""
         known = ((self._peers.get(address), until) for address, until in self._rows.items())
         rows = [self._row(peer, until, now) for peer, until in known if peer is not None]
-        return rows + [_tombstone(x, at) for x, at in self._peers.retired.items() if self._peers.get(x) is None]
+        retired = self._peers.retired.items()
+        return rows + [_tombstone(address, at) for address, at in retired if self._peers.get(address) is None]
 
     def deadline(self) -> float:
         """Return when new peers must be persisted. Periodic refreshes need no wakeup of their own."""
@@ -84,7 +89,8 @@ class PersistedPeers(Component):
             peer.has_left = is_stopped
         is_routed = bool(row.locator) and self._context.transport.is_routed(row.locator)
         if not peer.is_down and (row.partner_address or is_routed):
-            # The time of silence is not final yet: it grows once the routed peers are known, or by a reload.
+            # Count the peer as active before it is heard. ``_silence_s`` may still grow, once the routed peers are
+            # known or by a reload, so the start is recorded too.
             peer.awaited_until = now + self._silence_s
             peer.awaited_since = now
         self._states[row.address] = self._state_of(peer)
@@ -96,11 +102,13 @@ class PersistedPeers(Component):
             self._write(peer, self._known_until(peer), now)
 
     def _known_until(self, peer: Peer) -> float:
+        """Return until when a peer may be active or, if it is down, when its last unknown lease ends."""
         if peer.is_down:
             return peer.gone_at
         return max(self._rows.get(peer.address, 0.0), max(peer.heard_at, self._context.started_at) + self._silence_s)
 
     def _state_of(self, peer: Peer) -> tuple[object, ...]:
+        """Return the values of a peer whose change must be stored at once. They are only compared, never unpacked."""
         return (
             peer.partner_address, peer.gone_at, self._partners.has_left_share(peer),
             peer.capabilities, self._context.transport.locator(peer.address), peer.address in self._peers.retired,
@@ -108,18 +116,21 @@ class PersistedPeers(Component):
         )  # fmt: skip
 
     def save_partners(self, now: float, *, step_s: float = 0.0) -> None:
-        """Persist the partners' silence and commit sequence, so that a restart hides neither a death nor a rollback."""
+        """Persist the partners' silence and commit sequence, so that a restart hides neither a death nor a rollback.
+
+        ``step_s``: the interval between writes; 0 writes at once.
+        """
         if now < self._sequences_saved_at + min(step_s, MAX_SEQUENCE_STEP_S):
             return
         self._sequences_saved_at = now
         is_silence_due = now >= self._silence_saved_at + min(step_s, MAX_SILENCE_STEP_S)
         if is_silence_due:
             self._silence_saved_at = now
-        stored = self._sequences
-        self._sequences = {x.address: x.sequence for x in self._peers.partners.values()}
+        stored_sequences = self._sequences
+        self._sequences = {partner.address: partner.sequence for partner in self._peers.partners.values()}
         for peer in self._peers.partners.values():
             is_silent = peer.has_failed and not peer.is_down
-            if (is_silent and is_silence_due) or stored.get(peer.address, 0) != peer.sequence:
+            if (is_silent and is_silence_due) or stored_sequences.get(peer.address, 0) != peer.sequence:
                 self._write(peer, self._known_until(peer), now)
 
     def save_retired(self, address: NodeIdentity) -> None:
@@ -164,9 +175,11 @@ class PersistedPeers(Component):
 
     @property
     def _silence_s(self) -> int:
+        """The seconds for which a silent peer may still have leases."""
         return self._context.silence_s
 
     def _save(self, address: NodeIdentity, now: float) -> None:
+        """Extend the row of a running ddhcp peer, far enough to last until the next periodic write."""
         peer = self._peers.get(address)
         if peer is None or not peer.is_ddhcp or peer.is_down:
             return

@@ -1,4 +1,4 @@
-"""Spread the replies to a multicast request over time."""
+"""Spread the replies to a multicast request over time, so that the nodes of a large swarm do not all send at once."""
 
 from __future__ import annotations
 

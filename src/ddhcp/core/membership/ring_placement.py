@@ -1,8 +1,15 @@
 """Place blocks and clients on the hash ring, so that all nodes agree on who is responsible without communicating.
 
-Each block has a position on the ring. The block is in the *share* of the first node, at or before that position, that
-has the block in its pool. Of two nodes that know each other, at most one counts a block as its own, whichever other
-nodes they know.
+This is consistent hashing: each node has several points on a ring of numbers, and each block has one position. Going
+backwards from a position gives an order of the nodes, which selects:
+
+* the node whose *share* the block is in, and which may claim it without asking. That is the first node that has the
+  block in its pool. Of two nodes that know each other, at most one counts a block as its own, whichever other nodes
+  they know.
+* the block's *arbiters*, which must consent before any other node claims the block;
+* from a second position, the nodes that store copies of the block's leases, or adopt it after its owner's death.
+
+The blocks of the *home prefix* (``-N``) are spaced evenly around the ring. Other blocks are placed by a hash.
 """
 
 from __future__ import annotations
@@ -26,23 +33,23 @@ class Placement(Component):
 
     def __init__(self, state: State) -> None:
         super().__init__(state)
+        # Shifting a home block's index left by this many bits gives its position.
         self._shift = RING_BITS + 1 - self._context.pool.home_blocks.bit_length()
-        self._ring = HashRing()
+        self._ring = HashRing()  # all nodes that have a share
         self._ddhcp_nodes = HashRing()  # the ring without classic nodes
         self._all_known = HashRing()  # the ring with the ddhcp nodes that have left it through silence
-        self._shared_by: NodeIdentity | None = None  # this node's address when the ring was built
+        self._own_address: NodeIdentity | None = None  # this node's address when the ring was built
 
     def refresh(self, now: float) -> None:
         """Add new peers to the hash ring and remove expired ones."""
-        if self._peers.expire_ring_members(now) or self._context.address != self._shared_by:
-            self._shared_by = self._context.address
+        if self._peers.expire_ring_members(now) or self._context.address != self._own_address:
+            self._own_address = self._context.address
             sharing = [peer for peer in self._peers if peer.has_share]
             ddhcp_nodes = (peer.address for peer in sharing if Peers.may_be_ddhcp(peer, now))
-            self._ring = HashRing([self._shared_by, *(peer.address for peer in sharing)])
-            self._ddhcp_nodes = HashRing([self._shared_by, *ddhcp_nodes])
-            self._all_known = HashRing(
-                [self._shared_by, *[x.address for x in self._peers if Peers.may_be_ddhcp(x, now)]]
-            )
+            self._ring = HashRing([self._own_address, *(peer.address for peer in sharing)])
+            self._ddhcp_nodes = HashRing([self._own_address, *ddhcp_nodes])
+            known = [peer.address for peer in self._peers if Peers.may_be_ddhcp(peer, now)]
+            self._all_known = HashRing([self._own_address, *known])
         for peer in (*self._peers.take_ring_joiners(), *self._peers.take_identified()):
             if peer.has_share and peer.address not in self._ring:
                 self._ring.add(peer.address)
@@ -77,6 +84,7 @@ class Placement(Component):
         return pool.is_home(index) and not any(peer.knows(first) for peer in self._peers.other_homes.values())
 
     def _place(self, index: BlockIndex) -> int:
+        """Return the position on the ring that decides a block's share and arbiters."""
         if self._has_common_index(index):
             return index << self._shift  # as version 0.2 computes it
         pool = self._context.pool
@@ -99,27 +107,27 @@ class Placement(Component):
     ) -> tuple[NodeIdentity, ...]:
         """Return the likely replicas of address block ``index`` other than ``owner``, the most likely first."""
 
-        def may_keep(address: NodeIdentity) -> bool:
+        def may_store(address: NodeIdentity) -> bool:
             peer = self._peers.get(address)
             return peer is not None and stores_replicas(peer) and address != owner
 
-        return self.replica_candidates(index, count, may_keep, now)
+        return self.replica_candidates(index, count, may_store, now)
 
     def is_own_share(self, index: BlockIndex, now: float) -> bool:
         """Return whether the hash ring assigns address block ``index`` to this node, which may claim it first."""
         self.refresh(now)
         first = self._context.pool.first_address(index)
         if any(peer.knows(first) and peer.is_unaware_of(first) for peer in self._peers.unconfirmed.values()):
-            return False  # that peer still divides the subnet without this node
+            return False  # this node has added the subnet, and a peer that has not confirmed that may use the block
         sharers = self._among_sharers(index, lambda address: True)
-        return self._ring.before(self._place(index), 1, sharers) == (self._shared_by,)
+        return self._ring.before(self._place(index), 1, sharers) == (self._own_address,)
 
     def first_sharer(self, index: BlockIndex) -> NodeIdentity:
         """Return the node in whose share a block would be if no node had fallen silent."""
         return self._all_known.before(self._place(index), 1, self._among_sharers(index, lambda address: True))[0]
 
     def was_share_of(self, unmet: list[NodeIdentity], index: BlockIndex) -> bool:
-        """Return whether a block was in the share of one of these nodes before this node joined their peers."""
+        """Return whether a block was in the share of a node in ``unmet``, which divided the pool without this node."""
         ring = HashRing([*unmet, *[peer.address for peer in self._peers if peer.has_share]])
         first = ring.before(self._place(index), 1, self._among_sharers(index, lambda address: True))
         return any(node in unmet for node in first)
@@ -129,7 +137,8 @@ class Placement(Component):
 
         They are the most likely to be in its share, whichever other nodes there are.
         """
-        step = 1 << self._shift
+        step = 1 << self._shift  # the distance between two blocks
+        # Pairs of (distance to a block, point). ``-point % step`` is the distance from a point to the next block.
         places = [
             (-point % step + ahead * step, point)
             for point in points(self._context.address)
@@ -139,17 +148,17 @@ class Placement(Component):
 
     def between(self, first: BlockIndex, last: int) -> list[range]:
         """Return the home prefix's blocks from ``first`` to ``last`` that the hash ring assigns to this node."""
-        assert self._shared_by is not None
-        found: list[range] = []
+        assert self._own_address is not None
+        ranges: list[range] = []
         if not self._has_common_index(first):
-            return found
+            return ranges
         block_count = self._context.pool.home_blocks
-        inside = (1 << self._shift) - 1
-        for start, end in self._ring.arcs(self._shared_by):
-            begin = (start + inside) >> self._shift
-            behind = (end + inside) >> self._shift
-            for around in (0, block_count):  # one arc wraps around
-                blocks = range(max(first, begin - around), min(last + 1, behind - around, block_count))
+        round_up = (1 << self._shift) - 1
+        for start, end in self._ring.arcs(self._own_address):
+            begin = (start + round_up) >> self._shift
+            after = (end + round_up) >> self._shift
+            for around in (0, block_count):  # the last arc continues at the start of the ring
+                blocks = range(max(first, begin - around), min(last + 1, after - around, block_count))
                 if blocks:
-                    found.append(blocks)
-        return found
+                    ranges.append(blocks)
+        return ranges

@@ -1,9 +1,15 @@
 """Detect rivals: servers that lease from this node's ranges without being its peers. Affects no lease.
 
-The *signs* of a rival are a client's REQUEST that selects it, a beacon from a partner that this node does not hear, and
-peer messages with the wrong key. Often only one side sees a sign: the slower server, or the one without a firewall. So
-that side sends the other a *notice* on the client link. While both keep answering notices, both warn, and each can name
-the cause.
+A rival can give one address to a second client, so the status warns of it. Often it is a ddhcp server that should be a
+peer, but has a wrong key or sits behind a firewall. There are three *signs* of a rival:
+
+* a *selection*: a client's REQUEST that names the rival as its server,
+* a *beacon*, the message by which an unreachable partner shows on the client link that it runs, from an unknown sender,
+* peer messages with the wrong key.
+
+Often only one side sees a sign: the slower server, or the one without a firewall. So that side sends the other a
+*notice* on the client link, which describes its key and block size. While both keep answering notices, both warn, and
+each can name the cause.
 """
 
 from __future__ import annotations
@@ -35,7 +41,7 @@ from .startup_learning import Learning
 
 MAX_RIVALS: Final = 16  # per table; the one with the oldest sign is evicted
 MAX_SELECTIONS: Final = 4  # REQUESTs per server that await their check
-ASK_EVERY_S: Final = 20.0
+ASK_EVERY_S: Final = 20.0  # between notices to a rival
 MAX_UNANSWERED: Final = 3  # notices to a server that never answers, since it does not run ddhcp
 ANSWER_S: Final = 1.0  # the wait for an answer, and the shortest interval between two
 NOTICE_LASTS_S: Final = 65.0  # outlasts two lost notices
@@ -69,23 +75,26 @@ class _Server:
 
     link: str
     source: int
-    due_at: float
-    selections: list[tuple[OtherServerChosen, float]] = field(default_factory=list)
-    suspect: bytes = b""  # a client whose selection alone was no proof
+    due_at: float  # when to review its signs
+    selections: list[tuple[OtherServerChosen, float]] = field(default_factory=list)  # unchecked, with their times
+    suspect: bytes = b""  # the last client that selected it; a second one is proof even without a DISCOVER
     sender: NodeIdentity = NO_PEER  # the identity by which its peers know it, if it has sent that
-    address: Address = NO_ADDRESS  # one that both lease
-    notice: Notice | None = None  # its latest
-    shown_from: float = math.inf
+    address: Address = NO_ADDRESS  # an address that both servers lease
+    notice: Notice | None = None  # the latest notice from it
+    shown_from: float = math.inf  # when the status begins to list it; infinity without proof
     until: float = -math.inf  # when its signs are out of date
-    asked_at: float = -math.inf
-    unanswered: int = 0
+    asked_at: float = -math.inf  # when the last notice to it was due
+    unanswered: int = 0  # notices since its last one
     is_logged: bool = False
-    answered_at: float = -math.inf
+    answered_at: float = -math.inf  # when this node last answered its notice
 
 
 @dataclass(slots=True)
 class _Rejections:
-    """An unbroken series of peer messages that fail authentication. ``span``: the sender's home prefix."""
+    """An unbroken series of peer messages that fail authentication, from ``since`` to ``at``.
+
+    ``span``: the first and last address of the sender's ``-N`` prefix.
+    """
 
     cause: str
     span: tuple[int, int]
@@ -106,14 +115,14 @@ class Rivals(Component):
         self._rejected: OrderedDict[bytes, _Rejections] = OrderedDict()  # by source address on the server link
         self._due_at = math.inf
         self._advertised_at = LONG_AGO
-        self._has_met_rival = False  # on the server link, since ``_advertised_at``
-        self._replies = 0  # sent to clients until ``_advertised_at``
+        self._has_met_rival = False  # a rival's messages were rejected since ``_advertised_at``
+        self._replies = 0  # how many replies this node had sent to clients at ``_advertised_at``
 
     # --- signs ------------------------------------------------------------------------------------
 
     def on_selection(self, event: OtherServerChosen, now: float) -> None:
         """Note a REQUEST that selects another server, to check later whether a peer accounts for the lease."""
-        address = event.server
+        address = event.server  # an IPv4 address, or the DUID of a DHCPv6 server
         known = self._servers.get(address) if isinstance(address, int) else None
         if known is None or known.notice is None:
             self._foreign.on_selection(event, now)
@@ -139,9 +148,13 @@ class Rivals(Component):
 
     def _on_notice(self, notice: Notice, event: DhcpReceived, now: float) -> None:
         peer = self._peer(notice.sender)
-        is_shared = self._leases.plan.is_dynamic(notice.address) if notice.address else peer is not None
-        is_awaited = event.source in self._servers
-        if notice.sender == self._context.address or not (is_awaited if notice.is_answer else is_shared):
+        if notice.is_answer:
+            is_relevant = event.source in self._servers
+        elif notice.address:
+            is_relevant = self._leases.plan.is_dynamic(notice.address)  # this node leases that address too
+        else:
+            is_relevant = peer is not None
+        if notice.sender == self._context.address or not is_relevant:
             return
         server = self._server(event.source, event.link, event.destination, now)
         if server is None:
@@ -159,9 +172,9 @@ class Rivals(Component):
             self._send(event.source, server, is_answer=True)
 
     def can_read(self, data: bytes, source: bytes, now: float) -> bool:
-        """Record whether a peer's datagram has the right key.
+        """Record whether a peer's datagram has the right key, and return whether to process the datagram further.
 
-        Returns False only if the datagram is authenticated and this node has no key at all.
+        The result is False only if the datagram is authenticated (*sealed*) and this node has no key at all.
         """
         keys = self._context.config.keys
         if keys is None:
@@ -175,11 +188,13 @@ class Rivals(Component):
             self._on_rejected(cause, data, source, now)
         elif self._rejected:
             self._rejected.pop(source, None)
-        if cause == "no-key-here":  # as a peer, the sender would ignore every HELLO, and pass for a classic node
+        if cause == "no-key-here":
+            # If the sender became a peer, it would ignore this node's HELLOs, and so be taken for a ddhcpd node.
             self._context.count("swarm.drop.unknown-key")
         return cause != "no-key-here"
 
     def _on_rejected(self, cause: str, data: bytes, source: bytes, now: float) -> None:
+        """Add a datagram with the wrong key to its sender's series of rejections."""
         try:
             header, _ = decode(data)
         except DecodeError:
@@ -208,7 +223,8 @@ class Rivals(Component):
 
     def _server(self, address: int, link: str, source: int, now: float) -> _Server | None:
         """Return or create the entry of the server at ``address``; None if no other host can have that address."""
-        is_unicast = 0 < address >> 24 != _LOOPBACK_NETWORK and address < _FIRST_MULTICAST
+        first_octet = address >> 24
+        is_unicast = first_octet > 0 and first_octet != _LOOPBACK_NETWORK and address < _FIRST_MULTICAST
         if not is_unicast or address == source:
             return None
         server = self._servers.get(address)
@@ -223,6 +239,7 @@ class Rivals(Component):
         return any(peer.partner_address == address for peer in self._peers.partners.values())
 
     def _peer(self, sender: NodeIdentity) -> Peer | None:
+        """Return the peer with this identity if it is known to run ddhcp, else None."""
         peer = self._peers.get(sender)
         return peer if peer is not None and (peer.is_ddhcp or peer.partner_address) else None
 
@@ -233,6 +250,7 @@ class Rivals(Component):
         return min(self._due_at, self._advertise_at())
 
     def _advertise_at(self) -> float:
+        """Return when to multicast a HELLO so that a possible rival notices this node, infinity if never."""
         context = self._context
         # Behind a firewall a node hears no request for its HELLO. Its claims alone look like those of a classic node.
         is_serving_alone = not self._peers and context.tally.sent != self._replies
@@ -274,7 +292,7 @@ class Rivals(Component):
             # A server that has answered as a peer is remembered, so that it is not asked about each client.
             return bool(server.selections) or now < server.until
         if server.shown_from == math.inf and not server.sender:
-            return True  # there is only a suspect
+            return True  # one client's selection is the only sign so far
         if now >= server.shown_from and not server.is_logged:
             server.is_logged = True
             self._context.log(logging.WARNING, "foreign-dhcp-server", address=dotted(address), link=server.link)
@@ -288,6 +306,7 @@ class Rivals(Component):
         return True
 
     def _check_selections(self, server: _Server, now: float) -> None:
+        """Check the selections that are old enough. One that no peer's lease accounts for is a sign of a rival."""
         while server.selections and now >= server.selections[0][1] + CHECK_AFTER_S:
             event, at = server.selections.pop(0)
             if self._foreign.is_leased_by_swarm(event.chaddr, event.address, at):
@@ -301,46 +320,51 @@ class Rivals(Component):
             server.suspect = event.chaddr
 
     def _is_rival(self, address: int, server: _Server) -> bool:
+        """Return whether a server that has shown signs is still a rival, rather than a working peer."""
         if server.address and not self._leases.plan.is_dynamic(server.address):
             return False
         peer = self._peer(server.sender)
         if peer is None:
             return not self._is_partner(address)
-        # It is this node's peer, but says that the contact is one-way.
+        # The server is this node's peer, but is a rival if its notice says that it does not hear this node.
         return server.notice is not None and not server.notice.hears_you and (peer.has_failed or peer.is_unreachable)
 
     def _send(self, address: int, server: _Server, *, is_answer: bool) -> None:
         context = self._context
         keys = self._context.config.keys
         notice = Notice(
-            context.address, server.address, context.pool.block_size,
-            keys.signing.key_id[:KEY_HINT_SIZE] if keys is not None else b"", keys is not None and not keys.is_mixed,
-            self._peer(server.sender) is not None, is_answer,
-        )  # fmt: skip
+            sender=context.address,
+            address=server.address,
+            block_size=context.pool.block_size,
+            key_hint=keys.signing.key_id[:KEY_HINT_SIZE] if keys is not None else b"",
+            needs_key=keys is not None and not keys.is_mixed,
+            hears_you=self._peer(server.sender) is not None,
+            is_answer=is_answer,
+        )
         context.effects.append(SendDhcp(server.link, write_notice(notice), server.source, address, SERVER_PORT, None))
 
     # --- view -------------------------------------------------------------------------------------
 
     def view(self, now: float) -> list[RivalView]:
         """Return the rivals. Takes time for each subnet while peer messages are being rejected."""
-        found = [
+        rivals = [
             RivalView(dotted(address), self._cause(address, server), server.address, server.notice is not None)
             for address, server in sorted(self._servers.items())
             if server.shown_from <= now < server.until and self._is_rival(address, server)
         ]
-        causes = {each.cause for each in found}  # probably the same servers, under their IPv4 addresses
-        for source, each in self._rejected.items():
-            is_lasting = each.since + CHECK_AFTER_S <= each.at and now < each.at + REJECTION_LASTS_S
-            if is_lasting and each.cause not in causes and self._overlaps_ranges(*each.span):
-                found.append(
-                    RivalView(
-                        address_text(source), each.cause, NO_ADDRESS, each.cause != "no-key-there", each.has_leases
-                    )
-                )
+        causes = {rival.cause for rival in rivals}
+        for source, series in self._rejected.items():
+            is_lasting = series.since + CHECK_AFTER_S <= series.at and now < series.at + REJECTION_LASTS_S
+            # A rival with the same cause is probably the same server, listed above under its IPv4 address.
+            if is_lasting and series.cause not in causes and self._overlaps_ranges(*series.span):
+                is_ddhcp = series.cause != "no-key-there"
+                rivals.append(RivalView(address_text(source), series.cause, NO_ADDRESS, is_ddhcp, series.has_leases))
         if "block-size" not in causes:
             others = list(self._other_sizes.nodes)[:MAX_RIVALS]
-            found += [RivalView(address_text(node), "block-size", NO_ADDRESS, True) for node in sorted(others)]
-        return found
+            rivals += [
+                RivalView(address_text(node), "block-size", NO_ADDRESS, is_ddhcp=True) for node in sorted(others)
+            ]
+        return rivals
 
     def _overlaps_ranges(self, first: int, last: int) -> bool:
         plan = self._leases.plan
@@ -349,6 +373,7 @@ class Rivals(Component):
         )
 
     def _cause(self, address: int, server: _Server) -> str:
+        """Return why a rival is no peer, as one of the words that :class:`RivalView` lists."""
         notice = server.notice
         keys = self._context.config.keys
         is_on_link = any(address in network_of(link.address, link.prefix_len) for link in self._context.served)
@@ -358,14 +383,14 @@ class Rivals(Component):
             return "no-key-here"
         if keys is not None and not notice.key_hint and not keys.is_mixed:
             return "no-key-there"
-        if (
-            keys is not None
-            and notice.key_hint
-            and not any(x.key_id.startswith(notice.key_hint) for x in keys.accepted)
-        ):
-            return "other-key"
+        if keys is not None and notice.key_hint:
+            is_accepted = any(key.key_id.startswith(notice.key_hint) for key in keys.accepted)
+            if not is_accepted:
+                return "other-key"
         if notice.block_size != self._context.pool.block_size:
             return "block-size"
         if notice.hears_you:
             return "firewall-here"
-        return "firewall-there" if self._peer(notice.sender) is not None else "firewall" if is_on_link else "no-route"
+        if self._peer(notice.sender) is not None:
+            return "firewall-there"
+        return "firewall" if is_on_link else "no-route"

@@ -1,5 +1,8 @@
 """The learning phase: a node that starts listens for a while before it claims an address block.
 
+Otherwise the node could claim a block that a peer is using. ddhcp peers report their claims when asked, which takes
+seconds. Classic (ddhcpd) peers do not, so beside them the phase lasts a block timeout, in which every owner announces.
+
 Silence proves nothing: a mesh interface has a carrier long before it passes packets, and radio links lose multicasts.
 So the node keeps asking, both while it knows no claim and while a peer has not identified itself. Nor does a unicast
 prove that multicasts pass: batman-adv's bridge loop avoidance drops those for the first 20 to 30 s.
@@ -26,7 +29,8 @@ LISTENED_S: Final = 3.0  # minimum duration: enough for three claim requests and
 QUIET_S: Final = 1.0  # learning ends after this long without a new peer or claim
 POLL_S: Final = 4.0  # between requests to a silent link
 ROUTES_S: Final = 25.0  # batman-adv needs this long for routes over two hops, at Gluon's originator interval
-QUERY_BACKOFF: Final = 1 / 6  # of the time waited so far, between queries for unidentified peers: they may be classic
+# Unidentified peers may be classic, and never answer. The pause between queries is this part of the time waited so far.
+QUERY_BACKOFF: Final = 1 / 6
 UNHEARD_S: Final = 8.0  # if queries were ignored for this long, the claim requests before them were probably lost too
 _UNCLAIMED: Final = (BlockState.FREE, BlockState.BLOCKED, BlockState.TENTATIVE)
 
@@ -42,11 +46,11 @@ class Learning(Component):
         self._began_at = math.inf  # when the link first came up
         self._met_at = math.inf  # when it first knew a peer
         self._check_at = math.inf
-        self._asked_at = LONG_AGO  # for all peers and claims
+        self._asked_at = LONG_AGO  # when this node last asked for all peers and claims
         self._queried: list[Peer] = []  # the unidentified peers in the last query
         self._queried_at = LONG_AGO
-        self._known = (-1, 0)
-        self._was_silent = False
+        self._last_counts = (-1, 0)  # the numbers of peers and blocks at the last check; -1 before the first
+        self._was_silent = False  # this node knew no claim when it last asked
 
     def link_up(self, now: float) -> None:
         """Start learning the peers' block claims when the server link first comes up."""
@@ -78,7 +82,7 @@ class Learning(Component):
         """Estimate the remaining seconds of the learning phase after startup."""
         if not self.is_running:
             return 0.0
-        is_settled = self._known == (len(self._peers), len(self._table.known))
+        is_settled = self._last_counts == (len(self._peers), len(self._table.known))
         may_end_early = self._peers.are_all_ddhcp() and not self._other_sizes.yields
         soon = self._check_at + (0 if is_settled else QUIET_S) if may_end_early else math.inf
         return max(0.0, min(self._latest_end(), max(soon, self._earliest_end())) - now)
@@ -89,9 +93,12 @@ class Learning(Component):
 
     def run(self, now: float) -> None:
         """End the learning phase once the peers' block claims are known."""
-        if self.is_running and (now >= self._latest_end() or (now >= self._check_at and self._check(now))):
+        if not self.is_running:
+            return
+        if now >= self._latest_end() or (now >= self._check_at and self._check(now)):
             self.is_running = False
-            self._context.internal_events.append(AddressesFree())  # a reserved address needs no claim to follow
+            # Wake the waiting clients now: a host with a reservation needs no block, so no claim would wake it.
+            self._context.internal_events.append(AddressesFree())
             self._context.effects.append(RunHook(("endlearning",)))
             self._context.log(logging.INFO, "learning-ended", known_blocks=len(self._table.known))
 
@@ -102,16 +109,16 @@ class Learning(Component):
             return False  # classic and older nodes of another block size answer no request
         if self._peers:
             self._met_at = min(self._met_at, now - QUIET_S)
-        before = self._known
-        self._known = (len(self._peers), len(self._table.known))
+        before = self._last_counts
+        self._last_counts = (len(self._peers), len(self._table.known))
         if now < self._earliest_end():
             if now >= self._asked_at + POLL_S:
                 self._ask_all(now)
-        elif self._has_begun_to_work():  # perhaps in the middle of a round
+        elif self._has_begun_to_work():  # the earlier requests may have been lost, so start over
             self._ask_all(now)
             self._check_at = now + LISTENED_S
         elif self._peers.are_all_ddhcp():
-            return self._known == before
+            return self._last_counts == before
         elif now >= self._next_query_at():
             self._queried = [peer for peer in self._peers if not peer.is_ddhcp]
             self._queried_at = now

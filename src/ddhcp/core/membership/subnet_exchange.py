@@ -1,8 +1,12 @@
 """Exchange subnet lists with peers.
 
-HELLO carries a digest of the sender's list. A list with an unknown digest is fetched page by page, so nodes with equal
-configurations exchange nothing. A node that gains a subnet has each peer confirm the new digest: until then the peer
-may count all blocks of that subnet as its own share.
+Nodes may have different subnets. A node needs its peers' lists to choose partners and replicas, and to warn of
+conflicting settings. HELLO carries a digest of the sender's list. A list with an unknown digest is fetched page by
+page, so nodes with equal configurations exchange nothing.
+
+The nodes that have a subnet divide its free blocks among themselves, and each may claim its part without asking. So a
+node that gains a subnet has each peer *confirm* the new digest: until then, the peer may take all blocks of that subnet
+for its own part.
 """
 
 from __future__ import annotations
@@ -38,6 +42,8 @@ _Source = tuple[AddressPlan, frozenset[int], int]  # of a node's own list: plan,
 
 @dataclass(slots=True)
 class _Request:
+    """An open request for a peer's subnet list or confirmation. ``entries``: the pages received so far."""
+
     peer: Peer
     due_at: float = 0.0
     wait_s: float = RETRY_S
@@ -45,21 +51,21 @@ class _Request:
 
 
 class SubnetExchange(Component):
-    """Tracks each peer's subnets, in its fields ``pool``, ``served``, ``differences`` and ``confirmed``."""
+    """Keeps the fields ``pool``, ``served``, ``differences`` and ``confirmed`` of each :class:`Peer` up to date."""
 
     def __init__(self, state: State) -> None:
         super().__init__(state)
         self._own = SubnetList([], self._context.pool.block_size)
-        self._source: _Source | None = None
-        self._prepared: tuple[_Source, SubnetList] | None = None
+        self._source: _Source | None = None  # what ``_own`` was built from
+        self._prepared: tuple[_Source, SubnetList] | None = None  # a list that was built ahead, and from what
         self._lists: dict[bytes, SubnetList] = {}  # by digest
         self._requests: dict[NodeIdentity, _Request] = {}  # by peer address
-        self._warn_at: dict[NodeIdentity, float] = {}
+        self._warn_at: dict[NodeIdentity, float] = {}  # by peer: when to log its differences, if they last
         self._due_at = math.inf
         self.update(frozenset(), 0.0)
 
     def prepare(self, plan: AddressPlan, config: NodeConfig) -> None:
-        """Build the list that :meth:`update` is likely to need for a coming plan. Safe in a thread."""
+        """Before a reload, build the list that :meth:`update` is likely to need afterwards. Safe in a thread."""
         assert self._source is not None
         present, served, _ = self._source
         served = likely_served(plan, present, served)
@@ -81,8 +87,11 @@ class SubnetExchange(Component):
             own = self._own = prepared[1]
         else:
             own = self._own = summarise(self._leases.plan, context.config.policy, served, context.lease_time_s)
-        if prepared is not None and prepared[0][0] is not source[0]:  # for this plan, links may yet come up
-            self._prepared = None
+        if prepared is not None:
+            prepared_plan, _, _ = prepared[0]
+            # A list for the present plan is not discarded, since it may match once more links have come up.
+            if prepared_plan is not self._leases.plan:
+                self._prepared = None
         self._keep(own)
         if own.digest == context.subnets_digest:
             return False
@@ -119,8 +128,10 @@ class SubnetExchange(Component):
             self._peers.set_confirmed(peer, None)
         if message.is_request:
             entries = own.entries[message.offset : message.offset + SUBNETS_PER_MESSAGE]
-            page = tuple(entries[: per_message(SUBNETS_PER_MESSAGE, [each.first for each in entries])])
-            answer = Subnets(own.digest, message.digest, False, message.offset, len(own.entries), page)
+            page = tuple(entries[: per_message(SUBNETS_PER_MESSAGE, [entry.first for entry in entries])])
+            answer = Subnets(
+                own.digest, seen=message.digest, offset=message.offset, total=len(own.entries), entries=page
+            )
             self._context.send_extension(peer.address, answer)
             return
         request = self._requests.get(peer.address)
@@ -131,8 +142,10 @@ class SubnetExchange(Component):
         self._apply(peer, now)
 
     def _take_page(self, request: _Request, message: Subnets, now: float) -> None:
-        held = sum(len(each.entries) for each in self._lists.values())
-        if held + sum(len(each.entries) for each in self._requests.values()) + message.total > MAX_ENTRIES:
+        """Add a page to a peer's list, and request the next page unless the list is complete."""
+        stored = sum(len(subnets.entries) for subnets in self._lists.values())
+        arriving = sum(len(other.entries) for other in self._requests.values())
+        if stored + arriving + message.total > MAX_ENTRIES:
             self._context.count("swarm.drop.too-many-subnets")
             return
         request.entries += message.entries
@@ -157,7 +170,7 @@ class SubnetExchange(Component):
         self._requests.pop(peer.address, None)
         self._apply(peer, now)
         # Digests have no order, so this one may come from a delayed message. A partner that seems not to serve a
-        # subnet gets none of its addresses, and may send no other digest for hours: ask it.
+        # subnet gets none of its addresses, and may send no other digest for hours. So ask the partner again.
         if before and peer.partner_address and peer.address not in self._requests:
             self._send(_Request(peer), now)
 
@@ -170,6 +183,7 @@ class SubnetExchange(Component):
         if theirs is not None:
             peer.served = None if self._context.authenticator.is_unauthenticated(peer.address) else theirs.served
             peer.differences = differences(self._own, theirs)
+            # A peer that sends its lease times with its lease records (``tells_terms``) needs no such estimate.
             peer.shorter_lease_s = NEVER if tells_terms(peer) else shorter_lease_s(self._own, theirs)
             before = peer.compared
             peer.compared = (self._own.settings, theirs.settings)
@@ -177,7 +191,7 @@ class SubnetExchange(Component):
                 self._context.count("swarm.plans_differ")
                 self._warn_at[peer.address] = now + WARN_AFTER_S
                 self._due_at = min(self._due_at, now + WARN_AFTER_S)
-        if theirs is not None and peer.confirmed is None:
+        if theirs is not None and peer.confirmed is None:  # None: the peer has confirmed this node's current list
             self._requests.pop(peer.address, None)
         elif peer.address not in self._requests:
             request = self._requests[peer.address] = _Request(peer)
@@ -187,7 +201,8 @@ class SubnetExchange(Component):
         peer = request.peer
         offset = _NO_PAGE if peer.subnets_digest in self._lists else len(request.entries)
         if self._context.link_up:
-            self._context.send_extension(peer.address, Subnets(self._own.digest, peer.subnets_digest, True, offset))
+            message = Subnets(self._own.digest, seen=peer.subnets_digest, is_request=True, offset=offset)
+            self._context.send_extension(peer.address, message)
         request.due_at = now + request.wait_s
         request.wait_s = min(MAX_RETRY_S, 2 * request.wait_s)
         self._due_at = min(self._due_at, request.due_at)
@@ -225,4 +240,5 @@ class SubnetExchange(Component):
             peer = self._peers.get(address)
             if peer is not None and peer.differences:
                 self._context.log(logging.WARNING, "peer-plan-differs", **peer.log_fields())
-        self._due_at = min([math.inf, *self._warn_at.values(), *(each.due_at for each in self._requests.values())])
+        retries = [request.due_at for request in self._requests.values()]
+        self._due_at = min([math.inf, *self._warn_at.values(), *retries])

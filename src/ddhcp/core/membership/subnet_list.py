@@ -1,4 +1,16 @@
-"""Summarise a node's subnets, and compare two such summaries."""
+"""Summarise a node's subnets, and compare two such summaries.
+
+Peers exchange these summaries (``subnet_exchange.py``) to learn who has which addresses, and to warn of conflicting
+settings. An entry has checksums in place of a subnet's ranges and reservations. There are four kinds of entry:
+
+* an IPv4 network; the one with ``is_prefix`` is the ``-N`` prefix,
+* a reserved IPv4 address that belongs to a subnet but lies outside its network, as a /32,
+* an IPv6 subnet, named by its *tag*, a number derived from its prefix,
+* a run of *slots*, the numbers that stand for IPv6 addresses and delegated prefixes in the lease table.
+
+The last two kinds have a ``prefix`` of at least ``FIRST_SLOT``, and only the IPv6 subnet ``is_configured``. A *scope*
+is the number of a subnet, of a class's ranges or of an IPv6 pool in the address plan; scope 0 is the ``-N`` prefix.
+"""
 
 from __future__ import annotations
 
@@ -33,50 +45,57 @@ class SubnetList:
         self.names: dict[int, Prefix] = {}
         packed = [pack_subnet(entry, LOW_HALF) for entry in entries]  # as version 0.4 verifies the digest
         self.digest = blake2b(b"".join(packed), digest_size=PLAN_SIZE).digest()
-        # Unlike the digest, this stays the same when links come and go.
-        self.settings = zlib.crc32(
-            repr([(x.prefix, x.ranges, x.reservations, x.lease_time_s * x.is_configured) for x in entries]).encode()
-        )
-        spans = [(x, _span(x)) for x in entries if x.prefix < FIRST_SLOT or not x.is_configured]
+        # A checksum of the settings alone. Unlike the digest, it stays the same when links come and go.
+        settings = [
+            (entry.prefix, entry.ranges, entry.reservations, entry.lease_time_s if entry.is_configured else 0)
+            for entry in entries
+        ]
+        self.settings = zlib.crc32(repr(settings).encode())
+        # The entry of an IPv6 subnet covers no addresses; its slots have entries of their own.
+        spans = [(entry, _span(entry)) for entry in entries if entry.prefix < FIRST_SLOT or not entry.is_configured]
         mask = block_size - 1
         self.pool = AddressSet([(first & ~mask, last | mask) for _, (first, last) in spans])
+        # An IPv4 subnet without clients is cut out of a served prefix around it.
         idle = AddressSet(
             [span for entry, span in spans if not (entry.is_served or entry.is_prefix or entry.prefix >= FIRST_SLOT)]
         )
-        self.served = AddressSet([gap for x, (first, last) in spans if x.is_served for gap in idle.gaps(first, last)])
+        served = [span for entry, span in spans if entry.is_served]
+        self.served = AddressSet([gap for first, last in served for gap in idle.gaps(first, last)])
 
 
 def summarise(plan: AddressPlan, policy: Policy, served: frozenset[int], lease_time_s: int) -> SubnetList:
     """List the subnets of an address plan.
 
-    ``served``: the scopes of those with clients. ``lease_time_s``: the default.
+    ``served``: the scopes of the subnets that have clients. ``lease_time_s``: the default lease time.
     """
     entries: dict[int, SubnetEntry] = {}
     for number in plan.subnet_scopes():
         network = plan.network_of(number)
         subnet = plan.subnet(number)
-        entry = entries[number] = SubnetEntry(network.prefix, network.prefix_len, number in served, not number)
+        entry = SubnetEntry(network.prefix, network.prefix_len, is_served=number in served, is_prefix=number == 0)
+        entries[number] = entry
         entry.is_configured = 0 < number <= len(policy.subnets)
         ranges = sorted(plan.configured_spans(scope) for scope in plan.scopes_of(number))
         entry.ranges = zlib.crc32(repr(ranges).encode())
-        if spans := AddressSet([span for each in ranges for span in each]).spans:
+        if spans := AddressSet([span for scope_spans in ranges for span in scope_spans]).spans:
             entry.first = spans[0][0]
             entry.last = spans[-1][1]
             entry.size = sum(last - first + 1 for first, last in spans)
         if entry.is_configured or entry.is_served:
             entry.lease_time_s = (subnet.profile.lease_time_s if subnet is not None else None) or lease_time_s
-    beside: list[SubnetEntry] = []
-    for first, last, at in plan.network_spans():
-        entries[at].reservations ^= policy.hosts.local.checksum(first, last)
-        span = plan.network_of(at).span
+    outside_hosts: list[SubnetEntry] = []
+    for first, last, subnet_scope in plan.network_spans():
+        entries[subnet_scope].reservations ^= policy.hosts.local.checksum(first, last)
+        span = plan.network_of(subnet_scope).span
         if span[0] <= first and last <= span[1]:
             continue
         for low, high in AddressSet([span]).gaps(first, last):
-            beside += [SubnetEntry(address, 32, at in served) for address in policy.hosts.addresses_in(low, high)]
-    ordered = sorted([*entries.values(), *beside], key=lambda entry: (entry.prefix, entry.prefix_len))
-    found = SubnetList([*ordered, *_ipv6_entries(plan, served, lease_time_s)], plan.pool.block_size)
-    found.names = {tag_of(subnet.network): subnet.network for subnet in policy.subnets6}
-    return found
+            for address in policy.hosts.addresses_in(low, high):
+                outside_hosts.append(SubnetEntry(address, 32, is_served=subnet_scope in served))
+    ordered = sorted([*entries.values(), *outside_hosts], key=lambda entry: (entry.prefix, entry.prefix_len))
+    summary = SubnetList([*ordered, *_ipv6_entries(plan, served, lease_time_s)], plan.pool.block_size)
+    summary.names = {tag_of(subnet.network): subnet.network for subnet in policy.subnets6}
+    return summary
 
 
 def likely_served(coming: AddressPlan, present: AddressPlan, served: frozenset[int]) -> frozenset[int]:
@@ -88,11 +107,14 @@ def likely_served(coming: AddressPlan, present: AddressPlan, served: frozenset[i
 def _networks(plan: AddressPlan) -> dict[int, Network | Prefix | None]:
     """Return the network of each IPv4 subnet and IPv6 pool, by scope. Unlike a scope, a network outlasts an edit."""
     scopes = [*plan.subnet_scopes(), *plan.scope_numbers[plan.ipv4_scopes :]]
-    return {x: plan.network_of(x) if x < plan.ipv4_scopes else plan.network6_of(x) for x in scopes}
+    return {scope: plan.network_of(scope) if scope < plan.ipv4_scopes else plan.network6_of(scope) for scope in scopes}
 
 
 def _ipv6_entries(plan: AddressPlan, served: frozenset[int], lease_time_s: int) -> list[SubnetEntry]:
-    """List each IPv6 subnet under its tag, with a checksum of its delegated lengths as ``size``; then the slots."""
+    """Return an entry for each IPv6 subnet, then one for each run of slots.
+
+    In a subnet's entry, ``size`` is a checksum of the delegated prefix lengths.
+    """
     slots = plan.slots
     mask = plan.pool.block_size - 1
     if slots is None:
@@ -100,7 +122,7 @@ def _ipv6_entries(plan: AddressPlan, served: frozenset[int], lease_time_s: int) 
     entries = []
     for subnet, pools in zip(slots.subnets, slots.pools_of, strict=True):
         entry = SubnetEntry(tag_of(subnet.network), 32, plan.ipv4_scopes + pools[0] in served, is_configured=True)
-        prefixes = sorted((str(each.prefix), each.length) for each in subnet.prefix_pools)
+        prefixes = sorted((str(pool.prefix), pool.length) for pool in subnet.prefix_pools)
         entry.ranges = zlib.crc32(repr((sorted(map(str, subnet.ranges)), subnet.is_dynamic, prefixes)).encode())
         entry.size = zlib.crc32(bytes(sorted({length for _, length in prefixes}))) if prefixes else 0
         entry.lease_time_s = subnet.profile.lease_time_s or lease_time_s
@@ -109,12 +131,13 @@ def _ipv6_entries(plan: AddressPlan, served: frozenset[int], lease_time_s: int) 
         if not host.is_shared:  # a prefix outside the pools counts for the first subnet
             entry = entries[max(0, slots.pools[slots.pool_at(slot)].subnet)]
             entry.reservations ^= zlib.crc32(host.fingerprint(), slot & LOW_HALF)
-    blocks: dict[bool, list[Span]] = {True: [], False: []}
+    blocks: dict[bool, list[Span]] = {True: [], False: []}  # by whether they are served
     for first, last, scope in plan.slot_spans():
         blocks[scope in served].append((first & ~mask, last | mask))
     for is_served, unmerged in blocks.items():
         spans = merge_spans(unmerged)
-        entries += [SubnetEntry(Address(x & LOW_HALF), 32, is_served, first=x, last=last) for x, last in spans]
+        for first, last in spans:
+            entries.append(SubnetEntry(Address(first & LOW_HALF), 32, is_served, first=first, last=last))
     return entries
 
 
@@ -122,8 +145,9 @@ def differences(ours: SubnetList, theirs: SubnetList) -> tuple[str, ...]:
     """Describe how two nodes disagree about addresses that both have."""
     if ours.digest == theirs.digest:
         return ()
-    ipv4 = [[entry for entry in each.entries if entry.prefix < FIRST_SLOT] for each in (ours, theirs)]
-    return tuple(islice(chain(_differences(ipv4[0], ipv4[1]), _ipv6_differences(ours, theirs)), MAX_DIFFERENCES))
+    our_ipv4 = [entry for entry in ours.entries if entry.prefix < FIRST_SLOT]
+    their_ipv4 = [entry for entry in theirs.entries if entry.prefix < FIRST_SLOT]
+    return tuple(islice(chain(_differences(our_ipv4, their_ipv4), _ipv6_differences(ours, theirs)), MAX_DIFFERENCES))
 
 
 def _ipv6_differences(ours: SubnetList, theirs: SubnetList) -> Iterator[str]:
@@ -161,10 +185,11 @@ def default_lease_differences(ours: SubnetList, theirs: SubnetList) -> tuple[str
     """Describe the different lease times of the networks that lack a [[subnet]] on either node."""
     there = {_network(entry): entry for entry in theirs.entries} if ours.digest != theirs.digest else {}
     pairs = [(own, there[_network(own)]) for own in ours.entries if _network(own) in there]
-    found = [
-        x for own, other in pairs if not (own.is_configured and other.is_configured) for x in _lease_time(own, other)
-    ]
-    return tuple(found[:MAX_DIFFERENCES])
+    texts: list[str] = []
+    for own, other in pairs:
+        if not (own.is_configured and other.is_configured):
+            texts += _lease_time(own, other)
+    return tuple(texts[:MAX_DIFFERENCES])
 
 
 def shorter_lease_s(ours: SubnetList, theirs: SubnetList) -> int:
@@ -172,7 +197,7 @@ def shorter_lease_s(ours: SubnetList, theirs: SubnetList) -> int:
     if ours.digest == theirs.digest:
         return NEVER
     here = {_network(entry): entry.lease_time_s for entry in ours.entries}
-    shorter = [x.lease_time_s for x in theirs.entries if 0 < x.lease_time_s < here.get(_network(x), 0)]
+    shorter = [other.lease_time_s for other in theirs.entries if 0 < other.lease_time_s < here.get(_network(other), 0)]
     return min(shorter, default=NEVER)
 
 
@@ -188,8 +213,11 @@ def _nested(one: dict[Network, SubnetEntry], other: dict[Network, SubnetEntry]) 
     subnet_at = finder(subnets)
     for network, entry in one.items():
         at = subnet_at(network.prefix)
-        # Link networks inside a common prefix may differ between nodes.
-        outer = subnets[at] if at is not None else prefix if entry.is_configured or entry.is_prefix else None
+        outer: Network | None = None
+        if at is not None:
+            outer = subnets[at]
+        elif entry.is_configured or entry.is_prefix:  # the networks of links inside a common prefix may differ
+            outer = prefix
         if network not in other and outer is not None and network.prefix in outer and network.last in outer:
             yield network, outer
 
