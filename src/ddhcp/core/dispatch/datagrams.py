@@ -1,4 +1,10 @@
-"""Authenticate, decode and dispatch the datagrams from the server link."""
+"""Authenticate, decode and dispatch the datagrams from the server link.
+
+Every message from another node enters the core here. A node's *identity* is its first address on the server link, and
+its *locator* is the address that it has now. Where they differ, an *envelope* around the datagram names the identity. A
+*sealed* datagram is authenticated with the swarm key. A *clone* is a second process with the same identity, such as a
+copied VM.
+"""
 
 from __future__ import annotations
 
@@ -24,6 +30,7 @@ def _aged(claims: tuple[Claim, ...], waited_s: int) -> tuple[Claim, ...]:
     """Shorten block claims by the time that they were queued, dropping those that have expired."""
     if not waited_s:
         return claims
+    # A timeout of 0 releases a block, so a claim that has aged to 0 is dropped, while a real release is kept.
     left = (Claim(claim.index, max(0, claim.timeout_s - waited_s)) for claim in claims)
     return tuple(aged for aged, claim in zip(left, claims, strict=True) if aged.timeout_s or not claim.timeout_s)
 
@@ -39,7 +46,7 @@ class PeerDispatcher(Component):
         self._other_pools = PoolMigration(components, self._unauthenticated)
 
     def receive(self, event: SwarmReceived, now: float) -> None:
-        """Process one datagram from the server link."""
+        """Process one datagram from the server link: identify its sender, filter it, and check its authentication."""
         context = self._context
         if event.multicast:
             context.tally.multicasts += 1
@@ -62,23 +69,27 @@ class PeerDispatcher(Component):
             source = transport.sender(data, locator) if transport.routes else NodeIdentity(locator)
             flags = 0
         if transport.is_routed(locator) and context.authenticator.has_key and not is_sealed(data):
-            context.count("swarm.drop.unsealed")  # anybody can send from beyond the link
+            context.count("swarm.drop.unsealed")  # anybody can send from beyond the link, so the key is required
             return
         if flags & IS_CLONE_CHECK:
             self._components.identity.on_clone_check(data, source, locator, now)
             return
         if source == context.address or locator == transport.local:
             context.count("swarm.drop.own")
-            if locator != transport.local:
+            if locator != transport.local:  # not an echo: another machine uses this node's identity
                 self._components.identity.on_own_identity(data, locator, now)
             return
+        # A node reads nothing else while it checks whether it is a clone, and cannot read sealed data without a key.
         if transport.is_checking or not self._components.rivals.can_read(data, source, now):
             return
+        # While a peer moves to another address, a datagram without an envelope may be misattributed.
         is_plain = bool(transport.routes) and source == locator
         if is_plain and (transport.may_be_clone(source, now) or transport.predates_move(data, locator, now)):
             return
         if not self._unauthenticated.accepts_datagram(data, source, now):
             return
+        # One datagram can yield no message, or several: replay protection holds messages back until their sender has
+        # answered a challenge.
         for message, is_for_all in context.authenticator.incoming(data, source, is_multicast, now, locator):
             if source != locator or transport.routes:
                 self._components.identity.on_heard(source, message[:NODE_ID_SIZE], locator, now)
@@ -97,6 +108,7 @@ class PeerDispatcher(Component):
                 context.count(f"swarm.drop.{error.reason}")
                 return
             node_id, message, home = translated
+        # Claims and inquiries must come by multicast, and lease messages by unicast. Extensions may use either.
         if is_multicast != isinstance(message, _BY_MULTICAST) and not isinstance(message, Extension):
             context.count("swarm.drop.wrong-channel")
             return
@@ -108,6 +120,7 @@ class PeerDispatcher(Component):
         self._components.claims.on_peer_seen(source)
         if peer.is_unreachable:
             self._components.channels.on_peer_seen(peer, now)
+        # Version 0.4 sends only the low 32 bits of the numbers that stand for IPv6 addresses and their blocks.
         if isinstance(message, _BY_MULTICAST) or (isinstance(message, LeaseMessage) and has_narrow_slots(peer)):
             message = self._narrow.widen_message(message)
         accepted = self._unauthenticated.filter_message(message, peer)
@@ -124,7 +137,7 @@ class PeerDispatcher(Component):
             context.counters["mcast.recv_inquire"] += 1
             if message.indices:
                 self._components.peer_claims.on_inquire(peer, message.indices, now)
-            else:
+            else:  # an empty INQUIRE asks for all claims
                 self._components.relayed.answer(peer, now)
         elif isinstance(message, LeaseMessage):
             self._components.renewals.on_message(message, peer, now)

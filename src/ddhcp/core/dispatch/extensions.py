@@ -1,4 +1,9 @@
-"""Dispatch ddhcp's extension messages to the components that handle them."""
+"""Dispatch ddhcp's extension messages to the components that handle them.
+
+Extensions are the messages that ddhcp adds to the protocol of the C daemon ddhcpd; ``swarm/_extensions.py`` describes
+them. ``datagrams.py`` has authenticated a message before it arrives here. A message is *stale* if it has waited too
+long in this node's receive queue.
+"""
 
 from __future__ import annotations
 
@@ -68,9 +73,11 @@ class ExtensionDispatcher:
         except DecodeError as error:
             self._context.count(f"swarm.drop.{error.reason}")
             return
-        if peer.home is not None:
+        if peer.home is not None:  # the peer has another -N prefix, from which its block indices count
             message = rebase_extension(message, peer.home, self._context.pool)
-        if not has_wide_slots(peer) and not (isinstance(message, Subnets) and message.entries):  # see Peer.knows
+        # Version 0.4 sends only the low 32 bits of the numbers that stand for IPv6 addresses. Its subnet list stays in
+        # that form, which ``Peer.knows`` allows for.
+        if not has_wide_slots(peer) and not (isinstance(message, Subnets) and message.entries):
             message = self._components.narrow.widen_message(message)
         message = self._unauthenticated.filter_message(message, peer)
         if message is None:
@@ -93,10 +100,12 @@ class ExtensionDispatcher:
         """Pass a HELLO message to all components that track peers or consent to claims."""
         components = self._components
         blocks = message.blocks
-        described = _description(peer)
+        description_before = _description(peer)
         is_answer = bool(blocks) and not message.wants_answer
         if is_answer and components.channels.may_be_unaware_of_loss(peer, message.incarnation):
-            blocks = ()  # this node asks again
+            # A partner that has lost records unknowingly might consent to a block in which it has leases. Ignore its
+            # consent; this node asks again.
+            blocks = ()
             components.channels.greet(peer, now)
         consents = components.consents.on_hello(message, blocks, peer, now) if blocks else ()
         is_new = components.discovery.on_hello(message, peer, now, consents, is_multicast=is_multicast)
@@ -115,24 +124,24 @@ class ExtensionDispatcher:
             components.roster.on_peer_started(now)
             components.directory.on_peer_started(peer, now)
             components.usage.tell(peer)
-        if is_new or described != _description(peer):
+        if is_new or description_before != _description(peer):
             components.supervisor.on_candidate(peer, now)
 
     def _on_subnets(self, message: Subnets, peer: Peer, now: float) -> None:
         components = self._components
-        described = _description(peer)
+        description_before = _description(peer)
         if message.usage:
             components.usage.on_report(message, peer)
         components.subnet_exchange.on_message(message, peer, now)
-        if peer.is_ddhcp and described != _description(peer):
+        if peer.is_ddhcp and description_before != _description(peer):
             components.detector.on_subnets(peer, now)
             components.supervisor.on_candidate(peer, now)
 
     def _on_hearsay(self, message: Hearsay, peer: Peer, now: float) -> None:
         """Handle a peer's message of relayed block claims (HEARSAY); its own claims count as an announcement."""
-        own = self._components.peer_claims.senders_claims(message, peer)
-        if own:
-            self._components.peer_claims.on_unicast_claims(peer, own, now)
+        senders_claims = self._components.peer_claims.senders_claims(message, peer)
+        if senders_claims:
+            self._components.peer_claims.on_unicast_claims(peer, senders_claims, now)
             self._components.discovery.identify(peer, now)
         self._components.peer_claims.on_hearsay(message, peer, now)
 
@@ -141,13 +150,16 @@ class ExtensionDispatcher:
         self._context.count("swarm.drop.earlier-version")
 
     def _on_stray_clone_check(self, message: CloneCheck, peer: Peer, now: float) -> None:
+        """Drop a CLONE-CHECK that lacks the envelope flag by which ``datagrams.py`` recognises a proper one."""
         self._context.count("swarm.drop.wrong-channel")
 
     def _on_memo(self, message: Memo, peer: Peer, now: float) -> None:
+        """Pass a management message between daemons (MEMO) on to the driver; the core does not read it."""
         is_trusted = not self._context.authenticator.is_unauthenticated(peer.address)
         self._context.effects.append(HeardMemo(message.data, peer.address, is_trusted))
 
     def _on_unauthenticated_challenge(self, message: Challenge, peer: Peer, now: float) -> None:
+        """Drop a CHALLENGE without authentication. The authenticator has consumed any proper one."""
         self._context.count("swarm.drop.unsealed-challenge")
 
     def _on_trusted(self, address: NodeIdentity, locator: bytes, now: float) -> None:
@@ -170,5 +182,7 @@ class ExtensionDispatcher:
 
 
 def _description(peer: Peer) -> tuple[object, ...]:
-    """Return the attributes that decide whether a peer is a candidate for replica sets."""
-    return peer.capabilities, peer.plans[1], [each.spans for each in (peer.pool, peer.served) if each is not None]
+    """Return the attributes that decide whether a peer may store copies of this node's leases, to detect changes."""
+    _, plan_digest = peer.plans
+    spans = [addresses.spans for addresses in (peer.pool, peer.served) if addresses is not None]
+    return peer.capabilities, plan_digest, spans

@@ -1,9 +1,13 @@
 """Translate the messages of nodes that have another home prefix (``-N``) or another block size.
 
-Block indices are relative to the prefix in the message header. A node since version 0.3 is a full peer once its
-indices are rebased. Of classic and older nodes only claims and inquiries are accepted, which keeps both sides out of
-each other's blocks while ``network`` is changed node by node. A node with another block size is never a peer; see
-``state/other_sizes.py``.
+Such nodes meet while an operator changes ``network`` node by node. A block index counts from the prefix in the message
+header, so one block has different indices at the two nodes. To *rebase* an index is to convert it to this node's
+prefix. There are three kinds of sender:
+
+* A node since version 0.3 is a *full peer* once its indices are rebased.
+* A ddhcpd or older ddhcp node is a *foreign peer*. Only its claims and inquiries are accepted, which keeps both sides
+  out of each other's blocks.
+* A node with another block size is never a peer, but its claims are noted; see ``state/other_sizes.py``.
 """
 
 from __future__ import annotations
@@ -34,10 +38,10 @@ from ..state.limits import RateLimiter, remember
 from ..wiring import Components
 from .unauthenticated_peers import UnauthenticatedPeers
 
-# Announcements for nodes with another block size, which may ask without end.
+# The rate limit of announcements in reply to nodes with another block size, which may ask without end.
 ANSWER_BURST: Final = 4
 ANSWER_INTERVAL_S: Final = 60.0
-_NO_BLOCK: Final = BlockIndex(0xFFFFFFFF)
+_NO_BLOCK: Final = BlockIndex(0xFFFFFFFF)  # replaces an invalid index, so that the receiver drops it
 
 
 class PoolMigration(Component):
@@ -87,10 +91,11 @@ class PoolMigration(Component):
         """
         if isinstance(message, UpdateClaim):
             for claim in message.claims:
-                if claim.timeout_s and (indices := self._overlapping(claim.index, theirs)):
+                indices = self._overlapping(claim.index, theirs) if claim.timeout_s else []
+                if indices:
                     self._other_sizes.note_claim(indices, claim.timeout_s, now)
                     self._other_sizes.note_node(source, now)
-        elif self._owns_block_in(theirs):  # a node that finds no free block announces nothing
+        elif self._owns_block_in(theirs):  # a node that finds no free block has no claims, but still counts
             self._other_sizes.note_node(source, now)
         if isinstance(message, Inquire) and self._is_asked(message, theirs) and self._answers.allows(0, now):
             self._announcer.refresh_soon(now)
@@ -99,6 +104,7 @@ class PoolMigration(Component):
         return any(self._context.pool.first_address(index) in theirs for index in self._table.ours)
 
     def _is_asked(self, inquiry: Inquire, theirs: Pool) -> bool:
+        """Return whether an INQUIRE concerns a block of this node. An empty one asks about the sender's whole pool."""
         ours = self._table.ours
         if not inquiry.indices:
             return self._owns_block_in(theirs)
@@ -110,8 +116,9 @@ class PoolMigration(Component):
             return []
         pool = self._context.pool
         first = theirs.first_address(index)
-        indices = [pool.index_of(Address(x)) for x in range(first, first + theirs.block_size, pool.block_size)]
-        return [each for each in indices if pool.has_block(each) and self._leases.plan.dynamic_addresses(each)]
+        starts = range(first, first + theirs.block_size, pool.block_size)
+        indices = [pool.index_of(Address(start)) for start in starts]
+        return [ours for ours in indices if pool.has_block(ours) and self._leases.plan.dynamic_addresses(ours)]
 
     def _is_full_peer(self, message: Message, source: NodeIdentity) -> bool:
         if isinstance(message, Extension) and message.command == HELLO:
@@ -121,6 +128,7 @@ class PoolMigration(Component):
         return peer is not None and has_subnets(peer)
 
     def _on_foreign_peer(self, message: Message, source: NodeIdentity, node_id: bytes, now: float) -> None:
+        """Process the claims and inquiries of a foreign peer, as far as they concern this node's pool."""
         pool = self._context.pool
         peer = replace(self._foreign_peers.get(source) or Peer(source, node_id, now), node_id=node_id, heard_at=now)
         remember(self._foreign_peers, source, peer, MAX_PEERS)
@@ -145,7 +153,9 @@ def _rebase(index: BlockIndex, theirs: Pool, ours: Pool) -> BlockIndex:
 
 def _rebase_classic(message: Message, theirs: Pool, ours: Pool) -> Message:
     if isinstance(message, UpdateClaim):
-        return UpdateClaim(tuple(Claim(_rebase(x.index, theirs, ours), x.timeout_s) for x in message.claims))
+        return UpdateClaim(
+            tuple(Claim(_rebase(claim.index, theirs, ours), claim.timeout_s) for claim in message.claims)
+        )
     if isinstance(message, Inquire):
         return Inquire(tuple(_rebase(index, theirs, ours) for index in message.indices))
     return message
@@ -156,5 +166,6 @@ def rebase_extension(message: object, theirs: Pool, ours: Pool) -> object:
     if isinstance(message, Hello):
         return replace(message, blocks=tuple(_rebase(index, theirs, ours) for index in message.blocks))
     if isinstance(message, Hearsay):
-        return replace(message, claims=tuple(replace(x, index=_rebase(x.index, theirs, ours)) for x in message.claims))
+        claims = tuple(replace(claim, index=_rebase(claim.index, theirs, ours)) for claim in message.claims)
+        return replace(message, claims=claims)
     return message

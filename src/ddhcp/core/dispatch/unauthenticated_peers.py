@@ -1,6 +1,8 @@
 """Restrict unauthenticated peers while ``key-mode`` is "mixed".
 
-They may own blocks and forward renewals, but cannot change the blocks or bindings of authenticated nodes.
+In that mode, nodes with the swarm key work beside nodes without it, such as ddhcpd. Anybody could send the latter's
+messages. So such peers may own blocks and forward renewals, but cannot change the blocks or bindings of authenticated
+nodes. A datagram is *sealed* if it is authenticated, and a peer is *trusted* once it has proven that it has the key.
 """
 
 from __future__ import annotations
@@ -65,19 +67,20 @@ class UnauthenticatedPeers(Component):
     def _filter(self, message: object, peer: Peer) -> object:
         pool = self._context.pool
         if isinstance(message, UpdateClaim):
-            claims = (x for x in message.claims if self._may_claim(x.index, x.timeout_s > 0))
+            claims = (claim for claim in message.claims if self._may_claim(claim.index, claim.timeout_s > 0))
             return replace(message, claims=tuple(claims))
         if isinstance(message, Hearsay):
-            valid = (x for x in message.claims if self._may_claim(x.index, x.owner == peer.address))
+            valid = (heard for heard in message.claims if self._may_claim(heard.index, heard.owner == peer.address))
             return replace(message, claims=tuple(valid))
         if isinstance(message, Hello):
-            # It must not become a replica, or have addresses excluded from allocation.
+            # The peer must not become a replica, or have addresses excluded from allocation.
             return replace(without_replication(message), served=())
         is_about_protected = (
             isinstance(message, (Found, Surrender))
             and message.address in pool
             and self._is_protected(pool.index_of(message.address))
         )
+        # The peer may not replicate leases, declare nodes down, forward a RELEASE, or borrow a free address.
         is_refused = (
             is_about_protected
             or isinstance(message, (Sync, Roster))
@@ -89,15 +92,16 @@ class UnauthenticatedPeers(Component):
     def _is_protected(self, index: BlockIndex) -> bool:
         """Return whether a node with the swarm key owns address block ``index``."""
         owner = self._authority.owner_address(index)
-        is_foreign = owner is not None and self._authenticator.is_trusted(owner)
-        return is_foreign or self._table.state(index) is BlockState.OURS
+        is_of_trusted_peer = owner is not None and self._authenticator.is_trusted(owner)
+        return is_of_trusted_peer or self._table.state(index) is BlockState.OURS
 
-    def _may_claim(self, index: BlockIndex, is_its_own: bool) -> bool:
+    def _may_claim(self, index: BlockIndex, is_senders_claim: bool) -> bool:
         """Return whether to process an unauthenticated peer's block claim.
 
-        A claim of one of this node's blocks is processed, so that this node objects to it.
+        ``is_senders_claim``: the sender claims the block for itself, rather than releasing it or naming another owner.
+        Such a claim of one of this node's blocks is processed, so that this node objects to it.
         """
-        if not self._is_protected(index) or (is_its_own and self._table.state(index) is BlockState.OURS):
+        if not self._is_protected(index) or (is_senders_claim and self._table.state(index) is BlockState.OURS):
             return True
         self._context.count("swarm.drop.outweighed-claim")
         return False

@@ -1,6 +1,9 @@
 """Invent options that a client may have sent, to find out which classes a lease's client may be in.
 
-A lease does not record all the options that classes test.
+Before a configuration edit, ``lost_leases.py`` predicts which clients will lose their address. That can depend on
+client classes, but a lease does not record all the options that classes test. So each lease is tried with several
+*samples*, which are sets of options. Example: if one class tests for the vendor class "phone" and another for the user
+class "lab", the samples have neither option, one of them, or both.
 """
 
 from __future__ import annotations
@@ -12,51 +15,52 @@ from ...dhcp import constants as c
 from ..definitions.client_class import ClientClass, Pattern, Sent
 
 MAX_SAMPLES: Final = 64  # each is tried with every lease; beyond this, values are no longer combined
-_RECORDED: Final = (c.OPT_HOSTNAME, c.OPT_CLIENT_ID)
-_BY_ENTERPRISE: Final = (124, 125)  # RFC 3925
+_RECORDED: Final = (c.OPT_HOSTNAME, c.OPT_CLIENT_ID)  # a lease has these, so they need not be invented
+_BY_ENTERPRISE: Final = (124, 125)  # options whose parts begin with a 4-byte enterprise number (RFC 3925)
 _MAX_VALUE: Final = 255
 
 
 def deciding_classes(classes: Sequence[ClientClass], admitted: Sequence[str]) -> list[ClientClass]:
     """Return the classes that decide about an address: the ``admitted`` and denied ones, and those they refer to."""
     names = set(admitted)
-    found: list[ClientClass] = []
-    for each in reversed(classes):  # a class refers only to earlier ones
-        if each.deny or each.name in names:
-            names.update([*each.any_of, *each.all_of, *each.none_of])
-            found.append(each)
-    return found
+    deciding: list[ClientClass] = []
+    for client_class in reversed(classes):  # a class refers only to earlier ones
+        if client_class.deny or client_class.name in names:
+            names.update([*client_class.any_of, *client_class.all_of, *client_class.none_of])
+            deciding.append(client_class)
+    return deciding
 
 
 def samples(classes: Sequence[ClientClass]) -> list[dict[int, bytes]]:
     """Return sets of options that meet the criteria of these classes in each combination, first the empty set."""
     by_code: dict[int, set[bytes]] = {}
-    for each in classes:
-        for code, value in _tested(each):
+    for client_class in classes:
+        for code, value in _tested(client_class):
             by_code.setdefault(code, set()).add(value)
-    found: list[dict[int, bytes]] = [{}]
+    combinations: list[dict[int, bytes]] = [{}]
     for code in sorted(by_code):
         values = sorted(by_code[code])
         if len(values) > 1:
             values.append(b"".join(values))  # one option can hold several user classes, parts or sub-options
-        is_combined = len(found) * (len(values) + 1) <= MAX_SAMPLES
-        others = found if is_combined else found[:1]
-        found = found + [other | {code: value} for other in others for value in values]
-    return found
+        is_combined = len(combinations) * (len(values) + 1) <= MAX_SAMPLES
+        others = combinations if is_combined else combinations[:1]
+        combinations = combinations + [other | {code: value} for other in others for value in values]
+    return combinations
 
 
-def _tested(each: ClientClass) -> list[tuple[int, bytes]]:
+def _tested(client_class: ClientClass) -> list[tuple[int, bytes]]:
     """Return an option with its value for each alternative of a class's criteria."""
-    found = [(c.OPT_VENDOR_CLASS, value) for value in each.vendor_prefixes]
-    found += [(c.OPT_USER_CLASS, _with_length(value)) for value in each.user_classes]
-    for sent in each.sent:
+    options = [(c.OPT_VENDOR_CLASS, value) for value in client_class.vendor_prefixes]
+    options += [(c.OPT_USER_CLASS, _with_length(value)) for value in client_class.user_classes]
+    for sent in client_class.sent:
         if not sent.is_from_relay and sent.code not in _RECORDED:
-            values = [*sent.values, *sent.beginnings, *sent.parts, *[_fitting(x) for x in sent.patterns]]
-            found += [(sent.code, _enclosed(sent, value)) for value in values]
-    return found
+            values = [*sent.values, *sent.beginnings, *sent.parts, *[_fitting(pattern) for pattern in sent.patterns]]
+            options += [(sent.code, _enclosed(sent, value)) for value in values]
+    return options
 
 
 def _fitting(pattern: Pattern) -> bytes:
+    """Return a value that matches a pattern, with zeros wherever the pattern allows any byte."""
     value = bytes(pattern.size)
     for at, piece in pattern.pieces:
         value = value[:at] + piece + value[at + len(piece) :]
@@ -72,5 +76,5 @@ def _enclosed(sent: Sent, value: bytes) -> bytes:
 
 
 def _with_length(value: bytes) -> bytes:
-    kept = value[:_MAX_VALUE]
-    return bytes((len(kept),)) + kept
+    truncated = value[:_MAX_VALUE]
+    return bytes((len(truncated),)) + truncated

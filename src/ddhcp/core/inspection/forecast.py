@@ -1,5 +1,13 @@
 """Read-only queries that say when an address can go to a new client, and what must happen first.
 
+An operator who reserves or releases an address, or adds a range, is told if the change takes effect only later. There
+are three causes of delay:
+
+* Another client has a binding there. An ended binding is *kept* until all servers agree that it is over.
+* Each free address has one *allocator*, the only server that may lease it, and that server is unreachable. It must
+  return, or be declared *down* by the operator or by a timer.
+* A *wait* follows the loss of a server: its addresses are withheld until any lease unknown here has ended.
+
 A forecast is an upper bound, and no decision depends on it. ``tests/daemon/test_delayed_edits.py`` compares forecasts
 with what clients get.
 """
@@ -29,7 +37,10 @@ from .waits import WaitInspection
 
 @dataclass(frozen=True, slots=True)
 class Forecast:
-    """The steps, in order, after which an address is available. A forecast without steps is false."""
+    """The steps, in order, after which an address is available.
+
+    A forecast without steps is false, and ``|`` combines the steps of two forecasts.
+    """
 
     missing: frozenset[NodeIdentity] = frozenset()  # these servers return, or are declared down
     needs_release: bool = False  # the operator ends another client's binding
@@ -52,7 +63,7 @@ class Forecast:
 
 @dataclass(frozen=True, slots=True)
 class Takeover:
-    """The seconds until this node may use the free addresses of its missing partners, with the hold included.
+    """The seconds until this node may use the free addresses of its missing partners, with the wait included.
 
     ``by_command_s``: if they are declared down now. ``by_timer_s``: without a command; infinity if no timer runs.
     ``sooner``: the subnets whose shorter leases free the stored blocks before that, the earliest first.
@@ -68,7 +79,7 @@ class ForecastInspection(Component):
 
     def __init__(self, components: Components, running: WaitInspection) -> None:
         super().__init__(components)
-        self._running = running
+        self._running_waits = running
         self._authority = components.authority
         self._arbitration = components.arbitration
         self._detector = components.detector
@@ -90,14 +101,15 @@ class ForecastInspection(Component):
             return Forecast() if _is_of(lease, host) else self._of_binding(lease, host, now)
         if not self._needs_allocator(address, host, now):
             return Forecast()
-        running = self._running
+        running = self._running_waits
         wait = running.at(address, now)
-        found = Forecast(
-            wait_s=max([0.0 if wait is None else wait.ends_s, *running.of_deciders(address, now).values()])
-        )
-        found |= self._of_partners_lost_stores(address, now)
+        own_wait_s = 0.0 if wait is None else wait.ends_s
+        forecast = Forecast(wait_s=max([own_wait_s, *running.of_deciders(address, now).values()]))
+        forecast |= self._of_partners_lost_stores(address, now)
         missing = [node for node in running.missing_holders(address, now) if not running.is_down(node)]
-        return found | self._of_takeover(missing, self._context.pool.index_of(address), now) if missing else found
+        if missing:
+            forecast |= self._of_takeover(missing, self._context.pool.index_of(address), now)
+        return forecast
 
     def of_release(self, address: Address, now: float) -> Forecast:
         """Return when another client can get an address that is released now."""
@@ -117,21 +129,22 @@ class ForecastInspection(Component):
         by_timer_s = self.timed_takeover_s(None, now)
         plan = self._leases.plan
         stored = self._replica_sets.all() if by_timer_s < math.inf else []
+        # Blocks of the same scopes (subnets or pools) have the same times, so one example of each is enough.
         examples = {tuple(plan.scopes_in(replicas.index)): replicas.index for replicas in stored}
         sooner: dict[str, float] = {}
         for scopes, index in examples.items():
             left_s = self.timed_takeover_s(index, now)
             for scope in scopes:
-                subnet = self._running.subnet_of(scope)
+                subnet = self._running_waits.subnet_of(scope)
                 if plan.size_of(scope) and 0 < left_s < sooner.get(subnet, by_timer_s):
                     sooner[subnet] = left_s
-        ordered = tuple(sorted(sooner.items(), key=lambda each: (each[1], each[0])))
-        return Takeover(self._hold_s(nodes, None, now), by_timer_s, ordered)
+        ordered = tuple(sorted(sooner.items(), key=lambda pair: (pair[1], pair[0])))  # by time, then by subnet
+        return Takeover(self._wait_if_lost_s(nodes, None, now), by_timer_s, ordered)
 
     def timed_takeover_s(self, index: BlockIndex | None, now: float) -> float:
         """Return the seconds until the missing partners' addresses in a block are usable without a command.
 
-        That is after the timer and the hold that follows it; infinity if no timer runs. None stands for all blocks.
+        That is after the timer and the wait that follows it; infinity if no timer runs. None stands for all blocks.
         """
         missing = self._missing_partners()
         stored = index if index is not None and self._leases.has_block(index) else None
@@ -139,12 +152,14 @@ class ForecastInspection(Component):
         ends = []
         for peer in missing:
             down_at = self._detector.down_at(peer, stored)
-            if down_at - now >= NEVER / 2 or self._partners.is_heard(peer, now):
+            has_no_timer = down_at - now >= NEVER / 2
+            if has_no_timer or self._partners.is_heard(peer, now):
                 return math.inf
             alone_until = self._losses.alone_until_timer(peer.address, down_at)
             loss = Loss(down_at, alone_until, lacks_copy=len(missing) > 1)
             ends_at = self._times.wait_ends_at(self._ledger.present(peer.address), loss, index)
-            if is_unclaimed and not self._standing.is_back_from_stop:  # a partner's share ends with its last claim
+            if is_unclaimed and not self._standing.is_back_from_stop:
+                # A partner's right to unclaimed blocks ends when no claim of that partner can still run.
                 ends_at = min(ends_at, max(down_at, Peers.active_until(peer, self._context.silence_s)))
             ends.append(ends_at)
         return max(ends, default=math.inf) - now
@@ -159,8 +174,8 @@ class ForecastInspection(Component):
         pool = self._context.pool
         for replicas in self._replica_sets.shared_with(peer.address):
             first = pool.first_address(replicas.index)
-            is_near = added.overlaps(first, first + pool.block_size - 1)
-            if is_near and any(x in added for x in self._leases.unbound_at(replicas.index, peer.address)):
+            has_added = added.overlaps(first, first + pool.block_size - 1)
+            if has_added and any(address in added for address in self._leases.unbound_at(replicas.index, peer.address)):
                 return True
         return False
 
@@ -179,28 +194,31 @@ class ForecastInspection(Component):
     def _of_binding(
         self, lease: Lease, host: Reservation | None, now: float, *, is_released_now: bool = False
     ) -> Forecast:
+        """Return the steps until a binding has ended, and its address can go to ``host`` or to any other client."""
         address = lease.address
         replicas = self._replica_sets.at(address)
-        voters = [x for x in replicas.peers if x.is_unreachable and not self._partners.cannot_have(x, lease, replicas)]
+        # The unreachable servers that may know the binding, and so must agree to its end.
+        unreachable = [peer for peer in replicas.peers if peer.is_unreachable]
+        voters = [peer for peer in unreachable if not self._partners.cannot_have(peer, lease, replicas)]
         missing = frozenset(peer.address for peer in voters)
-        found = Forecast(missing, is_bound=True, timer_s=self._timer_s(missing, replicas.index, now))
-        wait = self._running.at(address, now)
+        forecast = Forecast(missing, is_bound=True, timer_s=self._timer_s(missing, replicas.index, now))
+        wait = self._running_waits.at(address, now)
         if is_released_now:
             is_ended = all(self._was_silent(peer, now) for peer in voters)
         else:
             is_released = lease.ending.is_early and wait is None
             is_ended = is_released and all(self._was_silent(peer, lease.ending.released_at) for peer in voters)
         if not is_ended and self.is_releasable(address, now):
-            found |= Forecast(needs_release=True)
+            forecast |= Forecast(needs_release=True)
         elif not is_ended:
-            renewed_s = self._hold_s(found.missing, replicas.index, now, lease)
+            renewed_s = self._wait_if_lost_s(forecast.missing, replicas.index, now, lease)
             left_s = lease.expires_at + margin_s(lease) - now
-            found |= Forecast(wait_s=max(left_s, renewed_s, 0.0 if wait is None else wait.ends_s))
+            forecast |= Forecast(wait_s=max(left_s, renewed_s, 0.0 if wait is None else wait.ends_s))
         # A stopped partner that is declared down no longer counts as knowing a new reservation.
         ends_stop = any(map(self._partners.is_stopped, voters)) and self._leases.plan.is_in_ranges(address)
         if ends_stop or self._needs_allocator(address, host, now):
-            found |= self._of_allocator(address, now)
-        return found
+            forecast |= self._of_allocator(address, now)
+        return forecast
 
     def _was_silent(self, peer: Peer, released_at: float) -> bool:
         """Return whether a peer was already silent at a release.
@@ -219,12 +237,12 @@ class ForecastInspection(Component):
             return False
         if host is None:
             return True
-        absent = [x for x in self._peers.partners.values() if x.is_unreachable or x.is_down]
+        absent = [peer for peer in self._peers.partners.values() if peer.is_unreachable or peer.is_down]
         index = self._context.pool.index_of(address)
         has_lost_store = any(row.is_replaced for row in self._times.rows_with_leases(index, now))
         is_any_unaware = has_lost_store or self._waits.unmet_with_leases(index, now)
         if all(map(self._partners.is_stopped, absent)) and not is_any_unaware:
-            return False  # the others learn of the reservation within seconds
+            return False  # the running servers learn of the reservation within seconds
         replicas = self._replica_sets.get(index)
         return not self._authority.is_reserved_everywhere(address, replicas, now)
 
@@ -234,7 +252,10 @@ class ForecastInspection(Component):
         allocator = self._leases.allocator(address)
         if allocator == SELF:
             return Forecast(wait_s=max(0.0, self._waits.for_own_addresses(replicas).ends_at - now))
-        if missing := [x.address for x in replicas.peers if x.is_unreachable and allocator in (x.address, NOBODY)]:
+        # The allocator is NOBODY in a block that no server has claimed. Then any of the peers may have leased there.
+        unreachable = [peer.address for peer in replicas.peers if peer.is_unreachable]
+        missing = [node for node in unreachable if allocator in (node, NOBODY)]
+        if missing:
             return self._of_takeover(missing, replicas.index, now)
         if replicas.has_live(allocator):
             return Forecast(wait_s=max(0.0, self._waits.for_recovery(replicas, allocator).ends_at - now))
@@ -251,7 +272,7 @@ class ForecastInspection(Component):
     def _of_takeover(self, missing: list[NodeIdentity], index: BlockIndex | None, now: float) -> Forecast:
         """Return the wait that ``peer-down`` would begin. A takeover needs every missing partner declared down."""
         nodes = frozenset([*missing, *(peer.address for peer in self._missing_partners())])
-        return Forecast(nodes, wait_s=self._hold_s(nodes, index, now), timer_s=self._timer_s(nodes, index, now))
+        return Forecast(nodes, wait_s=self._wait_if_lost_s(nodes, index, now), timer_s=self._timer_s(nodes, index, now))
 
     def _timer_s(self, nodes: frozenset[NodeIdentity], index: BlockIndex | None, now: float) -> float:
         """Return the seconds until the timer counts the missing ``nodes`` as down for a block.
@@ -262,10 +283,10 @@ class ForecastInspection(Component):
         ends = [self._detector.down_at(peer, stored) for peer in self._missing_partners() if peer.address in nodes]
         return max([now, *ends]) - now
 
-    def _hold_s(
+    def _wait_if_lost_s(
         self, nodes: frozenset[NodeIdentity], index: BlockIndex | None, now: float, lease: Lease | None = None
     ) -> float:
-        """Return the hold that follows from the terms of these servers, if they are lost now."""
+        """Return the length of the wait if these servers are lost now, given their lease times and lead times."""
         loss = Loss(now, lacks_copy=len(nodes) > 1 or not self._standing.state.is_confirmed)
         ends = [self._times.wait_ends_at(self._ledger.present(node), loss, index, lease) for node in nodes]
         return max([now, *ends]) - now

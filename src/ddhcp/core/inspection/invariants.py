@@ -1,4 +1,9 @@
-"""What must be true of a node's tables between any two events. Each table checks its own indexes."""
+"""What must be true of a node's tables between any two events.
+
+The check catches a bug near its cause, above all in the simulator. Each table checks its own indexes, and this module
+checks the tables against each other. A block's *replica set* is the nodes that store its leases, and the set's
+*founder* is the node that first claimed the block.
+"""
 
 from __future__ import annotations
 
@@ -24,14 +29,13 @@ def check_invariants(components: Components, now: float) -> None:
         require(table.state(index) is not BlockState.CLAIMED, "a block has one owner")
     for replicas in sets.all():
         index = replicas.index
-        require(bool(replicas.epoch) or index not in table.ours, "an announced block has a founder")
-        require(
-            not components.authority.is_held(index) or index in components.own_blocks.holds, "every hold has a timer"
-        )
-        # The node has yet to wake up for a review, or for the expiry of its own claim.
-        is_due = components.supervisor.is_due(index, now) or (
-            index in table.ours and table.ours[index].expires_at <= now
-        )
+        has_founder = bool(replicas.epoch)
+        require(has_founder or index not in table.ours, "an announced block has a founder")
+        is_held = components.authority.is_held(index)  # allocation in the block is paused
+        require(not is_held or index in components.own_blocks.holds, "every hold has a timer")
+        # The lease table caches whether a block allocates (``is_open``). That may lag while the block awaits a review.
+        has_claim_expired = index in table.ours and table.ours[index].expires_at <= now
+        is_due = components.supervisor.is_due(index, now) or has_claim_expired
         if index not in sets.to_review and index not in table.changed and not is_due:
             is_allocating = components.authority.state(index, now).is_allocating
             require(leases.is_open(index) == is_allocating, "free addresses are offered just while a block allocates")

@@ -1,8 +1,10 @@
 """Find the running leases that one configuration renews and the next does not.
 
-A lease does not record all options that its client sends. So each lease is tried with every sample of options
-(``class_samples.py``) under which the former configuration renews it. Its loss is certain if the new configuration
-refuses them all.
+This lets the operator see which clients an edit would cost their address. A lease does not record all options that its
+client sends. So each lease is tried with every invented set of options (``class_samples.py``) under which the former
+configuration renews it. Its loss is certain if the new configuration refuses them all.
+
+A *scope* is the addresses that serve the same clients: a subnet, a class's ranges in a subnet, or an IPv6 pool.
 """
 
 from __future__ import annotations
@@ -30,11 +32,11 @@ class LostLease:
 
 
 @dataclass(slots=True)
-class _Place:
+class _ScopeChange:
     """What is computed once for all leases that have the same scope before the change, and the same after it."""
 
     samples: list[dict[int, bytes]]
-    may_be_cut_off: bool
+    may_be_cut_off: bool  # the subnet loses a link or relay agent, by which the client may have come
 
 
 class LostLeases:
@@ -43,9 +45,10 @@ class LostLeases:
     def __init__(self, before: RenewalTrial, after: RenewalTrial) -> None:
         self._before = before
         self._after = after
-        self._places: dict[tuple[ScopeNumber, ScopeNumber | None], _Place] = {}
-        self._movers: dict[Address, list[LostLease]] = {}  # by the reserved address that awaits them
-        self._kept_by_hosts: set[Address] = set()
+        self._scope_changes: dict[tuple[ScopeNumber, ScopeNumber | None], _ScopeChange] = {}
+        self._movers: dict[Address, list[LostLease]] = {}  # by the reserved address that their clients will get
+        self._kept_by_hosts: set[Address] = set()  # reserved addresses whose present client may keep them
+        # A plain host is a simple reservation by MAC address. An edit of nothing else allows a shortcut.
         is_of_hosts = after.policy.differs_only_in_plain_hosts(before.policy)
         self._is_of_plain_hosts = is_of_hosts and after.plan.changed_reservations(before.plan) is not None
 
@@ -57,18 +60,19 @@ class LostLeases:
         scope = self._before.scope_of(lease)
         if scope is None or self._is_untouched(lease):
             return None
-        place = self._place(scope, self._after.scope_of(lease))
-        answers = [self._after.renewal(lease, options) for options in place.samples]
+        change = self._scope_change(scope, self._after.scope_of(lease))
+        answers = [self._after.renewal(lease, options) for options in change.samples]
         if self._after.plan.reservation(lease.address) is not None and answers[0].is_allowed:
             self._kept_by_hosts.add(lease.address)
-        if not place.may_be_cut_off and all(each.is_allowed and each.moves_to is None for each in answers):
+        if not change.may_be_cut_off and all(answer.is_allowed and answer.moves_to is None for answer in answers):
             return None
-        former = [self._before.renewal(lease, options) for options in place.samples]
-        possible = [answers[at] for at, each in enumerate(former) if each.is_allowed]
-        if not possible:  # an earlier change has taken the address
+        former = [self._before.renewal(lease, options) for options in change.samples]
+        # The client has its lease, so it can only have sent options that the former configuration accepts.
+        possible = [answers[at] for at, answer in enumerate(former) if answer.is_allowed]
+        if not possible:  # an earlier edit has taken the address away already
             return None
-        allowed = [each for each in possible if each.is_allowed]
-        if len(allowed) < len(possible) or place.may_be_cut_off:
+        allowed = [answer for answer in possible if answer.is_allowed]
+        if len(allowed) < len(possible) or change.may_be_cut_off:
             return LostLease(lease, former[0].host, is_certain=not allowed)
         target = allowed[0].moves_to
         if target is not None and target != former[0].moves_to:
@@ -82,10 +86,10 @@ class LostLeases:
         moves.
         """
         return [
-            LostLease(each.lease, each.host, is_certain=len(movers) == 1)
+            LostLease(mover.lease, mover.host, is_certain=len(movers) == 1)
             for target, movers in self._movers.items()
             if target not in self._kept_by_hosts
-            for each in movers
+            for mover in movers
         ]
 
     def _is_untouched(self, lease: StoredLease) -> bool:
@@ -102,15 +106,15 @@ class LostLeases:
         is_same_address = host == before.by_address.get(lease.address) and (host is None or host.is_plain)
         return is_same_address and before.with_mac(mac) == after.with_mac(mac)
 
-    def _place(self, former: ScopeNumber, scope: ScopeNumber | None) -> _Place:
-        place = self._places.get((former, scope))
-        if place is None:
+    def _scope_change(self, former: ScopeNumber, scope: ScopeNumber | None) -> _ScopeChange:
+        change = self._scope_changes.get((former, scope))
+        if change is None:
             classes = deciding_classes(self._before.policy.classes, self._before.plan.scopes[former].only)
             if scope is not None:
                 classes += deciding_classes(self._after.policy.classes, self._after.plan.scopes[scope].only)
-            place = _Place(samples(classes), scope is not None and self._loses_path(former, scope))
-            self._places[former, scope] = place
-        return place
+            change = _ScopeChange(samples(classes), scope is not None and self._loses_path(former, scope))
+            self._scope_changes[former, scope] = change
+        return change
 
     def _loses_path(self, former: ScopeNumber, scope: ScopeNumber) -> bool:
         """Return whether an IPv4 subnet loses its link or a relay agent. A lease does not tell which it came by."""

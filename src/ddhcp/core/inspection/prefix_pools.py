@@ -1,4 +1,9 @@
-"""Find the prefix pools that do not fit the prefixes which their subnet follows."""
+"""Find the IPv6 prefix pools that no longer fit their link's prefix, and describe them for the status.
+
+A subnet can *follow* an interface: it takes whichever prefixes the provider has given that link. Such a subnet's pool
+of delegated prefixes is either *written out*, and goes stale when the provider changes the prefix, or *relative*, such
+as ``::/56``, and moves with the prefix. A prefix that the link no longer has is *retired*.
+"""
 
 from __future__ import annotations
 
@@ -17,24 +22,27 @@ def prefix_pool_faults(policy: Policy) -> list[str]:
 
 def _faults(follower: Subnet6, policy: Policy) -> Iterator[str]:
     link = follower.interface
-    derived = [each for each in policy.subnets6 if each.is_followed and each.interface == link]
-    provided = [each for each in derived if not is_unique_local(each.network.first)]
-    in_use = [each.network for each in provided if not each.is_retired]
-    retired = [each.network for each in provided if each.is_retired]
-    active = [pool for each in derived for pool in each.prefix_pools]
-    for pool in follower.prefix_pools if derived else ():  # a link without any prefix has a finding of its own
-        which = f"Prefix pool {pool.prefix} on {link}"
-        if not pool.within:
+    derived = [subnet for subnet in policy.subnets6 if subnet.is_followed and subnet.interface == link]
+    provided = [subnet for subnet in derived if not is_unique_local(subnet.network.first)]
+    in_use = [subnet.network for subnet in provided if not subnet.is_retired]
+    retired = [subnet.network for subnet in provided if subnet.is_retired]
+    active = [pool for subnet in derived for pool in subnet.prefix_pools]
+    if not derived:  # a link without any prefix has a finding of its own
+        return
+    for pool in follower.prefix_pools:
+        subject = f"Prefix pool {pool.prefix} on {link}"
+        if not pool.within:  # the pool is written out
             if _is_lost(pool, in_use, retired):
+                present = ", ".join(map(str, in_use)) or "none"
                 yield (
-                    f"{which} does not belong to the link's present prefix ({', '.join(map(str, in_use)) or 'none'}), "
+                    f"{subject} does not belong to the link's present prefix ({present}), "
                     'so routers may get dead prefixes. To follow the provider, write it as in prefix = "::/56". If the '
                     "pool is routed here on its own, write out the subnet's network."
                 )
         elif not in_use:
-            yield f"{which} is empty: the link has no global prefix. Check the uplink, or write out a local pool."
-        elif not any(pool.beside(each) in active for each in in_use):
-            yield f"{which} is unused: {pool.beside(in_use[0]).prefix} overlaps another pool. Give each its own part."
+            yield f"{subject} is empty: the link has no global prefix. Check the uplink, or write out a local pool."
+        elif not any(pool.beside(network) in active for network in in_use):
+            yield f"{subject} is unused: {pool.beside(in_use[0]).prefix} overlaps another pool. Give each its own part."
 
 
 def _is_lost(pool: PrefixPool, in_use: list[Prefix], retired: list[Prefix]) -> bool:
@@ -45,12 +53,14 @@ def _is_lost(pool: PrefixPool, in_use: list[Prefix], retired: list[Prefix]) -> b
     """
     if is_unique_local(pool.prefix.first):
         return False
-    now = _shared_bits(pool.prefix, in_use)
-    before = _shared_bits(pool.prefix, retired)
-    if before > now and before >= min(SITE_LENGTH, pool.prefix.length):
+    present_bits = _shared_bits(pool.prefix, in_use)
+    former_bits = _shared_bits(pool.prefix, retired)
+    if former_bits > present_bits and former_bits >= min(SITE_LENGTH, pool.prefix.length):
         return True
-    return bool(in_use) and now < SITE_LENGTH < pool.prefix.length
+    return bool(in_use) and present_bits < SITE_LENGTH < pool.prefix.length
 
 
 def _shared_bits(prefix: Prefix, others: list[Prefix]) -> int:
-    return max((min(prefix.length, BITS - (prefix.first ^ each.first).bit_length()) for each in others), default=0)
+    """Return the most leading bits that ``prefix`` has in common with any of the ``others``."""
+    common = [BITS - (prefix.first ^ other.first).bit_length() for other in others]
+    return min(prefix.length, max(common, default=0))

@@ -1,4 +1,11 @@
-"""Read-only queries about who serves each subnet, and which clients' messages have reached this node there."""
+"""Read-only queries about who serves each subnet, and which clients' messages have reached this node there.
+
+A second server helps a subnet only if the clients' messages reach that server, which a missing VLAN or relay entry
+prevents. The status and ``ddhcpctl check`` rate each subnet's redundancy from the facts collected here.
+
+A *scope* is the number of a subnet, of a class's ranges in it, or of an IPv6 pool. A *slot* is the number that stands
+for an IPv6 address or prefix in the lease table.
+"""
 
 from __future__ import annotations
 
@@ -49,9 +56,10 @@ class SubnetReach:
 
 @dataclass(slots=True)
 class Told:
-    """What this node tells a subnet's clients. ``lacks_…``: there is none, and not by the operator's choice.
+    """The routers and DNS servers that this node's replies give to a subnet's clients.
 
-    ``routers``: those in the clients' network. ``stray_routers``: the others.
+    ``lacks_router``, ``lacks_dns``: there is none, and not by the operator's choice. ``routers``: those in the clients'
+    network. ``stray_routers``: the others.
     """
 
     lacks_router: bool
@@ -62,7 +70,7 @@ class Told:
 
 
 class ReachInspection(Component):
-    """The input for judging each subnet's redundancy. Takes time for each subnet and relay agent."""
+    """The input for rating each subnet's redundancy. Takes time for each subnet and relay agent."""
 
     def __init__(self, components: Components) -> None:
         super().__init__(components)
@@ -81,7 +89,8 @@ class ReachInspection(Component):
     def serving(self, key: Address) -> list[NodeIdentity]:
         """Return the peers that serve the subnet of an address or slot, but for those that have left or are retired."""
         retired = self._peers.retired
-        return [x.address for x in self._peers if x.serves(key) and not x.has_left and x.address not in retired]
+        running = [peer for peer in self._peers if not peer.has_left and peer.address not in retired]
+        return [peer.address for peer in running if peer.serves(key)]
 
     def is_abandoned(self, scope: ScopeNumber) -> bool:
         """Return whether an IPv4 subnet only remains in the pool, as nobody configures or serves it any more."""
@@ -98,24 +107,29 @@ class ReachInspection(Component):
         policy = self._context.config.policy
         selector = self._components.policies.subnets
         served = selector.served()
-        found = {}
+        by_scope = {}
         for scope in plan.subnet_scopes():
             network = plan.network_of(scope)
             subnet = plan.subnet(scope)
             is_used = any(map(plan.size_of, plan.scopes_of(scope))) or policy.hosts.count(*network.span) > 0
             is_used = is_used and not self.is_abandoned(scope)
-            found[scope] = SubnetReach(
-                str(network), subnet.name if subnet is not None else str(network), False, scope,
-                plan.address_in(scope) if is_used else None, 0 < scope <= len(policy.subnets), scope in served,
-                plan.scopes_of(scope),
-            )  # fmt: skip
+            by_scope[scope] = SubnetReach(
+                network=str(network),
+                name=subnet.name if subnet is not None else str(network),
+                is_ipv6=False,
+                number=scope,
+                key=plan.address_in(scope) if is_used else None,
+                is_configured=0 < scope <= len(policy.subnets),
+                is_served=scope in served,
+                scopes=plan.scopes_of(scope),
+            )
         arrivals = self._decisions.arrivals
         for name, scopes in selector.on_links.items():
             for scope in scopes:
-                if scope in found:
-                    found[scope].links[name] = arrivals.links.get(name) or Arrival()
-        _add_relays({plan.network_of(scope).prefix: each for scope, each in found.items()}, arrivals)
-        return list(found.values())
+                if scope in by_scope:
+                    by_scope[scope].links[name] = arrivals.links.get(name) or Arrival()
+        _add_relays({plan.network_of(scope).prefix: reach for scope, reach in by_scope.items()}, arrivals)
+        return list(by_scope.values())
 
     def _subnets6(self) -> list[SubnetReach]:
         plan = self._leases.plan
@@ -125,55 +139,77 @@ class ReachInspection(Component):
         if slots is None or dhcp6 is None:
             return []
         served = dhcp6.links.served()
-        found = []
-        reserved = {number: each[-1] for number, each in slots.reserved_by_subnet.items()}
+        reaches = []
+        last_reserved = {number: reserved[-1] for number, reserved in slots.reserved_by_subnet.items()}
         for number, subnet in enumerate(slots.subnets):
             scopes = [ScopeNumber(plan.ipv4_scopes + pool) for pool in slots.pools_of[number]]
             firsts = [Address(span[0]) for scope in scopes for span in plan.dynamic_spans(scope)]
-            key = None if subnet.is_retired else firsts[0] if firsts else reserved.get(number)
-            found.append(
-                SubnetReach(str(subnet.network), subnet.name, True, number, key, True, scopes[0] in served, scopes)
+            key: Address | None = None
+            if not subnet.is_retired:
+                key = firsts[0] if firsts else last_reserved.get(number)
+            lists_relays = subnet.relays or subnet.interface_ids or self._context.config.policy.relays6
+            reach = SubnetReach(
+                network=str(subnet.network),
+                name=subnet.name,
+                is_ipv6=True,
+                number=number,
+                key=key,
+                is_configured=True,
+                is_served=scopes[0] in served,
+                scopes=scopes,
+                takes_any_relay=bool(dhcp6.links.links) and not lists_relays,
             )
-            is_listed = subnet.relays or subnet.interface_ids or self._context.config.policy.relays6
-            found[-1].takes_any_relay = bool(dhcp6.links.links) and not is_listed
+            reaches.append(reach)
         for name in dhcp6.links.links:
             for number in dhcp6.links.subnets_on(name):
-                found[number].links[name] = arrivals.links.get(name) or Arrival()
-        _add_relays({slots.subnets[each.number].network.first: each for each in found}, arrivals)
-        return found
+                reaches[number].links[name] = arrivals.links.get(name) or Arrival()
+        _add_relays({slots.subnets[each.number].network.first: each for each in reaches}, arrivals)
+        return reaches
 
     def servers(self, subnets: list[SubnetReach], peers: Collection[NodeIdentity]) -> dict[str, list[NodeIdentity]]:
         """Return, by network, those of ``peers`` that serve each subnet, or may as far as this node knows."""
-        whole = [(each.key, each.network) for each in subnets if each.key is not None]
-        keyed = sorted([*whole, *((key & LOW_HALF, network) for key, network in whole if key > LOW_HALF)])  # for 0.4
+        whole = [(subnet.key, subnet.network) for subnet in subnets if subnet.key is not None]
+        # A peer of version 0.4 lists only the low 32 bits of a slot.
+        truncated = [(key & LOW_HALF, network) for key, network in whole if key > LOW_HALF]
+        keyed = sorted([*whole, *truncated])
         keys = [key for key, _ in keyed]
-        found: dict[str, list[NodeIdentity]] = {each.network: [] for each in subnets}
+        by_network: dict[str, list[NodeIdentity]] = {subnet.network: [] for subnet in subnets}
         for address in peers:
             peer = self._peers.get(address)
             if peer is None:
                 continue
             is_ddhcp = peer.is_ddhcp or peer.partner_address  # a stored partner has yet to be heard
-            untold = (0, keys[-1]) if is_ddhcp and keys else self._leases.plan.prefix.span
-            for first, last in [untold] if peer.served is None else peer.served.spans:
+            # Until a ddhcp peer has sent its subnets, it may serve all of them. A ddhcpd peer serves only the -N
+            # prefix.
+            assumed_span = (0, keys[-1]) if is_ddhcp and keys else self._leases.plan.prefix.span
+            for first, last in [assumed_span] if peer.served is None else peer.served.spans:
                 for _, network in keyed[bisect_left(keys, first) : bisect_right(keys, last)]:
-                    if address not in found[network][-1:]:
-                        found[network].append(address)
-        return found
+                    if address not in by_network[network][-1:]:
+                        by_network[network].append(address)
+        return by_network
 
     def unready(self, subnets: list[SubnetReach], now: float) -> set[str]:
-        """Return the networks in which this node, left alone, would lack lease records or its share of free addresses.
+        """Return the networks in which this node, left alone, would lack lease records or free addresses.
 
         Takes time for each stored block.
         """
         plan = self._leases.plan
-        joining = {y for x in self._replica_sets.all() if not x.has_active(SELF) for y in plan.scopes_in(x.index)}
-        return {x.network for x in subnets if any(y in joining or self._lacks_share(y, now) for y in x.scopes)}
+        joining: set[ScopeNumber] = set()  # the scopes with blocks whose records this node is still fetching
+        for replicas in self._replica_sets.all():
+            if not replicas.has_active(SELF):
+                joining.update(plan.scopes_in(replicas.index))
+        return {
+            subnet.network
+            for subnet in subnets
+            if any(scope in joining or self._lacks_share(scope, now) for scope in subnet.scopes)
+        }
 
     def _lacks_share(self, scope: ScopeNumber, now: float) -> bool:
         """Return whether a scope has a free address for every server, but none that this node can lease or claim."""
-        if self._leases.free_in_scope(scope) or self._components.usage.count(scope, now)[2] <= len(
-            self._peers.partners
-        ):
+        if self._leases.free_in_scope(scope):
+            return False
+        _, _, free = self._components.usage.count(scope, now)
+        if free <= len(self._peers.partners):
             return False
         extents = self._leases.plan.blocks_of(scope)
         arbitration = self._components.arbitration
@@ -181,10 +217,8 @@ class ReachInspection(Component):
         sample = [BlockIndex(index) for blocks in extents for index in blocks[::step]]
         unclaimed = (BlockState.FREE, BlockState.CLAIMING)
         waits = self._components.waits
-        return not any(
-            self._table.state(x) in unclaimed and arbitration.may_claim_alone(x, now) and waits.may_claim(x, now)
-            for x in sample
-        )
+        candidates = [index for index in sample if self._table.state(index) in unclaimed]
+        return not any(arbitration.may_claim_alone(index, now) and waits.may_claim(index, now) for index in candidates)
 
     def duid(self) -> str:
         """Return this node's DHCPv6 server identifier in hexadecimal, "" without DHCPv6."""
@@ -201,20 +235,20 @@ class ReachInspection(Component):
             options6 = dhcp6.default_options(link6, self._context.config.policy.subnets6[subnet.number])
             value = options6.get(_OPT6_DNS_SERVERS, b"")
             starts = range(0, len(value), _ADDRESS6_SIZE)
-            return Told(
-                False, False, [address_text(int.from_bytes(value[x : x + _ADDRESS6_SIZE], "big")) for x in starts]
-            )
+            servers6 = [address_text(int.from_bytes(value[at : at + _ADDRESS6_SIZE], "big")) for at in starts]
+            return Told(lacks_router=False, lacks_dns=False, dns_servers=servers6)
         link = policies.links[next(iter(subnet.links or policies.links))]
         scope = ScopeNumber(subnet.number)
         options = policies.subnet_options(link, scope)
         own = self._leases.plan.subnet(scope)
         configured = policies.node_options if own is None else {**policies.node_options, **own.profile.options}
+        # An empty value is how the operator suppresses an option on purpose.
         lacking = [code for code in (c.OPT_ROUTER, c.OPT_DNS) if code not in options and configured.get(code) != b""]
-        servers = [dotted(each) for each in addresses_in(options.get(c.OPT_DNS, b""))]
+        servers = [dotted(address) for address in addresses_in(options.get(c.OPT_DNS, b""))]
         mask = options.get(c.OPT_SUBNET_MASK, HOST_MASK)
-        inside = self._leases.plan.network_of(scope).prefix
+        network_address = self._leases.plan.network_of(scope).prefix
         routers = addresses_in(options.get(c.OPT_ROUTER, b"")) if mask != HOST_MASK else ()
-        stray = [dotted(each) for each in routers if (each ^ inside) & int.from_bytes(mask, "big")]
+        stray = [dotted(address) for address in routers if (address ^ network_address) & int.from_bytes(mask, "big")]
         near = [text for text in map(dotted, routers) if text not in stray]
         return Told(c.OPT_ROUTER in lacking, c.OPT_DNS in lacking, servers, stray, near)
 

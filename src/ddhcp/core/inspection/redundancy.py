@@ -1,4 +1,9 @@
-"""Read-only queries about replication: the state of each partner, and the waits that are running."""
+"""Read-only queries about replication: the state of each partner, and the waits that are running.
+
+The status shows the result. A block's *replica set* is the nodes that store its leases. A *wait* is a time for which a
+server withholds addresses after the loss of a server, since leases that it does not know may still run. A peer's
+*phase* is its failover state as users see it (``docs/reference/failover.md``).
+"""
 
 from __future__ import annotations
 
@@ -22,12 +27,13 @@ from ..views import RedundancyView, ReplicaPeerView, WaitView
 from ..wiring import Components
 from .waits import WaitInspection
 
-# Phases that users see besides the rows of the table of partner states.
-UNCONFIRMED: Final = "unconfirmed"  # ``interrupted``, as a node sees it that is back from an absence
+# Phases that users see besides the partner states of ``authority/partners.py``.
+UNCONFIRMED: Final = "unconfirmed"  # this node is back from an absence, and has yet to synchronise with the partner
 RECOVERING: Final = "recovering"  # ``normal``, but one of the two has lost records
 
 
 def _longest_s(waits: tuple[WaitView, ...], addresses: str) -> float:
+    """Return the remaining time of the longest wait that withholds this kind of ``addresses``, or 0."""
     return max((wait.ends_s for wait in waits if REASONS[wait.reason].addresses == addresses), default=0.0)
 
 
@@ -49,7 +55,7 @@ class RedundancyInspection(Component):
         channels = self._components.channels
         unreplicated = leases6 = unreplicated6 = 0
         for replicas in self._replica_sets.all():
-            leased = leases.usage(replicas.index)[1]
+            _, leased = leases.usage(replicas.index)
             leased6 = leased if context.pool.first_address(replicas.index) >= FIRST_SLOT else 0
             leases6 += leased6
             if self._lacks_replicas(replicas):
@@ -58,21 +64,35 @@ class RedundancyInspection(Component):
         waits = self.waits.all(now)
         recovering_s = _longest_s(waits, OWN_FREE)
         takeover_s = _longest_s(waits, PARTNERS_FREE)
-        watched = [x.peer for x in channels.all() if channels.is_watched(x.peer)]
+        watched = [channel.peer for channel in channels.all() if channels.is_watched(channel.peer)]
         peers = tuple(
             self._peer_view(peer, name_of(peer.address), takeover_s, now)
             for peer in watched
             if peer.address not in self._peers.retired
         )
         return RedundancyView(
-            leases.leased_count + leases.replica_count, unreplicated, peers, recovering_s,
-            LONGEST_GRANT_S if self._components.lease_times.has_older_nodes(now) else None, takeover_s,
-            not self._partners.has_timer, self._standing.is_back_from_stop, _longest_s(waits, ALL_FREE),
-            self._components.roster.unreached(), leases6, unreplicated6, self._standing.state.name, waits,
-        )  # fmt: skip
+            leases=leases.leased_count + leases.replica_count,
+            unreplicated=unreplicated,
+            peers=peers,
+            recovering_s=recovering_s,
+            lease_cap_s=LONGEST_GRANT_S if self._components.lease_times.has_older_nodes(now) else None,
+            takeover_s=takeover_s,
+            is_strict=not self._partners.has_timer,
+            has_resigned=self._standing.is_back_from_stop,
+            unconfirmed_s=_longest_s(waits, ALL_FREE),
+            unreached=self._components.roster.unreached(),
+            leases6=leases6,
+            unreplicated6=unreplicated6,
+            standing=self._standing.state.name,
+            waits=waits,
+        )
 
     def known_peers(self, name_of: Callable[[NodeIdentity], str], now: float) -> list[ReplicaPeerView]:
-        """Return the state of all ddhcp peers. One that shares no leases is unreachable once it has left."""
+        """Return the state of all ddhcp peers.
+
+        A peer that shares no leases with this node is not probed, so it is shown as unreachable once it has fallen
+        silent.
+        """
         views = []
         for peer in self._peers:
             is_watched = self._components.channels.is_watched(peer)
@@ -83,17 +103,19 @@ class RedundancyInspection(Component):
         return views
 
     def _lacks_replicas(self, replicas: ReplicaSet) -> bool:
+        """Return whether fewer reachable peers have a block's leases than intended. A lone server needs none."""
         expected = [*self._peers.partners, *replicas.members]
-        has_had_peers = any(x not in (SELF, NOBODY) and x not in self._peers.retired for x in expected)
-        wanted = min(self._context.config.replicas, max(len(replicas.peers), has_had_peers))
-        lacking = [x for x in replicas.uncompared if not replicas.has_active(x)]
-        return sum(not (x.is_unreachable or x.has_failed) and x.address not in lacking for x in replicas.peers) < wanted
+        has_had_peers = any(node not in (SELF, NOBODY) and node not in self._peers.retired for node in expected)
+        wanted = min(self._context.config.replicas, max(len(replicas.peers), 1 if has_had_peers else 0))
+        joining = [node for node in replicas.uncompared if not replicas.has_active(node)]
+        reachable = [peer for peer in replicas.peers if not (peer.is_unreachable or peer.has_failed)]
+        return sum(peer.address not in joining for peer in reachable) < wanted
 
     def _peer_view(self, peer: Peer, name: str, takeover_s: float, now: float) -> ReplicaPeerView:
         context = self._context
         phase = self._phase(peer, now)
-        is_hearsay = peer.heard_at == peer.awaited_until == LONG_AGO and not peer.partner_address
-        state = "unreachable" if peer.is_unreachable or peer.has_failed or is_hearsay else "up"
+        is_never_heard = peer.heard_at == peer.awaited_until == LONG_AGO and not peer.partner_address
+        state = "unreachable" if peer.is_unreachable or peer.has_failed or is_never_heard else "up"
         if peer.is_down and phase != INTERRUPTED.name:
             state = "down"
         silent_s = max(0.0, now - max(peer.heard_at, min(context.started_at, peer.silent_since)))
@@ -102,15 +124,22 @@ class RedundancyInspection(Component):
         is_heard = peer.heard_at > since and not peer.has_left
         ends_s = self._ends_at(peer, phase, takeover_s, now) - now
         return ReplicaPeerView(
-            peer.address, name, state, silent_s, bool(peer.partner_address),
-            peer.has_beacon(context.config.heartbeat_s, now) and state != "up", phase,
-            ends_s if 0 < ends_s < NEVER / 2 else None, context.transport.locator(peer.address),
-            is_heard and state == "unreachable", self.waits.of_partner(peer.address, now) if state == "up" else 0.0,
-            self._sooner_timers(peer, now),
-        )  # fmt: skip
+            address=peer.address,
+            name=name,
+            state=state,
+            silent_s=silent_s,
+            is_partner=bool(peer.partner_address),
+            is_on_client_link=peer.has_beacon(context.config.heartbeat_s, now) and state != "up",
+            phase=phase,
+            ends_s=ends_s if 0 < ends_s < NEVER / 2 else None,
+            locator=context.transport.locator(peer.address),
+            is_heard=is_heard and state == "unreachable",
+            withholds_s=self.waits.of_partner(peer.address, now) if state == "up" else 0.0,
+            sooner=self._sooner_timers(peer, now),
+        )
 
     def _sooner_timers(self, peer: Peer, now: float) -> tuple[tuple[str, float], ...]:
-        """Return the subnets in which a missing partner's timer ends before it is declared down in all."""
+        """Return the subnets in which the timer counts a missing partner as down sooner, each with the seconds left."""
         detector = self._components.detector
         last_at = detector.down_at(peer, None)
         if not peer.partner_address or math.isinf(last_at) or self._partners.is_heard(peer, now):
@@ -118,10 +147,12 @@ class RedundancyInspection(Component):
         ends: dict[str, float] = {}
         for replicas in self._replica_sets.shared_with(peer.address):
             down_at = detector.down_at(peer, replicas.index)
-            for scope in self._leases.plan.scopes_in(replicas.index) if now < down_at < last_at else ():
+            if not now < down_at < last_at:
+                continue
+            for scope in self._leases.plan.scopes_in(replicas.index):
                 subnet = self.waits.subnet_of(scope)
                 ends[subnet] = min(down_at - now, ends.get(subnet, math.inf))
-        return tuple(sorted(ends.items(), key=lambda each: (each[1], each[0])))
+        return tuple(sorted(ends.items(), key=lambda pair: (pair[1], pair[0])))  # by time, then by subnet
 
     def _phase(self, peer: Peer, now: float) -> str:
         """Name a peer's state. For a reachable one this takes time for each shared block."""
@@ -129,14 +160,14 @@ class RedundancyInspection(Component):
         if state is not NORMAL and self._partners.is_heard(peer, now):
             return INTERRUPTED.name
         if state is NORMAL or state is INTERRUPTED:
-            is_compared = state is NORMAL and self._components.channels.has_compared(
-                peer, self._standing.unconfirmed_at
-            )
-            if peer.partner_address and not self._standing.state.is_confirmed and not is_compared:
+            channels = self._components.channels
+            is_synchronised = state is NORMAL and channels.has_compared(peer, self._standing.unconfirmed_at)
+            if peer.partner_address and not self._standing.state.is_confirmed and not is_synchronised:
                 return UNCONFIRMED
-        for replicas in self._replica_sets.shared_with(peer.address) if state is NORMAL else ():
-            if any(now < self._waits.for_recovery(replicas, node).ends_at for node in (SELF, peer.address)):
-                return RECOVERING
+        if state is NORMAL:
+            for replicas in self._replica_sets.shared_with(peer.address):
+                if any(now < self._waits.for_recovery(replicas, node).ends_at for node in (SELF, peer.address)):
+                    return RECOVERING
         return state.name
 
     def _ends_at(self, peer: Peer, phase: str, takeover_s: float, now: float) -> float:
@@ -145,7 +176,8 @@ class RedundancyInspection(Component):
             return now + takeover_s
         if phase == RECOVERING:
             shared = self._replica_sets.shared_with(peer.address)
-            return max(self._waits.for_recovery(x, node).ends_at for x in shared for node in (SELF, peer.address))
+            nodes = (SELF, peer.address)
+            return max(self._waits.for_recovery(replicas, node).ends_at for replicas in shared for node in nodes)
         if phase != NORMAL.name and now < self._standing.ends_at < math.inf:
             return self._standing.ends_at
         if self._partners.is_heard(peer, now):

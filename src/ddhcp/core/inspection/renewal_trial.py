@@ -1,7 +1,11 @@
-"""Ask the rules that answer clients what a renewal would get under a configuration.
+"""Find out whether a configuration would renew a lease, by asking the same rules that answer real clients.
 
-A *trial* builds a second set of a node's components for that configuration. They never start and store no lease, so a
-thread may use the trial while the node serves.
+``lost_leases.py`` does this for the configurations before and after an edit. A *trial* builds a second set of a node's
+components for one configuration. They never start and store no lease, so a thread may use the trial while the node
+serves.
+
+A *scope* is the number of a subnet, of a class's ranges in it, or of an IPv6 pool. A *slot* is the number, from
+``FIRST_SLOT`` on, that stands for an IPv6 address or prefix in a lease's ``address``.
 """
 
 from __future__ import annotations
@@ -53,40 +57,44 @@ class RenewalTrial:
         self._policies = components.policies
         subnets = self._policies.subnets
         self._attached = {network for link in subnets.on_links.values() for network in link}
-        self._beside = {network: link for link in reversed(subnets.shared_links()) for network in link}
-        self._beside6: dict[int, tuple[int, ...]] = {}
+        # By subnet: all subnets of its link, any of which may serve the client.
+        self._on_same_link = {network: link for link in reversed(subnets.shared_links()) for network in link}
+        self._on_same_link6: dict[int, tuple[int, ...]] = {}
         if config.policy.subnets6:
             served = components.load_dhcp6().links
             served.links.update({link.name: link for link in links6})
             served.refresh()
             for name in served.links:
-                self._beside6.update({subnet: served.subnets_on(name) for subnet in served.subnets_on(name)})
+                self._on_same_link6.update({subnet: served.subnets_on(name) for subnet in served.subnets_on(name)})
 
     def renewal(self, lease: StoredLease, options: Mapping[int, bytes]) -> Renewal:
-        """Judge the renewal of a lease. ``options``: what its client sends beside what the lease records."""
-        request, port = request_of(lease)
+        """Return the answer to a lease's renewal. ``options``: those that the lease does not record."""
+        request, relay_options = request_of(lease)
         request.options.update(options)
         scope = self.scope_of(lease)
         if scope is None or self._policies.is_denied(request):
             return Renewal(is_allowed=False)
         if lease.address >= FIRST_SLOT:
-            return self._renewal6(lease, request, port, scope)
+            return self._renewal6(lease, request, relay_options, scope)
         network = self.plan.scopes[scope].network
-        networks = self._beside.get(network, (network,))
-        policy = self._policies.resolve_in(networks, request, _ANY_LINK, port)
+        networks = self._on_same_link.get(network, (network,))
+        policy = self._policies.resolve_in(networks, request, _ANY_LINK, relay_options)
         is_allowed = not policy.denied and self._fits(lease, policy.scope, policy.reservation)
         return Renewal(is_allowed, policy.reservation, _other(policy.reserved, lease))
 
-    def _renewal6(self, lease: StoredLease, request: Message, port: dict[int, bytes], scope: ScopeNumber) -> Renewal:
+    def _renewal6(
+        self, lease: StoredLease, request: Message, relay_options: dict[int, bytes], scope: ScopeNumber
+    ) -> Renewal:
         from ..clients.dhcp6.client_policy import group_of_pool  # a DHCPv4 server does not load it
 
         slots = self.plan.slots
         assert slots is not None
         binding = lease.binding6
         pool = scope - self.plan.ipv4_scopes
+        # Pool 0 has the reserved addresses and prefixes that lie in no other pool.
         subnet = slots.pools[pool].subnet if pool else slots.subnet_at(binding.network or binding.address)
-        subnets: tuple[int, ...] = () if subnet is None else self._beside6.get(subnet, (subnet,))
-        client = self._components.load_dhcp6().policies.resolve_as_dhcp4(request, _ANY_LINK6, subnets, port)
+        subnets: tuple[int, ...] = () if subnet is None else self._on_same_link6.get(subnet, (subnet,))
+        client = self._components.load_dhcp6().policies.resolve_as_dhcp4(request, _ANY_LINK6, subnets, relay_options)
         if lease.address in client.reserved.values():
             return Renewal(not client.denied, client.host)
         group = group_of_pool(slots, pool)
@@ -94,6 +102,7 @@ class RenewalTrial:
         return Renewal(is_allowed, client.host, client.reserved.get(group))
 
     def _fits(self, lease: StoredLease, scope: ScopeNumber, host: Reservation | None) -> bool:
+        """Return whether the configuration allows a lease's address for a client of this scope and reservation."""
         client = Applicant(lease.identity, lease.chaddr, scope, host, 0, None)
         return self._components.eligibility.policy_mismatch(client, lease.address) is None
 
@@ -112,14 +121,15 @@ class RenewalTrial:
     def relays(self, scope: ScopeNumber) -> AddressSet:
         """Return the relay agents through which the clients of an IPv4 scope are taken to ask."""
         subnet = self.plan.subnet(scope)
-        own = [] if subnet is None else [each.span for each in subnet.relays]
-        for_all = AddressSet([each.span for each in self.policy.relays])
+        of_subnet = [] if subnet is None else [relay.span for relay in subnet.relays]
+        for_all = AddressSet([relay.span for relay in self.policy.relays])
         network = self.plan.network_of(scope)
         inside = for_all.within(network.prefix, network.last)  # such a relay selects the subnet of its own address
-        return AddressSet([*own, *inside]) if own or inside else for_all
+        return AddressSet([*of_subnet, *inside]) if of_subnet or inside else for_all
 
 
 def _other(reserved: Address | None, lease: StoredLease) -> Address | None:
+    """Return a client's reserved address, unless that is the address of its lease."""
     return None if reserved == lease.address else reserved
 
 
@@ -131,12 +141,12 @@ def request_of(lease: StoredLease) -> tuple[Message, dict[int, bytes]]:
     if lease.address < FIRST_SLOT:
         request = keys.message_of(lease.identity, lease.chaddr)
         request.ciaddr = lease.address
-        port = suboptions(lease.relay_info)
+        relay_options = suboptions(lease.relay_info)
     else:
         binding = lease.binding6
         request = Message(chaddr=binding.mac.ljust(c.CHADDR_SIZE, b"\0"))
         request.options[c.OPT_CLIENT_ID] = _DUID_PREFIX + binding.duid
-        port = {c.RELAY_CIRCUIT_ID: binding.interface_id, c.RELAY_REMOTE_ID: binding.remote_id}
+        relay_options = {c.RELAY_CIRCUIT_ID: binding.interface_id, c.RELAY_REMOTE_ID: binding.remote_id}
     if lease.hostname:
         request.options[c.OPT_HOSTNAME] = lease.hostname
-    return request, port
+    return request, relay_options

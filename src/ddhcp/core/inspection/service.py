@@ -1,4 +1,11 @@
-"""Read-only queries about what a node's clients get."""
+"""Read-only queries about what a node's clients get.
+
+A node can look healthy while its clients get no address. So the status also looks at the outcomes of recent requests:
+which clients keep asking in vain, and which addresses have two clients (a *contest*).
+
+Clients are keyed by ``chaddr``. For DHCPv6 that is a digest of one identity association (IA), so one device can have
+several; ``SlotInspection.client`` gives the device.
+"""
 
 from __future__ import annotations
 
@@ -80,7 +87,7 @@ def _is_refusal(decision: Decision) -> bool:
 
 
 class ServiceInspection(Component):
-    """Judges a node by the outcomes of its clients' requests. Takes time for each client that lacks a lease."""
+    """Rates a node by the outcomes of its clients' requests. Takes time for each client that lacks a lease."""
 
     def __init__(self, components: Components, slots: SlotInspection) -> None:
         super().__init__(components)
@@ -104,7 +111,7 @@ class ServiceInspection(Component):
 
     def refused(self, now: float) -> list[tuple[bytes, Decision]]:
         """Return the devices whose last request for an address was in vain, by chaddr, the most recent first."""
-        found: dict[bytes, tuple[bytes, Decision]] = {}
+        refusals: dict[bytes, tuple[bytes, Decision]] = {}
         served: set[bytes] = set()  # a DHCPv6 client counts as served if any of its IAs is
         for chaddr, decision in self._decisions.since(now - REFUSED_WITHIN_S):
             client = self._slots.client(chaddr)
@@ -112,16 +119,16 @@ class ServiceInspection(Component):
             mac = chaddr[:_MAC_SIZE] if client is None else client.mac
             if not _is_refusal(decision) or self._is_served_by_peer(chaddr, decision):
                 served.add(device)
-            elif device and not self._is_cured(mac, decision):
-                found[device] = (chaddr, decision)  # of several IAs the first, usually that for an address
-        return [each for device, each in found.items() if device not in served]
+            elif device and not self._is_remedied(mac, decision):
+                refusals[device] = (chaddr, decision)  # of several IAs, the first: usually the one for an address
+        return [refusal for device, refusal in refusals.items() if device not in served]
 
     def _is_served_by_peer(self, chaddr: bytes, decision: Decision) -> bool:
         scope = self._leases.plan.scope_at(decision.wanted_in or decision.address)
         lease = None if scope is None else self._leases.in_scope(scope, b"", chaddr)
         return lease is not None and lease.state is LEASED and lease.renewed_at > decision.at - SAME_ATTEMPT_S
 
-    def _is_cured(self, mac: bytes, decision: Decision) -> bool:
+    def _is_remedied(self, mac: bytes, decision: Decision) -> bool:
         """Return whether the operator has allowed a device, or reserved it an IPv4 address, since it was refused."""
         policy = self._context.config.policy
         if decision.reason == "denied":
@@ -130,7 +137,8 @@ class ServiceInspection(Component):
             return False
         plan = self._leases.plan
         subnet = plan.network_at(decision.wanted_in)
-        return any(x.address is not None and plan.network_at(x.address) == subnet for x in policy.hosts.with_mac(mac))
+        hosts = policy.hosts.with_mac(mac)
+        return any(host.address is not None and plan.network_at(host.address) == subnet for host in hosts)
 
     def view(self, now: float, *, ipv6: bool = False) -> ServiceView:
         """Return what the clients of one family have got recently."""
@@ -139,28 +147,28 @@ class ServiceInspection(Component):
         unanswered: list[tuple[bytes, Attempts]] = []
         refused: list[tuple[bytes, Attempts]] = []
         for chaddr in reversed(self._outcomes.attempts):
-            found = self._outcomes.attempts[chaddr]
-            if found.at < now - RECENT_S:
+            attempts = self._outcomes.attempts[chaddr]
+            if attempts.at < now - RECENT_S:
                 break
             if (self._slots.client(chaddr) is not None) != ipv6:
                 continue
-            if found.refusals >= FAILURES and found.refused_at >= now - RECENT_S:
-                refused.append((chaddr, found))
-            elif found.silences >= FAILURES and now >= found.since + patience_s:
-                unanswered.append((chaddr, found))
-        contested = tuple(each for each in self._contested(now) if (each.address >= FIRST_SLOT) == ipv6)
+            if attempts.refusals >= FAILURES and attempts.refused_at >= now - RECENT_S:
+                refused.append((chaddr, attempts))
+            elif attempts.silences >= FAILURES and now >= attempts.since + patience_s:
+                unanswered.append((chaddr, attempts))
+        contested = tuple(contest for contest in self._contested(now) if (contest.address >= FIRST_SLOT) == ipv6)
         return ServiceView(self._summary_of_unanswered(unanswered, now), self._summary(refused, now), contested)
 
     def _summary_of_unanswered(self, clients: list[tuple[bytes, Attempts]], now: float) -> Unserved | None:
-        """Clients that will get an address at their next attempt are reported only if there are no others."""
+        """Summarise the unanswered clients. Those that their next attempt will serve count only if no others exist."""
         if not clients:
             return None
         latest = dict(self._decisions.since(now - RECENT_S))
-        stuck = [(chaddr, x) for chaddr, x in clients if not self._is_shortage_over(chaddr, latest.get(chaddr))]
-        if (found := self._summary(stuck, now)) is not None:
-            return found
-        found = self._summary(clients, now)
-        return None if found is None else replace(found, reason=SHORTAGE_OVER, is_failing=False)
+        stuck = [(chaddr, tries) for chaddr, tries in clients if not self._is_shortage_over(chaddr, latest.get(chaddr))]
+        if (summary := self._summary(stuck, now)) is not None:
+            return summary
+        summary = self._summary(clients, now)
+        return None if summary is None else replace(summary, reason=SHORTAGE_OVER, is_failing=False)
 
     def _is_shortage_over(self, chaddr: bytes, decision: Decision | None) -> bool:
         """Return whether a new client found no free address, but will get one at its next attempt."""
@@ -172,18 +180,24 @@ class ServiceInspection(Component):
         return self._leases.free_in_scope(scope) > 0
 
     def _summary(self, clients: list[tuple[bytes, Attempts]], now: float) -> Unserved | None:
+        """Summarise clients that try in vain; None if a sample shows that peers have served them."""
         # A peer may have served the client unnoticed: by Rapid Commit, or at another access point.
-        sample = [(chaddr, x) for chaddr, x in clients[:MAX_LOOKUPS] if not self._is_leased_since(chaddr, x.at)]
+        sample = [
+            (chaddr, tries) for chaddr, tries in clients[:MAX_LOOKUPS] if not self._is_leased_since(chaddr, tries.at)
+        ]
         if not sample:
             return None
         clients = sample + clients[MAX_LOOKUPS:]
-        reason = Counter([x.reason for _, x in clients]).most_common(1)[0][0]
-        chaddr = next(each for each, x in clients if x.reason == reason)
-        failed = sum(x.is_offer_refused or x.reason in _CANNOT_SERVE for _, x in clients)
+        reason = Counter([tries.reason for _, tries in clients]).most_common(1)[0][0]
+        chaddr = next(key for key, tries in clients if tries.reason == reason)
+        failed = sum(tries.is_offer_refused or tries.reason in _CANNOT_SERVE for _, tries in clients)
         served = sum(at >= now - RECENT_S for at in self._outcomes.served_at)
-        seconds = now - min(x.since for _, x in clients)
-        devices = {client.duid if (client := self._slots.client(each)) else each for each, _ in clients}
-        return Unserved(len(devices), reason, chaddr, seconds, failed >= max(1, served))
+        seconds = now - min(tries.since for _, tries in clients)
+        devices: set[bytes] = set()
+        for key, _ in clients:
+            client6 = self._slots.client(key)
+            devices.add(client6.duid if client6 else key)
+        return Unserved(len(devices), reason, chaddr, seconds, is_failing=failed >= max(1, served))
 
     def _is_leased_since(self, chaddr: bytes, since: float) -> bool:
         """Return whether a replica has granted the client a lease at about ``since`` or later."""
@@ -191,9 +205,9 @@ class ServiceInspection(Component):
         return lease is not None and lease.state is LEASED and lease.renewed_at > since - SAME_ATTEMPT_S
 
     def _contested(self, now: float) -> tuple[ContestedAddress, ...]:
-        contests = {x.address: x for x in self._outcomes.contests.values() if x.until > now}
-        found = [self._open_contest(contests[address], now) for address in sorted(contests)]
-        return tuple(each for each in found if each is not None)
+        contests = {contest.address: contest for contest in self._outcomes.contests.values() if contest.until > now}
+        described = [self._open_contest(contests[address], now) for address in sorted(contests)]
+        return tuple(contested for contested in described if contested is not None)
 
     def _open_contest(self, contest: Contest, now: float) -> ContestedAddress | None:
         """Describe a contest, unless the lease table shows that a peer has ended it."""
@@ -201,8 +215,9 @@ class ServiceInspection(Component):
         scope = self._leases.plan.scope_at(contest.address)
         if holder is None or holder.chaddr not in contest.clients or scope is None:
             return None
-        chaddr = contest.clients[holder.chaddr == contest.clients[0]]
+        first, second = contest.clients
+        chaddr = second if holder.chaddr == first else first  # the client that the lease table does not list
         other = self._leases.in_scope(scope, b"", chaddr)
         if other is not None and other is not holder and other.state is LEASED and other.renewed_at > contest.since:
-            return None
+            return None  # that client has since got another address
         return ContestedAddress(contest.address, chaddr, contest.until - now)

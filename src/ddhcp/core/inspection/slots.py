@@ -1,6 +1,10 @@
 """Read-only queries that translate between slots and the IPv6 addresses and prefixes that they stand for.
 
-A *slot* is a number above all IPv4 addresses, by which IPv6 shares the block and lease tables with IPv4.
+A *slot* is a number above all IPv4 addresses, by which IPv6 shares the block and lease tables with IPv4. Users never
+see slots, so the management API converts them here, and separates the counts of the two families.
+
+A *registration* is an address that a client has chosen by itself and reported (RFC 9686). It is not in the lease table,
+but is listed with the leases.
 """
 
 from __future__ import annotations
@@ -69,7 +73,7 @@ class SlotInspection(Component):
         return peer is not None and peer.pool is not None and any(last >= FIRST_SLOT for _, last in peer.pool.spans)
 
     def as_known_to(self, node: NodeIdentity, address: Address) -> Address:
-        """Return an address or slot in the form that a peer understands."""
+        """Return an address or slot in the form that a peer understands. Version 0.4 knows only the low 32 bits."""
         peer = self._peers.get(node)
         return address if peer is not None and has_wide_slots(peer) else Address(address & LOW_HALF)
 
@@ -79,24 +83,24 @@ class SlotInspection(Component):
 
     def totals(self) -> SlotTotals:
         """Count the blocks and leases of IPv6. Takes time for each known block, if there are any."""
-        found = SlotTotals([0] * len(BlockState))
+        counts = SlotTotals([0] * len(BlockState))
         leases = self._leases
         pool = self._context.pool
         if not self.is_in_use:
-            return found
-        found.blocks[BlockState.FREE] = pool.block_count - self.ipv4_pool.block_count
+            return counts
+        counts.blocks[BlockState.FREE] = pool.block_count - self.ipv4_pool.block_count
         for index, block in self._table.known.items():
             if self.is_slot_block(index):
-                found.blocks[block.state] += 1
-                found.blocks[BlockState.FREE] -= pool.has_block(index)
-                found.held += index in self._holds
+                counts.blocks[block.state] += 1
+                counts.blocks[BlockState.FREE] -= pool.has_block(index)
+                counts.held += index in self._holds
         for index in (*leases.own_indices, *leases.replica_indices):
             if self.is_slot_block(index):
-                self._count_leases(index, found)
+                self._count_leases(index, counts)
         for number in range(leases.plan.ipv4_scopes, leases.plan.scope_count):
-            found.free += leases.free_in_scope(ScopeNumber(number))
-            found.waiting += self._demand.in_scope(ScopeNumber(number))
-        return found
+            counts.free += leases.free_in_scope(ScopeNumber(number))
+            counts.waiting += self._demand.in_scope(ScopeNumber(number))
+        return counts
 
     def _count_leases(self, index: BlockIndex, into: SlotTotals) -> None:
         leases = self._leases
@@ -128,29 +132,37 @@ class SlotInspection(Component):
         registered = [] if dhcp6 is None else dhcp6.registrations.from_slot(first, _MAX_SCANNED + 1)
         if not registered:
             return page
-        ends = [each.address for each in registered[_MAX_SCANNED:]] + ([] if following is None else [following])
-        rows = {each.address: each for each in leases}
-        for each in registered:
-            if self.registration(each.address) is not None and (wanted is None or wanted(each)):
-                rows[each.address] = each
+        # The next page begins at the lowest slot that this one may miss: the first registration that was not scanned,
+        # the start of the next page of leases, or the first row beyond the limit.
+        ends: list[int] = [row.address for row in registered[_MAX_SCANNED:]]
+        if following is not None:
+            ends.append(following)
+        rows = {row.address: row for row in leases}
+        for row in registered:
+            if self.registration(row.address) is not None and (wanted is None or wanted(row)):
+                rows[row.address] = row
         slots = sorted([slot for slot in rows if not ends or slot < min(ends)])
         ends += slots[limit : limit + 1]
         return [rows[slot] for slot in slots[:limit]], min(ends) if ends else None
 
     def binding(self, lease: StoredLease) -> Binding6:
         """Return the binding in the record of a slot. Its address is 0 if neither record nor configuration has it."""
-        found = lease.binding6
-        if not found.address and (leased := self.prefix_at(lease.address)) is not None:
-            return replace(found, address=leased.first, length=leased.length)
-        return found
+        recorded = lease.binding6
+        if not recorded.address and (leased := self.prefix_at(lease.address)) is not None:
+            return replace(recorded, address=leased.first, length=leased.length)
+        return recorded
 
     def client(self, chaddr: bytes) -> Binding6 | None:
-        """Return the DHCPv6 client behind a chaddr of the decision log, empty if it is forgotten; None for DHCPv4."""
+        """Return the DHCPv6 client behind a chaddr of the decision log; None for a DHCPv4 client.
+
+        For DHCPv6, the chaddr is a digest of the IA. If the IA is no longer remembered, the result has empty fields.
+        """
         dhcp6 = self._components.dhcp6
         if dhcp6 is None or not any(chaddr[_LONGEST_HARDWARE_ADDRESS:]):
             return None
         identity, location = dhcp6.associations.recent.get(chaddr, (b"", NOWHERE))
-        return location.of(identity, 0, 0 if keys.ia_kind(identity) == keys.IA_PD else BITS)
+        length = 0 if keys.ia_kind(identity) == keys.IA_PD else BITS
+        return location.of(identity, 0, length)
 
     def subnet_of(self, client: Binding6) -> Prefix | None:
         """Return a subnet on a DHCPv6 client's link."""
@@ -174,8 +186,8 @@ class SlotInspection(Component):
         if run is not None:
             return Prefix(run.address_at(slot), run.length)
         row = self.registration(slot) or lease
-        found = row.ipv6 if row is not None else None
-        return around(found.address, found.length) if found is not None and found.address else None
+        binding = row.ipv6 if row is not None else None
+        return around(binding.address, binding.length) if binding is not None and binding.address else None
 
     def find(self, wanted: Prefix) -> tuple[Address, Prefix] | None:
         """Return the slot and the address or prefix that is, or contains, ``wanted``; None if there is none."""

@@ -1,4 +1,9 @@
-"""Read-only queries about a node's subnets and relays."""
+"""Read-only queries about a node's IPv4 subnets and relays, for ``ddhcpctl subnets``, the status and ``explain``.
+
+The address plan numbers its *scopes*: each subnet is one, and a client class's ranges in a subnet are another. Scope 0
+is what the subnets leave of the ``-N`` prefix. A node leases only from blocks that it has claimed, so the free
+addresses "here" are usually fewer than those in the whole swarm.
+"""
 
 from __future__ import annotations
 
@@ -85,8 +90,8 @@ class SubnetInspection(Component):
         scope = plan.scope_at(wanted_in) if wanted_in else None
         if scope is not None:
             return {plan.network_of(scope): leases.free_in_scope(scope)} if plan.size_of(scope) else {}
-        served = [x for x in sorted(self._policies.subnets.served()) if self._has_ranges(x)]
-        return {plan.network_of(x): sum(map(leases.free_in_scope, plan.scopes_of(x))) for x in served}
+        served = [subnet for subnet in sorted(self._policies.subnets.served()) if self._has_ranges(subnet)]
+        return {plan.network_of(subnet): sum(map(leases.free_in_scope, plan.scopes_of(subnet))) for subnet in served}
 
     def has_ranges_beside(self, address: Address) -> bool:
         """Return whether the subnet of an IPv4 address has dynamic addresses."""
@@ -109,14 +114,14 @@ class SubnetInspection(Component):
         """Count the total, used and free addresses of each subnet."""
         plan = self._leases.plan
         served = self._policies.subnets.served()
-        found = []
+        usages = []
         for number in plan.subnet_scopes():
             counts = [self._usage.count(scope, now) for scope in plan.scopes_of(number)]
-            size = sum(x[0] for x in counts)
-            used = sum(x[1] for x in counts)
-            free = sum(x[2] for x in counts)
-            found.append(SubnetUsage(number, plan.network_of(number), size, used, free, number in served))
-        return found
+            size = sum(scope_size for scope_size, _, _ in counts)
+            used = sum(scope_used for _, scope_used, _ in counts)
+            free = sum(scope_free for _, _, scope_free in counts)
+            usages.append(SubnetUsage(number, plan.network_of(number), size, used, free, number in served))
+        return usages
 
     def views(self, now: float) -> list[SubnetView]:
         """Describe each subnet, in the order of their addresses. A removed one is left out once it is unused."""
@@ -124,12 +129,13 @@ class SubnetInspection(Component):
         for first, last, network in self._leases.plan.network_spans():
             reserved[network] += self._context.config.policy.hosts.count(first, last)
         ordered = sorted(self.usage(now), key=lambda usage: usage.network.prefix)
-        return [self._view(x, reserved[x.scope]) for x in ordered if x.used or not self.reach.is_abandoned(x.scope)]
+        listed = [usage for usage in ordered if usage.used or not self.reach.is_abandoned(usage.scope)]
+        return [self._view(usage, reserved[usage.scope]) for usage in listed]
 
     def view_at(self, address: Address, now: float) -> SubnetView | None:
         """Describe the subnet of an address, without counting its reservations."""
         network = self.network_at(address)
-        return next((self._view(each, 0) for each in self.usage(now) if each.network == network), None)
+        return next((self._view(usage, 0) for usage in self.usage(now) if usage.network == network), None)
 
     def _view(self, usage: SubnetUsage, reservations: int) -> SubnetView:
         context = self._context
@@ -183,7 +189,10 @@ class SubnetInspection(Component):
         scope = plan.network_at(address)
         if scope:
             return plan.network_of(scope)
-        return next((each for each in plan.networks if address in each), plan.prefix if scope == 0 else None)
+        for network in plan.networks:  # those of the client links
+            if address in network:
+                return network
+        return plan.prefix if scope == HOME_SCOPE else None
 
     def unserved_links(self) -> list[str]:
         """Return the client interfaces that are in no subnet."""
@@ -196,5 +205,6 @@ class SubnetInspection(Component):
     def differences(self) -> dict[NodeIdentity, tuple[str, ...]]:
         """Return how each peer's subnets conflict with this node's, by its address."""
         unnamed = ("it has other subnets or reservations",)  # older versions send only a digest
-        found = [(x, self._exchange.differences(x)) for x in self._peers if x.has_share and not x.has_left]
-        return {x.address: named or unnamed for x, named in found if named or plan_differs(x)}
+        active = [peer for peer in self._peers if peer.has_share and not peer.has_left]
+        by_peer = [(peer, self._exchange.differences(peer)) for peer in active]
+        return {peer.address: named or unnamed for peer, named in by_peer if named or plan_differs(peer)}

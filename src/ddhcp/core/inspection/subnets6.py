@@ -1,4 +1,9 @@
-"""Read-only queries about a node's IPv6 subnets and prefix pools."""
+"""Read-only queries about a node's IPv6 subnets and prefix pools.
+
+The address plan numbers each IPv6 pool as a *scope*, after the IPv4 scopes. A subnet has pools of addresses, followed
+by its pools of delegated prefixes. A subnet may *follow* the prefix that the provider gives a link, and is *retired*
+when the link loses that prefix.
+"""
 
 from __future__ import annotations
 
@@ -63,21 +68,23 @@ class Subnet6Inspection(Component):
         if plan.slots is None or dhcp6 is None:
             return []
         served = dhcp6.links.served()
-        found = []
+        by_subnet = []
         for subnet, numbers in zip(plan.slots.subnets, plan.slots.pools_of, strict=True):
             scopes = [ScopeNumber(plan.ipv4_scopes + number) for number in numbers]
             first = len(scopes) - len(subnet.prefix_pools)  # the address pools come first
-            pools = sorted(subnet.prefix_pools, key=lambda x: not x.only)  # as the plan numbers them
-            parts = [(subnet.network, BITS, scopes[:first])]
-            parts += [(pool.prefix, pool.length, [scope]) for pool, scope in zip(pools, scopes[first:], strict=True)]
-            found.append([self._count(prefix, length, of, scopes[0] in served, now) for prefix, length, of in parts])
-        return found
+            pools = sorted(subnet.prefix_pools, key=lambda pool: not pool.only)  # the plan numbers class pools first
+            is_served = scopes[0] in served
+            usages = [self._count(subnet.network, BITS, scopes[:first], is_served, now)]
+            for pool, scope in zip(pools, scopes[first:], strict=True):
+                usages.append(self._count(pool.prefix, pool.length, [scope], is_served, now))
+            by_subnet.append(usages)
+        return by_subnet
 
     def _count(self, prefix: Prefix, length: int, scopes: list[ScopeNumber], is_served: bool, now: float) -> PoolUsage:
         counts = [self._components.usage.count(scope, now) for scope in scopes]
-        size = sum(x[0] for x in counts)
-        used = sum(x[1] for x in counts)
-        free = sum(x[2] for x in counts)
+        size = sum(scope_size for scope_size, _, _ in counts)
+        used = sum(scope_used for _, scope_used, _ in counts)
+        free = sum(scope_free for _, _, scope_free in counts)
         return PoolUsage(prefix, length, size, used, free, sum(map(self._leases.free_in_scope, scopes)), is_served)
 
     def views(self, now: float) -> list[Subnet6View]:
@@ -90,7 +97,7 @@ class Subnet6Inspection(Component):
         if slots is None or dhcp6 is None:
             return []
         reserved = Counter({number: len(each) for number, each in slots.reserved_by_subnet.items()})
-        found = []
+        described = []
         for number, usage in enumerate(self.usage(now)):
             subnet = slots.subnets[number]
             scopes = [plan.ipv4_scopes + pool for pool in slots.pools_of[number]]
@@ -101,13 +108,17 @@ class Subnet6Inspection(Component):
             links = [link for name, link in dhcp6.links.links.items() if number in dhcp6.links.subnets_on(name)]
             link = next(iter(links or dhcp6.links.links.values()), _NO_LINK)
             view = Subnet6View(
-                subnet, usage[0], sorted(usage[1:], key=lambda x: x.network.first), reserved[number],
-                subnet.profile.lease_time_s or everyone.lease_time_s or context.lease_time_s,
-                dhcp6.default_options(link, subnet), [each.name for each in links],
-                [context.address, *peers] if usage[0].is_served else peers,
-            )  # fmt: skip
-            found.append(view)
-        return sorted(found, key=lambda view: view.subnet.network.first)
+                subnet=subnet,
+                addresses=usage[0],
+                prefix_pools=sorted(usage[1:], key=lambda pool_usage: pool_usage.network.first),
+                reservations=reserved[number],
+                lease_time_s=subnet.profile.lease_time_s or everyone.lease_time_s or context.lease_time_s,
+                options=dhcp6.default_options(link, subnet),
+                interfaces=[each.name for each in links],
+                servers=[context.address, *peers] if usage[0].is_served else peers,
+            )
+            described.append(view)
+        return sorted(described, key=lambda view: view.subnet.network.first)
 
     def is_stranded(self, lease: StoredLease) -> bool:
         """Return whether a leased or registered address is in a prefix that a followed link no longer has.
@@ -123,8 +134,9 @@ class Subnet6Inspection(Component):
             return subnet.is_retired
         if lease.binding6.is_relayed or self._reach.serving(lease.address):
             return False
-        known = [followed_prefix(own, ANY_LINK.length) for x in dhcp6.links.links.values() for own, _ in x.addresses]
-        known += [pool.prefix for each in policy.subnets6 for pool in each.prefix_pools]
+        links = dhcp6.links.links.values()
+        known = [followed_prefix(own, ANY_LINK.length) for link in links for own, _ in link.addresses]
+        known += [pool.prefix for subnet6 in policy.subnets6 for pool in subnet6.prefix_pools]
         known += [host.prefix6 for host in policy.hosts.special]
         return not any(prefix is not None and address in prefix for prefix in known)
 

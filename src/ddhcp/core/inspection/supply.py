@@ -1,6 +1,12 @@
 """Read-only queries about when this node can give a new client an address. No decision depends on them.
 
-A *room* is a group of pools that serve the same clients (``room.py``).
+When a node has no free address, the status tells the operator how long new clients must wait. This module samples the
+addresses of each such *room*, a group of pools that serve the same clients (``room.py``), and takes the shortest delay.
+A *scope* is the number of one pool. An address can be delayed because:
+
+* its *allocator*, the one server that may lease it, is an unreachable partner that a timer has yet to declare down,
+* a *wait* withholds it after the loss of a server, until any lease unknown here has ended,
+* its block must first be claimed, which may need a partner's consent.
 """
 
 from __future__ import annotations
@@ -31,10 +37,10 @@ class SupplyInspection(Component):
         super().__init__(components)
         self._components = components
         self._room = room
-        self._running = WaitInspection(components)
-        self._forecast = ForecastInspection(components, self._running)
-        self._open_at: dict[tuple[str, str], float] = {}  # by subnet and pool
-        self._reused_until = -math.inf
+        self._running_waits = WaitInspection(components)
+        self._forecast = ForecastInspection(components, self._running_waits)
+        self._open_at: dict[tuple[str, str], float] = {}  # by subnet and pool: when new clients are served again
+        self._reused_until = -math.inf  # until then, ``_open_at`` is not computed again
 
     def waits(self, now: float) -> dict[str, dict[str, float]]:
         """Return the seconds until a new client is served, by subnet and pool. Pools that serve at once are left out.
@@ -43,11 +49,11 @@ class SupplyInspection(Component):
         """
         if now >= self._reused_until:
             self._search(now)
-        found: dict[str, dict[str, float]] = {}
+        by_subnet: dict[str, dict[str, float]] = {}
         for (subnet, pool), at in self._open_at.items():
             if at > now:
-                found.setdefault(subnet, {})[pool] = at - now
-        return found
+                by_subnet.setdefault(subnet, {})[pool] = at - now
+        return by_subnet
 
     def _search(self, now: float) -> None:
         rooms = [room for room in self._room.ipv4(now) + self._room.ipv6(now) if not self._has_free(room)]
@@ -60,7 +66,7 @@ class SupplyInspection(Component):
         for room in rooms:
             wait_s = min([self._scope_wait_s(scope, blocks.get(scope, []), now) for scope in room.scopes])
             for scope in room.scopes:
-                self._open_at[self._running.subnet_of(scope), self._room.name_of(scope)] = now + wait_s
+                self._open_at[self._running_waits.subnet_of(scope), self._room.name_of(scope)] = now + wait_s
 
     def _is_undisturbed(self, now: float) -> bool:
         """Return whether no start, absence, loss or other block size restricts the claims of this node."""
@@ -78,7 +84,9 @@ class SupplyInspection(Component):
     def _has_lender(self, room: Room, now: float) -> bool:
         """Return whether a node of the mesh may lend an address. A partner reports its own waits instead."""
         address = self._leases.plan.address_in(room.scopes[0])
-        for owner in self._table.claims_of if self._context.has_carrier else ():
+        if not self._context.has_carrier:
+            return False
+        for owner in self._table.claims_of:
             peer = self._peers.get(owner)
             if peer is None or peer.partner_address or peer.is_unreachable or Peers.is_missing(peer, now):
                 continue
@@ -88,18 +96,21 @@ class SupplyInspection(Component):
 
     def _known_blocks(self) -> dict[ScopeNumber, list[BlockIndex]]:
         """Return, by scope, the blocks that this node is claiming, and some stored ones with unbound addresses."""
-        stored = [each.index for each in self._replica_sets.all()]
-        found: dict[ScopeNumber, list[BlockIndex]] = {}
+        stored = [replicas.index for replicas in self._replica_sets.all()]
+        by_scope: dict[ScopeNumber, list[BlockIndex]] = {}
         for index in [*self._table.claiming, *stored]:
-            if self._leases.has_block(index) and self._leases.usage(index)[1] == self._context.pool.block_size:
-                continue
+            if self._leases.has_block(index):
+                _, leased = self._leases.usage(index)
+                if leased == self._context.pool.block_size:
+                    continue
             for scope in self._leases.plan.scopes_in(index):
-                blocks = found.setdefault(scope, [])
+                blocks = by_scope.setdefault(scope, [])
                 if len(blocks) < SAMPLED_BLOCKS:
                     blocks.append(index)
-        return found
+        return by_scope
 
     def _scope_wait_s(self, scope: ScopeNumber, known: list[BlockIndex], now: float) -> float:
+        """Return the shortest delay among a scope's ``known`` blocks and a sample of its unclaimed ones."""
         unclaimed = self._table.free.sample(random.Random(0), SAMPLED_BLOCKS, self._leases.plan.blocks_of(scope))
         shortest_s = math.inf
         for index in [*known, *unclaimed]:
@@ -110,7 +121,7 @@ class SupplyInspection(Component):
         return shortest_s
 
     def _examples(self, index: BlockIndex, scope: ScopeNumber) -> Iterator[Address]:
-        """Yield one unbound address for each allocator in a block. That allocator's others have the same wait."""
+        """Yield one unbound address for each allocator in a block, since all of an allocator's have the same delay."""
         leases = self._leases
         seen = set()
         for address in leases.plan.dynamic_addresses(index):
@@ -122,15 +133,16 @@ class SupplyInspection(Component):
                 yield address
 
     def _wait_s(self, address: Address, index: BlockIndex, now: float) -> float:
+        """Return the seconds until this node can lease an unbound address; infinity if time alone does not help."""
         if self._components.arbitration.is_off_limits(index, now):
             return math.inf
-        wait = self._running.at(address, now)
+        wait = self._running_waits.at(address, now)
         wait_s = 0.0 if wait is None else wait.ends_s
         standing = self._components.standing
-        if not standing.state.allocates:
+        if not standing.state.allocates:  # a partner may have carried on without this node
             wait_s = max(wait_s, standing.ends_at - now)
         replicas = self._replica_sets.get(index)
-        if replicas is None or not replicas.epoch:
+        if replicas is None or not replicas.epoch:  # no server that shares leases with this one has claimed the block
             return self._claim_wait_s(index, wait_s, now)
         allocator = self._leases.allocator(address)
         if self._awaits_timer(allocator) and replicas.has_live(allocator):
@@ -144,6 +156,7 @@ class SupplyInspection(Component):
         return authority.ends_at(index, now) - now
 
     def _awaits_timer(self, node: NodeIdentity) -> bool:
+        """Return whether a node is an unreachable partner that has not been declared down yet."""
         partner = self._peers.partners.get(node)
         return partner is not None and partner.is_unreachable and not partner.is_down
 
@@ -151,7 +164,7 @@ class SupplyInspection(Component):
         """Return the seconds until a block can be claimed. ``wait_s``: for how long the running waits withhold it."""
         components = self._components
         missing = components.arbitration.missing_claimants(index, now)
-        undeclared = [node for node in missing if not self._running.is_down(node)]
+        undeclared = [node for node in missing if not self._running_waits.is_down(node)]
         if not self._context.link_up or not all(map(self._awaits_timer, undeclared)):
             return math.inf
         if undeclared:

@@ -1,7 +1,11 @@
-"""Read-only queries about a node's address blocks, leases and peers.
+"""Read-only queries about a node's address blocks, leases and peers. The management API starts here.
 
 Lists are paginated with bounded work per call, so that listing a /8 does not delay packets. A page may therefore be
 short or empty without being the last.
+
+A node stores the leases of the blocks that it *owns*, and *replicas* (copies) of the leases in some of its peers'
+blocks. Many queries come in pairs: those named ``lease`` see only own blocks, and those named ``record`` see both. IPv6
+addresses and prefixes are in the same tables, as *slots*: numbers above all IPv4 addresses.
 """
 
 from __future__ import annotations
@@ -47,6 +51,7 @@ MAX_INTRODUCED = 64  # names of nodes that were never heard; the oldest is forgo
 MAX_BLOCKS_SCANNED = 16384  # block indices scanned per page: about a millisecond
 LATE_S = 1.0  # grace period before a peer is shown as silent
 MAX_LEASES_SCANNED = 1024  # leases scanned per page: about a millisecond
+MAX_NAMESAKES = 32  # among more nodes of one name, only partners are compared, which keeps a listing linear
 
 
 def in_order(
@@ -67,9 +72,6 @@ def in_order(
             return found, blocks[budget]
         budget -= len(blocks)
     return found, end
-
-
-MAX_NAMESAKES = 32  # among more nodes of one name, only partners are compared, which keeps a listing linear
 
 
 class Inspection(Component):
@@ -110,28 +112,34 @@ class Inspection(Component):
         remember(self._introduced, address, name, MAX_INTRODUCED)
 
     def name_of(self, address: NodeIdentity) -> str:
-        """Return the name of the node at ``address``, or "". Duplicates get the end of the MAC or identity."""
-        own = self._context.config.name
+        """Return the name of the node at ``address``, or "".
+
+        If several nodes have that name, it gets a suffix: the end of the node's MAC address, or else of its identity.
+        """
+        own_name = self._context.config.name
         peer = self._peers.get(address)
         if address == self._context.address:
-            name = own
+            name = own_name
             node_id = self._context.node_id
         else:
             name, node_id = (peer.name, peer.node_id) if peer is not None else ("", b"")
             if not name:
                 return self._introduced.get(address, "")
-        count = self._peers.count_named(name) + (name == own)
+        count = self._peers.count_named(name) + (name == own_name)
         if not name or count == 1:
             return name
         # A server that was reinstalled may have its predecessor's MAC too, but commands must tell the two apart.
         others = list(self._peers) if count <= MAX_NAMESAKES else list(self._peers.partners.values())
-        ids = {x.address: x.node_id for x in others if x.name == name and x.address not in self._peers.retired}
-        if name == own:
+        retired = self._peers.retired
+        ids = {other.address: other.node_id for other in others if other.name == name and other.address not in retired}
+        if name == own_name:
             ids[self._context.address] = self._context.node_id
         if count <= MAX_NAMESAKES and list(ids) == [address]:  # its namesakes are retired
             return name
-        is_unique = all(each[4:6] != node_id[4:6] for node, each in ids.items() if node != address)
-        return f"{name}-{(node_id[4:6] if is_unique else address[-6:]).hex()}"
+        mac_end = node_id[4:6]  # a node id begins with the MAC address
+        is_unique = all(other_id[4:6] != mac_end for node, other_id in ids.items() if node != address)
+        suffix = mac_end if is_unique else address[-6:]
+        return f"{name}-{suffix.hex()}"
 
     def retired(self) -> list[NodeIdentity]:
         """Return the nodes that an operator has retired."""
@@ -146,7 +154,11 @@ class Inspection(Component):
         if node == self._context.address:
             links = [self._policies.links[name] for name in sorted(self._policies.links)]  # eth0 before its VLANs
             partners = [peer.partner_address for peer in self._peers.partners.values()]
-            shared = [x for x in links if any(not (x.address ^ each) >> (32 - x.prefix_len) for each in partners)]
+            shared = []  # the links in whose network a partner has its address come first
+            for link in links:
+                host_bits = 32 - link.prefix_len
+                if any(partner >> host_bits == link.address >> host_bits for partner in partners):
+                    shared.append(link)
             return next((dotted(link.address) for link in shared + links if link.address), "")
         peer = self._peers.get(node)
         return dotted(peer.partner_address) if peer is not None and peer.partner_address else ""
@@ -157,13 +169,16 @@ class Inspection(Component):
         leases = self._leases
         ipv6 = self.slots.totals()
         counts = [count - slots for count, slots in zip(table.counts, ipv6.blocks, strict=True)]
+        # The counts are by the states of ddhcpd, which has no ORPHAN.
         tentative = counts[BlockState.TENTATIVE] + counts[BlockState.ORPHAN]
         blocks = (
             len(table.free) - ipv6.blocks[BlockState.FREE],
             tentative,
             *counts[BlockState.CLAIMED : BlockState.ORPHAN],
         )
-        early = sum(leases.usage(x)[1] for x in self._leased_before_claim() if not self.slots.is_slot_block(x))
+        # Leases in blocks that are still being claimed are stored as replicas, but are shown as this node's own.
+        claiming = [index for index in self._leased_before_claim() if not self.slots.is_slot_block(index)]
+        early = sum(leases.usage(index)[1] for index in claiming)
         return Totals(
             blocks=blocks,
             orphans=counts[BlockState.ORPHAN],
@@ -184,18 +199,15 @@ class Inspection(Component):
 
     def wait(self, now: float) -> Wait | None:
         """Return why this node cannot lease addresses yet; None if it can, need not, or has no link."""
-        if (
-            not self._context.link_up
-            or not self._context.config.serves_clients
-            or self._table.ours
-            or self._has_share()
-        ):
+        if not self._context.link_up or not self._context.config.serves_clients:
+            return None
+        if self._table.ours or self._has_free_addresses():
             return None
         if self._learning.is_running:
             return Wait("learning", self._learning.left_s(now))
         return Wait("claiming", max(0.0, self._claimer.left_s(now))) if self._table.claiming else None
 
-    def _has_share(self) -> bool:
+    def _has_free_addresses(self) -> bool:
         return any(self._leases.free_in_scope(scope) for scope in self._leases.plan.scope_numbers)
 
     def other_swarms(self, now: float) -> list[str]:
@@ -260,8 +272,8 @@ class Inspection(Component):
 
     def view_of(self, block: Block, now: float) -> BlockView:
         """Build the read-only view of an address block."""
-        is_kept = self._leases.is_own(block.index)
-        offered, leased = self._leases.usage(block.index) if is_kept else (None, None)
+        is_own = self._leases.is_own(block.index)
+        offered, leased = self._leases.usage(block.index) if is_own else (None, None)
         state = self._authority.state(block.index, now) if self._leases.has_block(block.index) else None
         return BlockView(
             index=block.index,
@@ -339,7 +351,9 @@ class Inspection(Component):
     def copied_from(self, address: Address) -> NodeIdentity:
         """Return the node that announces the block of a replicated address, b"" if there is none."""
         index = self._context.pool.index_of(address)
-        return self._authority.owner_address(index) or NO_PEER if index in self._leases.replica_indices else NO_PEER
+        if index not in self._leases.replica_indices:
+            return NO_PEER
+        return self._authority.owner_address(index) or NO_PEER
 
     def allocator(self, address: Address) -> NodeIdentity:
         """Return the peer that may lease a free address of a range, b"" if there is none."""
@@ -353,7 +367,7 @@ class Inspection(Component):
         return self._leases.plan.reservation(address) is not None
 
     def is_reserved(self, address: Address) -> bool:
-        """Return whether ``address`` is excluded from allocation."""
+        """Return whether ``address`` is excluded from allocation. For a host reservation, see :meth:`is_for_a_host`."""
         return self._leases.is_excluded(address)
 
     def leases(
@@ -371,13 +385,15 @@ class Inspection(Component):
     def _page(
         self, first: int, limit: int, wanted: Callable[[StoredLease], bool] | None, *, copies: bool, ipv6: bool
     ) -> tuple[list[StoredLease], int | None]:
+        """Like :meth:`leases`, from the lease table alone."""
         pool = self._context.pool
         blocks = self._leases.replica_indices if copies else self._leases.own_indices
-        if early := self._leased_before_claim():
+        if early := self._leased_before_claim():  # these are listed as own blocks
             blocks = blocks - early if copies else blocks | early
-        indices, following = self._by_address(
-            blocks, *((max(first, LOW_HALF + 1), MAX_SLOT) if ipv6 else (first, FIRST_SLOT - 1))
-        )
+        if ipv6:
+            indices, following = self._by_address(blocks, max(first, LOW_HALF + 1), MAX_SLOT)
+        else:
+            indices, following = self._by_address(blocks, first, FIRST_SLOT - 1)
         found: list[StoredLease] = []
         scanned = 0
         for index in indices:
@@ -400,7 +416,7 @@ class Inspection(Component):
         """Return one page of ``blocks`` in address order from ``first`` to ``last``, and where the next page starts."""
         pool = self._context.pool
         indices: Iterable[BlockIndex] = ()
-        # Indices wrap around: blocks below the home prefix have the highest.
+        # Indices count from the -N prefix and wrap around, so the blocks below that prefix have the highest indices.
         for low, high in ((first, pool.prefix - 1), (max(first, pool.prefix), last)):
             if low <= high:
                 end = pool.index_of(Address(high)) + 1
@@ -423,7 +439,7 @@ class Inspection(Component):
     # --- peers ----------------------------------------------------------------------------------
 
     def uncompared_peers(self) -> set[NodeIdentity]:
-        """Return the replicas with which this node has yet to compare leases. Takes time for each stored block."""
+        """Return the replicas with which this node has yet to synchronise. Takes time for each stored block."""
         return {peer for replicas in self._replica_sets.all() for peer in replicas.uncompared}
 
     def redundancy(self, now: float) -> RedundancyView:
@@ -450,7 +466,7 @@ class Inspection(Component):
                 address=peer.address,
                 node_id=peer.node_id,
                 heard_ago_s=max(0.0, now - peer.heard_at),
-                is_ours=True if peer.is_ddhcp else False if is_classic(peer) else None,
+                is_ours=_runs_ddhcp(peer),
                 refresh_s=peer.refresh_s or None,
                 refreshes=peer.refreshes,
                 refreshes_lost=peer.refreshes_lost,
@@ -464,6 +480,13 @@ class Inspection(Component):
             for peer in sorted(self._peers, key=lambda peer: peer.heard_at)
             if peer.address not in self._peers.retired
         ]
+
+
+def _runs_ddhcp(peer: Peer) -> bool | None:
+    """Return True for a ddhcp peer, False for a ddhcpd peer, and None while that is unknown."""
+    if peer.is_ddhcp:
+        return True
+    return False if is_classic(peer) else None
 
 
 def _state_of(peer: Peer, now: float) -> str:

@@ -1,6 +1,12 @@
-"""Read-only queries about the waits that withhold addresses.
+"""Read-only queries about the waits that withhold addresses, for the status and ``explain``.
 
-A server *waits* while an address may have a lease that it does not know. ``authority/waits.py`` has the reasons.
+A server *waits* while an address may have a lease that it does not know. Example: partner B is declared down. B may
+have granted leases that it never replicated, so its free addresses are withheld until those leases have ended.
+``authority/waits.py`` computes each wait; this module finds those that are running, and groups them by subnet.
+
+Which wait applies to a free address depends on its *allocator*, the one server that may lease it. That is this node
+(``SELF``), a peer, or ``NOBODY`` if the block has not been claimed. The *ledger* has a row for each store that a
+partner has had, and marks the lost ones. A *scope* is the number of a subnet or pool.
 """
 
 from __future__ import annotations
@@ -38,29 +44,42 @@ class WaitInspection(Component):
         self._standing = components.standing
         self._authority = components.authority
         self._arbitration = components.arbitration
-        self._told: dict[NodeIdentity, dict[str, float]] = {}
+        # By partner and subnet: when the partner's last wait there ends.
+        self._partners_waits: dict[NodeIdentity, dict[str, float]] = {}
 
     def all(self, now: float) -> tuple[WaitView, ...]:
         """Return the running waits. Subnets with the same reason and end share an entry.
 
         Takes time for each stored block.
         """
-        longest: dict[tuple[str, ScopeNumber], float] = {}
-        for index, wait in self._by_block(now):
-            for scope in self._leases.plan.scopes_in(index) if now < wait.ends_at < math.inf else ():
-                is_shown = self._leases.plan.dynamic_spans(scope) or scope < self._leases.plan.ipv4_scopes
-                if is_shown:
-                    key = wait.reason.name, scope
-                    longest[key] = max(longest.get(key, now), wait.ends_at)
         groups: list[tuple[Wait, set[str]]] = []
-        for (reason, scope), ends_at in sorted(longest.items(), key=lambda each: (each[0][0], -each[1])):
-            if not groups or groups[-1][0].reason.name != reason or groups[-1][0].ends_at > ends_at + SAME_END_S:
+        # By reason, the latest end first. A scope joins the previous group if it has that reason and about that end.
+        ordered = sorted(self._ends_by_scope(now).items(), key=lambda item: (item[0][0], -item[1]))
+        for (reason, scope), ends_at in ordered:
+            previous = groups[-1][0] if groups else None
+            if previous is None or previous.reason.name != reason or previous.ends_at > ends_at + SAME_END_S:
                 groups.append((Wait(REASONS[reason], ends_at), set()))
-            groups[-1][1].add(self.subnet_of(scope))
-        if (wait := self._waits.for_partners(now)).ends_at > now:
-            groups.append((wait, set()))
+            _, subnets = groups[-1]
+            subnets.add(self.subnet_of(scope))
+        everywhere = self._waits.for_partners(now)
+        if everywhere.ends_at > now:
+            groups.append((everywhere, set()))
         views = [self._view(wait, subnets, now) for wait, subnets in groups]
         return tuple(sorted(views, key=lambda view: -view.ends_s))
+
+    def _ends_by_scope(self, now: float) -> dict[tuple[str, ScopeNumber], float]:
+        """Return when the last running wait ends, by the name of its reason and by scope."""
+        plan = self._leases.plan
+        ends: dict[tuple[str, ScopeNumber], float] = {}
+        for index, wait in self._by_block(now):
+            if not now < wait.ends_at < math.inf:
+                continue
+            for scope in plan.scopes_in(index):
+                is_shown = plan.dynamic_spans(scope) or scope < plan.ipv4_scopes
+                if is_shown:
+                    key = wait.reason.name, scope
+                    ends[key] = max(ends.get(key, now), wait.ends_at)
+        return ends
 
     def at(self, address: Address, now: float) -> WaitView | None:
         """Return the wait that keeps new clients, or the host for which it is reserved, from an address."""
@@ -68,29 +87,37 @@ class WaitInspection(Component):
         lease = self._leases.binding(address)
         replicas = self._replica_sets.get(index)
         wait = self._waits.for_partners(now)
-        if (lease is not None and not _is_over(lease, now)) or not self._is_subject(address, lease, now):
+        if (lease is not None and not _is_over(lease, now)) or not self._is_subject_to_waits(address, lease, now):
             return None
         if replicas is not None and lease is not None:
             wait = wait.or_longer(self._waits.for_binding(lease, replicas))
         elif replicas is None or self._leases.allocator(address) == NOBODY:
             claimants = self._arbitration.missing_claimants(index, now)
-            for each in [self._for_all_blocks(index, now), *(self._waits.for_share(x, index) for x in claimants)]:
-                wait = wait.or_longer(each) if each.ends_at < math.inf else wait
-        elif self._leases.allocator(address) == SELF:
-            wait = wait.or_longer(self._for_own(replicas))
-        elif not replicas.has_live(self._leases.allocator(address)):
-            wait = wait.or_longer(self._waits.for_takeover(replicas))
-        elif (theirs := self._waits.for_recovery(replicas, self._leases.allocator(address))).reason is SERVED_ALONE:
-            wait = wait.or_longer(theirs)
+            for_block = [self._for_all_blocks(index, now), *(self._waits.for_share(node, index) for node in claimants)]
+            for other in for_block:
+                if other.ends_at < math.inf:
+                    wait = wait.or_longer(other)
+        else:
+            wait = self._with_allocators_wait(wait, self._leases.allocator(address), replicas)
         if lease is None and self._authority.is_reserved_at_partners(address, replicas):
-            wait = min(wait, self._waits.for_reservation(address), key=lambda each: each.ends_at)
+            # The host gets its address as soon as no server can be unaware of the reservation.
+            wait = min(wait, self._waits.for_reservation(address), key=lambda candidate: candidate.ends_at)
         scope = self._leases.plan.scope_at(address) or HOME_SCOPE
         return self._view(wait, {self.subnet_of(scope)}, now) if wait.ends_at > now else None
+
+    def _with_allocators_wait(self, wait: Wait, allocator: NodeIdentity, replicas: ReplicaSet) -> Wait:
+        """Return ``wait``, or the wait for the free addresses of ``allocator`` in a block if that is longer."""
+        if allocator == SELF:
+            return wait.or_longer(self._for_own(replicas))
+        if not replicas.has_live(allocator):
+            return wait.or_longer(self._waits.for_takeover(replicas))
+        recovery = self._waits.for_recovery(replicas, allocator)
+        return wait.or_longer(recovery) if recovery.reason is SERVED_ALONE else wait
 
     def missing_holders(self, address: Address, now: float) -> list[NodeIdentity]:
         """Return the missing servers that may have leased an unbound address unheard, also those that are down."""
         index = self._context.pool.index_of(address)
-        if self._leases.binding(address) is not None or not self._is_subject(address, None, now):
+        if self._leases.binding(address) is not None or not self._is_subject_to_waits(address, None, now):
             return []
         if not self._leases.has_block(index) or self._leases.allocator(address) == NOBODY:
             return self._arbitration.missing_claimants(index, now)
@@ -100,7 +127,10 @@ class WaitInspection(Component):
     def is_down(self, node: NodeIdentity) -> bool:
         """Return whether a missing server was declared down, here or by the partners that have met it."""
         peer = self._peers.get(node)
-        return peer is None or peer.is_down or self._replica_sets.unmet_members().get(node, math.inf) < math.inf
+        if peer is None or peer.is_down:
+            return True
+        member_until = self._replica_sets.unmet_members().get(node, math.inf)
+        return member_until < math.inf
 
     def subnet_of(self, scope: ScopeNumber) -> str:
         """Return the name under which waits list a scope."""
@@ -117,20 +147,20 @@ class WaitInspection(Component):
 
     def note_told(self, told: dict[NodeIdentity, dict[str, float]]) -> None:
         """Remember what the running partners have answered to :meth:`ends_by_subnet`. No decision depends on it."""
-        self._told = told
+        self._partners_waits = told
 
     def of_partner(self, node: NodeIdentity, now: float) -> float:
         """Return the seconds until a partner's last wait ends, as far as that partner has told."""
-        return max([now, *self._told.get(node, {}).values()]) - now
+        return max([now, *self._partners_waits.get(node, {}).values()]) - now
 
     def of_deciders(self, address: Address, now: float) -> dict[NodeIdentity, float]:
         """Return the partners that decide about an unbound address, and for how long they wait in its subnet."""
         index = self._context.pool.index_of(address)
         leases = self._leases
-        if leases.binding(address) is not None or not self._is_subject(address, None, now):
+        if leases.binding(address) is not None or not self._is_subject_to_waits(address, None, now):
             return {}
         if leases.plan.reservation(address) is not None and self._waits.unmet_with_leases(index, now):
-            deciders = self._running_partners()  # they know which reservations the predecessor had
+            deciders = self._running_partners()  # only they know which reservations the lost server had
         elif self.at(address, now) is not None:
             return {}
         elif (replicas := self._replica_sets.get(index)) is None or leases.allocator(address) == NOBODY:
@@ -138,11 +168,12 @@ class WaitInspection(Component):
         else:
             deciders = [] if replicas.has_live(leases.allocator(address)) else self._running_partners()
         subnet = self.subnet_of(leases.plan.scope_at(address) or HOME_SCOPE)
-        ends_at = {node: self._told.get(node, {}).get(subnet, now) for node in deciders}
+        ends_at = {node: self._partners_waits.get(node, {}).get(subnet, now) for node in deciders}
         return {node: at - now for node, at in ends_at.items() if at > now}
 
     def _running_partners(self) -> list[NodeIdentity]:
-        return [x.address for x in self._peers.partners.values() if not (x.is_unreachable or x.is_down)]
+        partners = self._peers.partners.values()
+        return [peer.address for peer in partners if not (peer.is_unreachable or peer.is_down)]
 
     # --- finding waits ----------------------------------------------------------------------------
 
@@ -162,7 +193,7 @@ class WaitInspection(Component):
         name = row.name or ("" if peer is None else peer.name) or address_text(row.node)
         return f"{name}'s former store" if row.is_replaced else name
 
-    def _is_subject(self, address: Address, lease: Lease | None, now: float) -> bool:
+    def _is_subject_to_waits(self, address: Address, lease: Lease | None, now: float) -> bool:
         """Return whether waits apply to an address.
 
         A host gets its reserved address at once, unless some server may not know the reservation.
@@ -176,21 +207,25 @@ class WaitInspection(Component):
         return not self._authority.is_reserved_everywhere(address, replicas, now)
 
     def _by_block(self, now: float) -> Iterator[tuple[BlockIndex, Wait]]:
+        """Yield each block with each wait that may withhold some of its addresses. The wait may be over."""
         leases = self._leases
         for replicas in self._replica_sets.all():
             index = replicas.index
-            if now < (own := self._for_own(replicas)).ends_at and self._has_free(SELF, index):
+            own = self._for_own(replicas)
+            if now < own.ends_at and self._has_free(SELF, index):
                 yield index, own
-            if any(not replicas.has_live(x) and x != NOBODY and self._has_free(x, index) for x in replicas.members):
+            down = [node for node in replicas.members if not replicas.has_live(node) and node != NOBODY]
+            if any(self._has_free(node, index) for node in down):
                 yield index, self._waits.for_takeover(replicas)
-            for peer in replicas.peers:  # a long hold must stay in the status when its server is reinstalled
+            for peer in replicas.peers:  # a long wait must stay in the status when the lost server is reinstalled
                 wait = self._waits.for_recovery(replicas, peer.address)
                 if wait.reason is SERVED_ALONE and self._has_free(peer.address, index):
                     yield index, wait
             has_loss = replicas.lost_at > LONG_AGO or now < self._ledger.leases_end_at
-            for lease in leases.in_block(index) if has_loss and leases.has_ended(index) else ():
-                if _is_over(lease, now) and self._is_subject(lease.address, lease, now):
-                    yield index, self._waits.for_binding(lease, replicas)
+            if has_loss and leases.has_ended(index):
+                for lease in leases.in_block(index):
+                    if _is_over(lease, now) and self._is_subject_to_waits(lease.address, lease, now):
+                        yield index, self._waits.for_binding(lease, replicas)
         yield from self._by_unclaimed_block(now)
 
     def _has_free(self, node: NodeIdentity, index: BlockIndex) -> bool:
@@ -206,27 +241,33 @@ class WaitInspection(Component):
         for scope in plan.scope_numbers:
             free = self._table.free.sample(random.Random(0), SAMPLED_BLOCKS, plan.blocks_of(scope))
             free += inquired.get(scope, [])[:SAMPLED_BLOCKS]
-            for index in free[:1]:
-                yield index, self._for_all_blocks(index, now)
-                for node in missing:
-                    wait = self._waits.for_share(node, index)
-                    if now < wait.ends_at and any(node in self._arbitration.missing_claimants(x, now) for x in free):
-                        yield index, wait
+            if not free:
+                continue
+            index = free[0]
+            yield index, self._for_all_blocks(index, now)
+            for node in missing:
+                wait = self._waits.for_share(node, index)
+                is_running = now < wait.ends_at
+                if is_running and any(node in self._arbitration.missing_claimants(other, now) for other in free):
+                    yield index, wait
 
     def _inquired_blocks(self) -> dict[ScopeNumber, list[BlockIndex]]:
         """Return the blocks that some node tries to claim. A wait can keep such a claim from succeeding."""
-        found: dict[ScopeNumber, list[BlockIndex]] = {}
+        by_scope: dict[ScopeNumber, list[BlockIndex]] = {}
         for index, block in self._table.known.items():
             if block.state in (BlockState.TENTATIVE, BlockState.CLAIMING) and not self._leases.has_block(index):
                 for scope in self._leases.plan.scopes_in(index):
-                    found.setdefault(scope, []).append(index)
-        return found
+                    by_scope.setdefault(scope, []).append(index)
+        return by_scope
 
     def _for_all_blocks(self, index: BlockIndex, now: float) -> Wait:
+        """Return the wait before this node may claim any block of the same scope."""
         return self._unless_demoted(self._waits.for_own_share(index, now))
 
     def _for_own(self, replicas: ReplicaSet) -> Wait:
+        """Return the wait for the addresses that this node allocates in a block."""
         wait = self._unless_demoted(self._waits.for_own_addresses(replicas))
+        # This node may lack records of the block, and no member is left to send them.
         lacks_source = not replicas.has_active(SELF) and not replicas.uncompared
         return wait.or_longer(self._waits.for_full_copy(replicas)) if lacks_source else wait
 
@@ -236,4 +277,5 @@ class WaitInspection(Component):
 
 
 def _is_over(lease: Lease, now: float) -> bool:
+    """Return whether a binding was released or has expired, but its address is not free yet (KEPT)."""
     return lease.state is KEPT and (lease.ending.is_early or lease.expires_at <= now)
