@@ -1,4 +1,8 @@
-"""Back up a lease store that is in use, and mark a restored store as lacking the leases granted since the backup."""
+"""Back up a lease store that is in use, and mark a restored store as lacking the leases granted since the backup.
+
+A node that starts from a backup would take the addresses leased since then for free, and give them to second clients.
+The mark makes the node withhold addresses until its partners have sent those leases, or the leases have ended.
+"""
 
 from __future__ import annotations
 
@@ -27,7 +31,8 @@ def copy_database(source: Path, target: Path) -> None:
             contextlib.closing(sqlite3.connect(f"{source.absolute().as_uri()}?mode=ro", uri=True)) as original,
             contextlib.closing(sqlite3.connect(target)) as copy,
         ):
-            original.execute("pragma user_version")  # fails on a locked database, for which a backup waits for ever
+            # This query fails on a locked database, whereas ``backup`` would wait for ever.
+            original.execute("pragma user_version")
             original.backup(copy)
             if copy.execute("pragma quick_check(1)").fetchone() != ("ok",):
                 raise sqlite3.DatabaseError("the integrity check failed")
@@ -53,13 +58,18 @@ def rollback_rows(stored: Start, now: float) -> Iterator[StoreEffect]:
     """
     if stored.node is not None:
         node = _with_own_loss(stored.node, now)
-        yield SaveNode(replace(node, alive_at=None, forgotten_until=now + GRACE_S))  # the start prolongs it
+        # ``forgotten_until`` makes the node wait for its partners before it allocates. Its start prolongs that time.
+        yield SaveNode(replace(node, alive_at=None, forgotten_until=now + GRACE_S))
     if stored.node is not None and stored.node.has_partner:
-        # The node stays an active member. A joining member would not let the clients that came after the backup keep
-        # the addresses that they request.
-        for each in stored.replica_sets:
-            members = (replace(x, lost_at=now, is_cleared=False) if x.node == SELF else x for x in each.members)
-            yield SaveReplicaSet(replace(each, members=tuple(members)))
+        # In each block's replica set, the nodes that store its leases, this node is marked as having lost records. It
+        # stays an active member: as a joining one, it would not let the clients that came after the backup keep the
+        # addresses that they request.
+        for replica_set in stored.replica_sets:
+            members = tuple(
+                replace(member, lost_at=now, is_cleared=False) if member.node == SELF else member
+                for member in replica_set.members
+            )
+            yield SaveReplicaSet(replace(replica_set, members=members))
         return
     # A node without a partner frees an expired lease at once, although the client may have renewed it since.
     for lease in stored.leases:
@@ -69,7 +79,7 @@ def rollback_rows(stored: Start, now: float) -> Iterator[StoreEffect]:
 
 
 def _with_own_loss(node: StoredNode, now: float) -> StoredNode:
-    """Record the rollback in the node's ledger of losses.
+    """Record the rollback in the node's *ledger*, the list of lost stores that it sends to its partners.
 
     A partner that has been off since before the backup would not notice the rollback by itself.
     """

@@ -1,4 +1,9 @@
-"""Serialize batches of lease store changes for the writer process, and translate them into SQL."""
+"""Serialize batches of lease store changes for the writer process, and translate them into SQL.
+
+The core emits each change as a ``Save…`` or ``Forget…`` effect. The daemon calls :func:`pack`, and the writer calls
+:func:`unpack` and applies the result with :class:`Changes`. The core's times count from boot; adding ``to_wall`` gives
+the wall-clock times that the file has.
+"""
 
 from __future__ import annotations
 
@@ -44,7 +49,7 @@ from .history import write_history
 from .lease_rows import ROWS_PER_STATEMENT, insert_leases
 from .pool_change import BlockKeys
 
-_LEASE_VALUES: Final = len(fields(StoredLease))
+_LEASE_VALUES: Final = len(fields(StoredLease))  # a batch has these for each lease, plus one, in one flat list
 _MARSHAL_VERSION: Final = 2  # later versions deduplicate objects, which costs more than it saves
 # Unlike dataclasses.astuple, these do not copy the values.
 _peer_values: Final = attrgetter(*[each.name for each in fields(StoredPeer)])
@@ -95,15 +100,18 @@ def _flatten(effect: StoreEffect) -> tuple[object, ...]:
         return "node", *_node_values(effect.node)
     if isinstance(effect, SaveReplicaSet):
         row = effect.replica_set
-        members = [(x.node, x.rank, x.state, x.lost_at, x.is_covered, x.is_cleared) for x in row.members]
+        members = [
+            (member.node, member.rank, member.state, member.lost_at, member.is_covered, member.is_cleared)
+            for member in row.members
+        ]
         return "replica_set", row.index, row.epoch, row.founder, members, row.unmerged
     if isinstance(effect, SavePast):
-        past = effect.past
-        seen = past and (
+        past = effect.past  # an entry of the lease history; None only prunes the history
+        entry = past and (
             past.address, past.mac, past.at, past.until, past.hostname, past.circuit_id, past.remote_id, past.node,
             past.began_at,
         )  # fmt: skip
-        return "past", seen, effect.kept_since
+        return "past", entry, effect.kept_since
     table, key = key_of(effect)
     return "delete", table, key
 
@@ -132,8 +140,8 @@ def unpack(data: bytes) -> list[StoreEffect]:
             members = tuple(StoredMember(*row) for row in rows)
             effects.append(SaveReplicaSet(StoredReplicaSet(index, epoch, founder, members, unmerged)))
         elif tag == "past":
-            seen, kept_since = values
-            effects.append(SavePast(None if seen is None else StoredPast(*seen), kept_since))
+            entry, kept_since = values
+            effects.append(SavePast(None if entry is None else StoredPast(*entry), kept_since))
         else:
             table, key = values
             effects.append(_DELETIONS[table](key))
@@ -201,7 +209,7 @@ def _write_row(db: sqlite3.Connection, effect: StoreEffect, keys: BlockKeys, to_
         host = effect.host
         _insert(db, "host", host.mac, host.address, host.name, host.version, host.author, host.is_removed)
     elif isinstance(effect, SaveNode):
-        node = effect.node
+        node = effect.node  # the table has one row, with the key 1
         _insert(
             db, "node", 1, node.address, node.node_id, node.sequence, node.has_partner, node.link_address,
             shifted(node.alive_at, to_wall), node.has_resigned, shifted(node.forgotten_until, to_wall),
@@ -228,10 +236,10 @@ def _write_replica_set(db: sqlite3.Connection, key: int, row: StoredReplicaSet, 
     _insert(db, "replica_set", key, row.epoch, row.founder)
     db.execute("delete from replica_member where first_address = ?", (key,))
     for position, member in enumerate(row.members):
+        is_covered = UNMERGED if member.node in row.unmerged else member.is_covered  # one column has both facts
         _insert(
             db, "replica_member", key, position, member.node, member.rank, member.state,
-            shifted(member.lost_at, to_wall), UNMERGED if member.node in row.unmerged else member.is_covered,
-            member.is_cleared,
+            shifted(member.lost_at, to_wall), is_covered, member.is_cleared,
         )  # fmt: skip
 
 

@@ -1,4 +1,8 @@
-"""Group commit: batch the lease database writes, and hold back DHCP replies until their leases are on disk."""
+"""Group commit: batch the lease database writes, and hold back DHCP replies until their leases are on disk.
+
+A client must never get an ACK for a lease that a crash could lose, but a sync of the disk takes milliseconds. So one
+commit is in flight at a time, and all changes that arrive meanwhile share the next one.
+"""
 
 from __future__ import annotations
 
@@ -14,9 +18,8 @@ from ..primitives.histogram import COMMIT_BOUNDS_S, Histogram
 from .database import Store
 from .writer import CommitResult, Writer, WriterExited
 
-MAX_WAITING: Final = (
-    24576  # effects waiting for a commit, three per reply; the excess is dropped and clients retransmit
-)
+# Effects that may wait for a commit, three per reply. The excess is dropped, and its clients retransmit.
+MAX_WAITING: Final = 24576
 STALLED_AFTER_S = 5.0  # a commit that takes longer counts as failing: its clients have retransmitted by then
 CLOSE_WITHIN_S = 5.0  # for the final commit; a hung disk must not block shutdown
 
@@ -53,9 +56,9 @@ class Committer:
         self._store = store
         self._pending = Batch()
         self._in_flight: Batch | None = None
-        self._unwritten: dict[Key, StoreEffect] = {}
+        self._unwritten: dict[Key, StoreEffect] = {}  # the rows of failed commits, which the writer retries
         self._began_at = 0.0
-        self.dropped = 0
+        self.dropped = 0  # effects beyond ``MAX_WAITING``
         self.failure = ""
         self.durations = Histogram(COMMIT_BOUNDS_S)
         handover = store.hand_over()
@@ -140,8 +143,9 @@ class Committer:
         return [] if result is None else [self._conclude(result)]
 
     def _conclude(self, result: CommitResult) -> Batch:
+        """Return the batch that a result completes, and begin the next commit."""
         if result.is_retry or self._in_flight is None:
-            batch = Batch()
+            batch = Batch()  # the writer has retried failed rows by itself, and no reply waits for those
         else:
             batch = self._in_flight
             self._in_flight = None
@@ -162,5 +166,5 @@ class Committer:
         done: list[Batch] = []
         while self._in_flight is not None:
             self._store.commit(self._in_flight.rows.values())
-            done.append(self._conclude(CommitResult(False, None, False, 0.0)))
+            done.append(self._conclude(CommitResult(is_retry=False, error=None, is_recreated=False, seconds=0.0)))
         return done

@@ -1,4 +1,8 @@
-"""Read and validate the contents of a lease store at startup."""
+"""Read and validate the contents of a lease store at startup.
+
+A damaged row is skipped and counted, so that the daemon still starts. The file has wall-clock times, and adding
+``to_boot`` gives the time since boot that the core uses. ``schema.py`` says what each table holds.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +26,10 @@ from ..primitives.identifiers import MAX_SLOT, NodeIdentity
 from .lease_rows import read_leases
 from .pool_change import BlockKeys
 
-UNMERGED = 2  # in the column is_covered, which otherwise applies only to members that are down
+# A third value of the column is_covered, which otherwise applies only to members that are down. It marks a live member
+# whose leases this node must merge before it allocates in the block.
+UNMERGED = 2
+_MEMBER_DOWN = 2  # in the column state
 
 # SQLite stores any type in any column, so each query selects only valid rows. No clock reaches 1e11 seconds.
 _VALID_CLOCK = """
@@ -120,7 +127,7 @@ class StoreContents:
             tuple(self.peers),
             tuple(self.replica_sets),
             self.node,
-            self.set_aside is not None or self.was_deleted,
+            self.set_aside is not None or self.was_deleted,  # the node has lost a store
         )
 
 
@@ -132,23 +139,23 @@ def read_clock(db: sqlite3.Connection) -> tuple[str, float] | None:
 
 def read_contents(db: sqlite3.Connection, keys: BlockKeys, to_boot: float) -> StoreContents:
     """Read all valid lease store rows, adding ``to_boot`` to their timestamps."""
-    found = StoreContents()
-    found.blocks = [StoredBlock(keys.index(key), until + to_boot) for key, until in db.execute(_VALID_BLOCKS)]
-    found.leases = read_leases(db, to_boot)
-    found.claims = [
+    contents = StoreContents()
+    contents.blocks = [StoredBlock(keys.index(key), until + to_boot) for key, until in db.execute(_VALID_BLOCKS)]
+    contents.leases = read_leases(db, to_boot)
+    contents.claims = [
         StoredClaim(keys.index(key), owner_id, owner, until + to_boot)
         for key, owner_id, owner, until in db.execute(_VALID_CLAIMS)
     ]
-    found.peers = [_read_peer(row, to_boot) for row in db.execute(_VALID_PEERS)]
-    found.hosts = [
+    contents.peers = [_read_peer(row, to_boot) for row in db.execute(_VALID_PEERS)]
+    contents.hosts = [
         StoredHost(mac, address, name, version, author, bool(is_removed))
         for mac, address, name, version, author, is_removed in db.execute(_VALID_HOSTS)
     ]
-    found.replica_sets = _read_replica_sets(db, keys, to_boot)
+    contents.replica_sets = _read_replica_sets(db, keys, to_boot)
     for row in db.execute(_VALID_NODE):
         address, node_id, sequence, has_partner, link_address, alive_at, has_resigned, until, ledger, ledger_at = row
         alive_at = shifted(alive_at, to_boot)
-        found.node = StoredNode(
+        contents.node = StoredNode(
             address,
             node_id,
             sequence,
@@ -160,11 +167,12 @@ def read_contents(db: sqlite3.Connection, keys: BlockKeys, to_boot: float) -> St
             ledger,
             ledger_at + to_boot if ledger else 0.0,
         )
-    found.has_history = bool(db.execute("select exists (select 1 from past)").fetchone()[0])
+    contents.has_history = bool(db.execute("select exists (select 1 from past)").fetchone()[0])
     rows = sum(db.execute(f"select count(*) from {table}").fetchone()[0] for table in _COUNTED_TABLES)
-    valid = len(found.blocks) + len(found.leases) + len(found.claims) + len(found.peers) + len(found.hosts)
-    found.skipped = rows - valid - len(found.replica_sets) - (found.node is not None) - (read_clock(db) is not None)
-    return found
+    lists = (contents.blocks, contents.leases, contents.claims, contents.peers, contents.hosts, contents.replica_sets)
+    valid = sum(len(valid_rows) for valid_rows in lists) + (contents.node is not None) + (read_clock(db) is not None)
+    contents.skipped = rows - valid
+    return contents
 
 
 def shifted(at: float | None, offset: float) -> float | None:
@@ -188,7 +196,7 @@ def _read_replica_sets(db: sqlite3.Connection, keys: BlockKeys, to_boot: float) 
     for key, node, rank, state, lost_at, is_covered, is_cleared in db.execute(_VALID_MEMBERS):
         member = StoredMember(node, rank, state, shifted(lost_at, to_boot), is_covered == 1, is_cleared == 1)
         members.setdefault(key, []).append(member)
-        if is_covered == UNMERGED and node and state != 2:
+        if is_covered == UNMERGED and node and state != _MEMBER_DOWN:
             unmerged.setdefault(key, []).append(node)
     return [
         StoredReplicaSet(keys.index(key), epoch, founder, tuple(members.get(key, ())), tuple(unmerged.get(key, ())))

@@ -113,15 +113,16 @@ class SqliteStore:
     def __init__(self, path: Path, pool: Pool | None = None) -> None:
         self._lock: int | None = None
         self._set_up(path, row_of(pool) if pool is not None else None, wall_minus_boot(), is_clock_saved=False)
-        self._lock, is_known = self._take_lock()
+        self._lock, was_used_before = self._take_lock()
         try:
+            # The files beside the database reveal that it once had contents, so that leases may have been lost.
             was_deleted = not (path.exists() and path.stat().st_size) and stored_files.CONFIG.beside(path).exists()
             try:
                 self._open(pool)
                 is_emptied = self._contents.node is None and stored_files.PARTNER.beside(path).exists()
                 self._contents.was_deleted = was_deleted or is_emptied
             except _CorruptError as error:
-                if not is_known:
+                if not was_used_before:
                     raise StartError(
                         f"store {path} is not a database ({error}); name a new file with --store PATH"
                     ) from None
@@ -143,9 +144,10 @@ class SqliteStore:
         self._pool = pool
         self._db: sqlite3.Connection | None = None
         self._is_recreated = False  # reported with the next successful commit
-        self._inode: int | None = None
-        self._excludes_readers = False
-        self._is_preallocated = self._is_marked = False
+        self._inode: int | None = None  # of the open file, to notice that it was deleted or replaced
+        self._excludes_readers = False  # opened in exclusive mode, which works on a full disk
+        self._is_preallocated = False
+        self._has_partner_file = False  # see ``stored_files.PARTNER``
         self._contents = StoreContents()
         # Timestamps in the file are boot time plus this offset. _is_clock_saved: it is recorded for this boot.
         self._wall_minus_boot = wall_minus_boot
@@ -182,7 +184,11 @@ class SqliteStore:
         with contextlib.closing(sqlite3.connect(uri, timeout=_BUSY_TIMEOUT_S, isolation_level=None, uri=True)) as db:
             db.execute("begin")  # all tables as of one commit
             clock = read_clock(db)  # the writer may have followed a step of the wall clock
-            offset = clock[1] if clock is not None and clock[0] and clock[0] == boot_id() else self._wall_minus_boot
+            offset = self._wall_minus_boot
+            if clock is not None:
+                stored_boot, stored_offset = clock
+                if stored_boot and stored_boot == boot_id():
+                    offset = stored_offset
             return read_contents(db, BlockKeys(self._pool), -offset)
 
     def commit(self, effects: Iterable[StoreEffect]) -> bool:
@@ -199,7 +205,7 @@ class SqliteStore:
                     self._preallocate_log()
                 self._commit(self._connection(), Changes(effects))
         except BaseException as error:
-            self._wall_minus_boot, self._is_clock_saved = clock
+            self._wall_minus_boot, self._is_clock_saved = clock  # any adjustment of the timestamps is rolled back too
             self.disconnect()  # rolls back
             if isinstance(error, _CorruptError):
                 raise OSError(f"{error}; the file is now {self._rename_corrupt_file()}") from None
@@ -221,7 +227,7 @@ class SqliteStore:
         path = stored_files.LOCK.beside(self.path)
         try:
             make_directory(path.parent, 0o700)
-            is_known = path.exists()
+            was_used_before = path.exists()
             lock = os.open(path, os.O_RDONLY | os.O_CREAT | os.O_CLOEXEC, _FILE_MODE)
         except OSError as error:
             raise StartError(
@@ -234,9 +240,10 @@ class SqliteStore:
             raise StartError(
                 f"store {self.path} is in use by another ddhcp; stop that one or name another with --store PATH"
             ) from None
-        return lock, is_known
+        return lock, was_used_before
 
     def _open(self, pool: Pool | None) -> None:
+        """Open and check the database, adapt it to ``pool``, and read its contents."""
         written_at = self._written_at()
         with _detect_corruption():
             self._connect(pool)
@@ -296,7 +303,7 @@ class SqliteStore:
         self._db = db
         self._is_preallocated = False
         if is_new:
-            self._is_clock_saved = self._is_marked = False
+            self._is_clock_saved = self._has_partner_file = False
         return is_new
 
     def _preallocate_log(self) -> None:
@@ -310,10 +317,8 @@ class SqliteStore:
             try:
                 disk = os.fstatvfs(log)
                 size = os.fstat(log).st_size
-                if (
-                    disk.f_bavail * disk.f_frsize >= _MIN_FREE_FACTOR * _PREALLOCATED_BYTES
-                    and size < _PREALLOCATED_BYTES
-                ):
+                has_room = disk.f_bavail * disk.f_frsize >= _MIN_FREE_FACTOR * _PREALLOCATED_BYTES
+                if has_room and size < _PREALLOCATED_BYTES:
                     os.pwrite(log, bytes(_PREALLOCATED_BYTES - size), size)
             finally:
                 os.close(log)
@@ -326,7 +331,7 @@ class SqliteStore:
         """Close the database; the next commit reopens it."""
         if self._db is not None:
             disk_space.close(self._db, self.path)
-            disk_space.reuse_spares(self.path)  # readers need an index too
+            disk_space.reuse_spares(self.path)  # on a full disk, a reader could not create the log's index
             self._db = None
 
     def _rename_corrupt_file(self) -> Path:
@@ -422,10 +427,10 @@ class SqliteStore:
         self._adjust_for_clock_step(db)
         changes.write(db, BlockKeys(self._pool), self._wall_minus_boot)
         db.execute("commit")
-        if not self._is_marked and changes.names_partner:
+        if not self._has_partner_file and changes.names_partner:
             with contextlib.suppress(OSError):  # the commit has succeeded, and a later one tries again
                 stored_files.PARTNER.beside(self.path).touch(_FILE_MODE)
-                self._is_marked = True
+                self._has_partner_file = True
 
 
 @contextlib.contextmanager
@@ -434,7 +439,8 @@ def _detect_corruption() -> Iterator[None]:
     try:
         yield
     except sqlite3.Error as error:
-        if getattr(error, "sqlite_errorcode", 0) & 0xFF in _CORRUPTION:
+        primary_code = getattr(error, "sqlite_errorcode", 0) & 0xFF
+        if primary_code in _CORRUPTION:
             raise _CorruptError(str(error)) from None
         raise
 

@@ -54,7 +54,8 @@ def reuse_spares(store: Path) -> None:
     for suffix, kind in _SPARES.items():
         spare = kind.beside(store)
         with contextlib.suppress(OSError):
-            was_deleted = spare.stat().st_nlink == 1  # otherwise, the log may hold commits that the database lacks
+            # If SQLite has not deleted the log, it may hold commits that the database lacks, and must stay as it is.
+            was_deleted = spare.stat().st_nlink == 1
             if was_deleted:
                 with spare.open("r+b", buffering=0) as file:
                     file.write(bytes(_HEADER_BYTES))

@@ -1,6 +1,11 @@
 """Lease history: one row per uninterrupted period in which a device held an address at one relay port.
 
-A row of DHCPv6 has a slot as its address, and a holder key (:mod:`ddhcp.core.ipv6.holder`) in place of the MAC address.
+It answers "who had this address then?" (``ddhcpctl history``). In a row, ``heard_at`` is the last recorded sign of the
+device. ``ended_at`` is null while the period lasts, equal to ``heard_at`` once its end is known, and later than
+``heard_at`` if it is an estimate.
+
+In a row of DHCPv6, the address is a *slot*, the number that stands for an IPv6 address or prefix. In place of the MAC
+address there is a *holder key*, which also has the DUID (:mod:`ddhcp.core.ipv6.holder`).
 """
 
 from __future__ import annotations
@@ -23,7 +28,11 @@ MAX_ROWS: Final = 1000  # per query, newest first
 EARLIER_ROWS: Final = 8  # see read_periods
 LATEST: Final = 1 << 53  # a Unix time after all others
 _COLUMNS: Final = "address, mac, began_at, heard_at, ended_at, hostname, circuit_id, remote_id, node"
-# Parameters: address, MAC, time, end or null, host name, circuit ID, remote ID, node. An estimated end only grows.
+# The parameters of the next four statements: ?1 address, ?2 MAC, ?3 time of the event, ?4 end or null, ?5 host name, ?6
+# circuit ID, ?7 remote ID, ?8 node. If ?4 = ?3, the event ends the period.
+#
+# Continue the device's running period, if the relay port is the same or either port is unknown. An estimated end only
+# grows.
 _EXTEND: Final = """
 update past set
     heard_at = max(heard_at, ?3),
@@ -35,6 +44,7 @@ update past set
 where address = ?1 and mac = ?2 and (ended_at is null or ended_at >= ?3 and ended_at > heard_at)
     and (?6 = x'' and ?7 = x'' or circuit_id = x'' and remote_id = x'' or circuit_id = ?6 and remote_id = ?7)
 """
+# End the address's running periods: the same device's at this event, and another's when that device was last heard.
 _CLOSE: Final = """
 update past set
     ended_at = case when mac = ?2 then ?3 else heard_at end,
@@ -42,14 +52,17 @@ update past set
 where address = ?1 and (ended_at is null or ended_at > ?3)
 """
 _INSERT: Final = f"insert into past ({_COLUMNS}) values (?1, ?2, ?3, ?3, ?4, ?5, ?6, ?7, ?8)"
-# Parameters as above, and the start. Nodes note one event up to a few seconds apart.
+# Add a whole period from a peer's history, which began at ?9, unless a row covers it. Two nodes note one event up to 5
+# seconds apart.
 _COPY: Final = f"""
 insert into past ({_COLUMNS}) select ?1, ?2, ?9, ?3, ?4, ?5, ?6, ?7, ?8 where not exists (
     select 1 from past where address = ?1 and mac = ?2 and began_at <= ?9 + 5 and heard_at >= max(?9, ?3 - 5)
         and (?4 > ?3 or ended_at = heard_at) and ?6 in (x'', circuit_id) and ?7 in (x'', remote_id)
 )
 """
+# Delete the periods that ended before ?1, or all of them if ?1 is beyond ?2, which is LATEST.
 _PRUNE: Final = "delete from past where heard_at < ?1 and (ended_at < ?1 or ?1 > ?2)"
+# Delete old periods without an end, unless their lease still runs.
 _PRUNE_OPEN: Final = f"""
 delete from past where heard_at < ? and ended_at is null and not exists (
     select 1 from lease where lease.address = past.address and state = 'leased'
@@ -125,7 +138,10 @@ def write_history(db: sqlite3.Connection, changes: Iterable[SavePast]) -> None:
         )
         if past.began_at is not None:
             db.execute(_COPY, (*values, past.began_at))
-        elif not db.execute(_EXTEND, values).rowcount and past.until != past.at:
+            continue
+        was_extended = db.execute(_EXTEND, values).rowcount > 0
+        is_end = past.until == past.at
+        if not was_extended and not is_end:
             db.execute(_CLOSE, (past.address, past.mac, past.at))  # the period of the previous holder, or port
             db.execute(_INSERT, values)
 
@@ -139,20 +155,21 @@ def read_periods(path: Path, query: HistoryQuery, skip: int = 0, limit: int = MA
     with _reading(path) as db:
         if query.subject is None:
             return [HistoryRow(*fields) for fields in db.execute(_SELECT_ALL, (query.since, limit, skip))]
-        found: list[HistoryRow] = []
+        periods: list[HistoryRow] = []
         earlier = 0
         condition, values = _condition(query.subject)
         for fields in db.execute(_SELECT.format(condition), (*values, query.until)):
             row = HistoryRow(*fields)
             earlier += not query.matches(row)
             if earlier <= EARLIER_ROWS or query.matches(row):
-                found.append(row)
-            if len(found) >= min(skip + limit, MAX_ROWS):
+                periods.append(row)
+            if len(periods) >= min(skip + limit, MAX_ROWS):
                 break
-        return found[skip:]
+        return periods[skip:]
 
 
 def _condition(subject: Subject) -> tuple[str, tuple[object, ...]]:
+    """Return the SQL condition, with its values, that selects a subject's rows."""
     if isinstance(subject, Prefix):
         slots = tuple(slot_of(around(subject.first, length).first, length) for length in range(1, subject.length + 1))
         return f"address in ({', '.join('?' * len(slots))})", slots
@@ -162,7 +179,10 @@ def _condition(subject: Subject) -> tuple[str, tuple[object, ...]]:
         return "lower(cast(hostname as text)) = lower(?)", (subject,)
     if len(subject) != MAC_SIZE:
         return f"address >= {FIRST_SLOT} and substr(mac, {DUID_AT + 1}) = ?", (subject,)
-    return "mac between ? and ?", (subject, subject + b"\xff" * any(subject))  # zeros in a holder key: unknown
+    # The range also finds the holder keys that begin with this MAC address. Zeros there mean an unknown address, and
+    # must not match.
+    last = subject + b"\xff" if any(subject) else subject
+    return "mac between ? and ?", (subject, last)
 
 
 def last_entry_before(path: Path, at: float) -> float:

@@ -1,4 +1,9 @@
-"""Write, read and validate the rows of the lease table. Compiled, because ACKs and the start wait for it."""
+"""Write, read and validate the rows of the lease table.
+
+Every ACK waits for such a write, and the daemon's start for reading all rows. So this module is compiled, and avoids
+calls and allocations for each row. :class:`ddhcp.core.records.StoredLease` explains the columns. The file has
+wall-clock times and the core has times since boot; adding ``to_wall`` or ``to_boot`` converts them.
+"""
 
 from __future__ import annotations
 
@@ -55,7 +60,8 @@ def insert_leases(db: sqlite3.Connection, rows: list[StoredLease], to_wall: floa
     values: list[object] = []
     for row in rows:
         held_until = row.held_until + to_wall if row.granted_s else 0.0
-        if row.released_at is not None:  # a kept row covers no renewal, so the column is free for this instant
+        if row.released_at is not None:
+            # A released lease is not renewed and needs no ``held_until``, so that column stores the time of release.
             held_until = row.released_at + to_wall
         # sqlite3 searches for an adapter for each bytes or bool object, but binds bytearray and int directly.
         values += (
@@ -82,7 +88,7 @@ def insert_leases(db: sqlite3.Connection, rows: list[StoredLease], to_wall: floa
 
 def read_leases(db: sqlite3.Connection, to_boot: float) -> list[StoredLease]:
     """Return the valid leases, adding ``to_boot`` to their timestamps."""
-    found: list[StoredLease] = []
+    leases: list[StoredLease] = []
     interned: dict[Any, Any] = {}  # interns values that many leases share
     db.text_factory = bytearray  # distinguishes text from blobs without decoding it
     try:
@@ -91,10 +97,10 @@ def read_leases(db: sqlite3.Connection, to_boot: float) -> list[StoredLease]:
             for row in rows:
                 lease = _parse_row(row, to_boot, interned)
                 if lease is not None:
-                    found.append(lease)
+                    leases.append(lease)
     finally:
         db.text_factory = str
-    return found
+    return leases
 
 
 def _parse_row(row: tuple[Any, ...], to_boot: float, interned: dict[Any, Any]) -> StoredLease | None:
@@ -119,11 +125,11 @@ def _parse_row(row: tuple[Any, ...], to_boot: float, interned: dict[Any, Any]) -
         peer_stamps,
     ) = row
     if isinstance(state, int):
-        name: str | None = _LEASED
+        state_name: str | None = _LEASED
     else:
-        name = _STATES.get(bytes(state)) if isinstance(state, bytearray) else None
+        state_name = _STATES.get(bytes(state)) if isinstance(state, bytearray) else None
     if (
-        name is None
+        state_name is None
         or not isinstance(identity, bytes)
         or not 0 < len(identity) <= _MAX_TEXT_BYTES
         or not isinstance(chaddr, bytes)
@@ -155,12 +161,12 @@ def _parse_row(row: tuple[Any, ...], to_boot: float, interned: dict[Any, Any]) -
         or not 0 <= address <= MAX_SLOT  # a rowid is always an integer
     ):
         return None
-    # Assignments name the other fields, and take less time than keyword arguments.
-    lease = StoredLease(address, identity, chaddr, name, expires_at + to_boot, hostname, relay_info=relay_info)
+    # The other fields are assigned, which takes less time than keyword arguments.
+    lease = StoredLease(address, identity, chaddr, state_name, expires_at + to_boot, hostname, relay_info=relay_info)
     if granted_s:
         lease.granted_s = interned.setdefault(granted_s, granted_s)
         lease.held_until = held_until + to_boot
-    elif held_until and name == "kept":
+    elif held_until and state_name == "kept":  # see ``insert_leases``
         lease.released_at = held_until + to_boot
     lease.generation = generation
     lease.allocator = interned.setdefault(allocator, allocator)

@@ -1,4 +1,9 @@
-"""Find and move lease stores in their standard places, also those that earlier versions named after their pool."""
+"""Find and move lease stores in their standard places.
+
+A daemon that root starts by hand uses ``/var/lib/ddhcp/INTERFACE.sqlite``, and the unit ``ddhcp@NAME`` uses
+``/var/lib/ddhcp/NAME/leases.sqlite``. Earlier versions put the pool into the file's name. A daemon that overlooked an
+existing store would start without its leases, and assign their addresses again.
+"""
 
 from __future__ import annotations
 
@@ -26,13 +31,13 @@ def find_store(directory: Path, name: str, pool: Pool | None) -> Path:
     Of those, the one for ``pool`` is preferred, then the most recently written.
     """
     path = directory / f"{name}.sqlite"
-    earlier = re.compile(rf"{re.escape(name)}-\d+(\.\d+){{3}}-\d+-\d+\.sqlite")
-    exact = f"{name}-{pool}-{pool.block_size}.sqlite".replace("/", "-") if pool is not None else ""
+    legacy_name = re.compile(rf"{re.escape(name)}-\d+(\.\d+){{3}}-\d+-\d+\.sqlite")
+    name_for_pool = f"{name}-{pool}-{pool.block_size}.sqlite".replace("/", "-") if pool is not None else ""
     try:
         if os.path.lexists(path):
             return path.resolve() if path.is_symlink() else path
-        found = [each for each in directory.iterdir() if earlier.fullmatch(each.name)]
-        return max(found, key=lambda each: (each.name == exact, _written_at(each)), default=path)
+        candidates = [file for file in directory.iterdir() if legacy_name.fullmatch(file.name)]
+        return max(candidates, key=lambda file: (file.name == name_for_pool, _written_at(file)), default=path)
     except OSError:  # opening the store reports what is wrong with the directory
         return path
 
@@ -113,9 +118,9 @@ def other_stores(store: Path, server_interface: str) -> list[Path]:
         return []
     places = [find_store(SYSTEM_STORES, server_interface, None)]
     if store.parent == SYSTEM_STORES:  # several services may share a server interface on purpose
-        places += [
-            service_store(name) for name, each in _services() if each[schema.SERVER_INTERFACE] == server_interface
-        ]
+        for name, settings in _services():
+            if settings[schema.SERVER_INTERFACE] == server_interface:
+                places.append(service_store(name))
     return [path for path in places if path != store and os.path.exists(path)]
 
 
@@ -148,16 +153,18 @@ def move_store(source: Path, target: Path) -> None:
         db.execute("pragma wal_checkpoint(truncate)")
     make_directory(target.parent, 0o700)
     owner = target.parent.stat()
-    beside = [each for each in source.parent.iterdir() if re.fullmatch(rf"{re.escape(source.name)}[.-].+", each.name)]
+    side_name = re.compile(rf"{re.escape(source.name)}[.-].+")
+    beside = [entry for entry in source.parent.iterdir() if side_name.fullmatch(entry.name)]
     for file in (*beside, source):
         moved = target.with_name(target.name + file.name.removeprefix(source.name))
         with file.open("rb") as original, replacing(moved) as copy:
             shutil.copyfileobj(original, copy)
             copy.flush()
             status = file.stat()
-            os.utime(copy.fileno(), ns=(status.st_atime_ns, status.st_mtime_ns))  # shows a clock that is behind
+            # By the time of the last write, the next start detects a clock that is behind.
+            os.utime(copy.fileno(), ns=(status.st_atime_ns, status.st_mtime_ns))
             os.fchown(copy.fileno(), owner.st_uid, owner.st_gid)
     sync_directory(target.parent.parent)
-    links = [each for each in source.parent.glob("*.sqlite") if each.is_symlink() and each.resolve() == source]
+    links = [entry for entry in source.parent.glob("*.sqlite") if entry.is_symlink() and entry.resolve() == source]
     for file in (source, *beside, *links):
         file.unlink()

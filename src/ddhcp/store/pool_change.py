@@ -1,7 +1,11 @@
 """Adapt stored address blocks to a pool that was reconfigured while the daemon was stopped.
 
-Blocks are keyed by first address, so only a new block size rewrites them. A store without a pool row (formats up to 5)
-is keyed by block index until it is first opened with a pool.
+The core names a block by its index from the pool's prefix, but the store keys it by its first address. So a new prefix
+changes no row, and only a new block size rewrites them. A store without a pool row (formats up to 5) is keyed by block
+index until it is first opened with a pool.
+
+The table ``block`` has this node's blocks, and ``claim`` those of other nodes. A claim with an unknown owner *closes* a
+block: no address in it is leased until the claim expires.
 """
 
 from __future__ import annotations
@@ -17,12 +21,15 @@ from ..primitives.identifiers import HIGH_HALF, LOW_HALF, BlockIndex
 
 PoolRow = tuple[int, int, int]  # home prefix, prefix length, block size
 MAX_CLOSED: Final = 65536  # the core persists no more claims of other nodes than this
-_UNKNOWN_OWNER: Final = (bytes(8), bytes(16))
+_UNKNOWN_OWNER: Final = (bytes(8), bytes(16))  # node id and address
 BLOCK_TABLES: Final = ("block", "claim", "replica_set", "replica_member")
 
 
 class BlockKeys:
-    """Converts between the core's address block indices and the lease store's primary keys."""
+    """Converts between the core's address block indices and the lease store's primary keys.
+
+    The bits above the low 32 are set only for blocks of DHCPv6, and are the same in index and key.
+    """
 
     def __init__(self, pool: PoolRow | None) -> None:
         self._prefix, _, self._size = pool or (0, 0, 1)
@@ -71,14 +78,17 @@ def migrate_to_pool(db: sqlite3.Connection, pool: Pool) -> None:
     db.execute("begin immediate")
     if db.execute("select 1 from pool").fetchone() is None:
         _key_by_address(db, pool)
-    elif former is not None and former[2] != pool.block_size:
-        _resize(db, former[2], pool)
+    elif former is not None:
+        _, _, former_block_size = former
+        if former_block_size != pool.block_size:
+            _resize(db, former_block_size, pool)
     save_pool(db, row_of(pool))
     db.execute("commit")
 
 
 def _key_by_address(db: sqlite3.Connection, pool: Pool) -> None:
-    # No key collides on the way: home indices are below 2^24, and host addresses are not.
+    """Replace the block indices of an old store by first addresses."""
+    # No old and new key collide during the update: the indices are below 2^24, and host addresses are not.
     for table in BLOCK_TABLES:
         db.execute(
             f"update or replace {table} set first_address = ? + first_address * ? where first_address between 0 and ?",
@@ -95,6 +105,7 @@ def _resize(db: sqlite3.Connection, old_size: int, pool: Pool) -> None:
     own = _coverage(db.execute("select first_address, promised_until, null, null from block"), old_size, pool)
     claims = _coverage(db.execute("select first_address, closed_until, owner_id, owner from claim"), old_size, pool)
     (prefix_len,) = db.execute("select prefix_len from pool").fetchone()
+    # A new block counts as fully covered with this many addresses; the former pool may be smaller than one such block.
     whole = min(pool.block_size, 1 << (32 - prefix_len))
     blocks = {key: part.until for key, part in own.items() if part.count >= whole}
     closed = {key: (*_UNKNOWN_OWNER, part.until) for key, part in own.items() if key not in blocks}
@@ -102,7 +113,8 @@ def _resize(db: sqlite3.Connection, old_size: int, pool: Pool) -> None:
         if part.owner is not None and (part.count >= whole or key in blocks):
             closed[key] = (*part.owner, part.until)
         elif key not in blocks:
-            closed[key] = (*_UNKNOWN_OWNER, max(part.until, closed[key][2]) if key in closed else part.until)
+            until = max(part.until, closed[key][2]) if key in closed else part.until
+            closed[key] = (*_UNKNOWN_OWNER, until)
     for table in BLOCK_TABLES:
         db.execute(f"delete from {table}")
     db.executemany("insert into block values (?, ?)", blocks.items())
@@ -112,15 +124,16 @@ def _resize(db: sqlite3.Connection, old_size: int, pool: Pool) -> None:
 
 def _coverage(rows: Iterable[tuple[int, object, bytes, bytes]], old_size: int, pool: Pool) -> dict[int, _Coverage]:
     """Return how much of each address block of ``pool`` is covered by ``rows``, which are blocks of ``old_size``."""
-    found: dict[int, _Coverage] = {}
+    by_block: dict[int, _Coverage] = {}
     step = min(old_size, pool.block_size)
     for first, until, owner_id, owner in rows:
         if not isinstance(until, float):
             continue
         for address in range(first, first + old_size, step):
-            part = found.setdefault(address & -pool.block_size, _Coverage(0, until, (owner_id, owner)))
+            new_first = address & -pool.block_size
+            part = by_block.setdefault(new_first, _Coverage(0, until, (owner_id, owner)))
             part.count += step
             part.until = max(part.until, until)
             if part.owner != (owner_id, owner):
                 part.owner = None
-    return found
+    return by_block

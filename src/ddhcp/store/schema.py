@@ -1,4 +1,14 @@
-"""The database schema, as a sequence of migrations."""
+"""The database schema, as a sequence of migrations.
+
+The tables hold the following; ``core/records.py`` explains their columns.
+
+* ``lease``: the latest binding of each address. ``past``: the lease history.
+* ``block``: the address blocks that this node owns. ``claim``: those of other nodes.
+* ``replica_set``, ``replica_member``: which nodes store each block's leases.
+* ``node``, ``peer``: what this node must remember about itself and about other nodes.
+* ``host``: reservations of earlier versions, which the daemon moves to the shared configuration.
+* ``pool``: the prefix and block size. ``clock``: the offset between the file's times and the time since boot.
+"""
 
 APPLICATION_ID = 0x44444843  # "DDHC" in the file header distinguishes our databases from other programs'
 # Entry n migrates format n to format n + 1. Released entries never change.
@@ -102,4 +112,4 @@ MIGRATIONS = (
     alter table node add column ledger_at real not null default 0.0;
     """,
 )
-WIDE_SLOTS_SINCE = 9
+WIDE_SLOTS_SINCE = 9  # the first format in which the numbers that stand for IPv6 addresses have more than 32 bits

@@ -26,14 +26,14 @@ LEASES = StoredFile("", is_durable=True, backup="sqlite")  # the store itself
 CONFIG = StoredFile(".config", is_durable=True, backup="bytes")  # the shared configuration
 DDNS = StoredFile(".ddns", is_durable=True, backup="sqlite")  # the names that may be in DNS
 FORMER_KEY = StoredFile(".former-key", is_durable=True, backup=None)  # a restore must not revive a revoked key
-ADDRESS = StoredFile(".address", is_durable=False, backup="bytes")  # this node's address in the registry
-ALERTS = StoredFile(".alerts", is_durable=False, backup="bytes")  # standing findings and unsent alerts
+ADDRESS = StoredFile(".address", is_durable=False, backup="bytes")  # this node's address in etcd
+ALERTS = StoredFile(".alerts", is_durable=False, backup="bytes")  # current findings and unsent alerts
 DEVICES = StoredFile(".devices", is_durable=False, backup="bytes")  # the devices that are no longer new
 LOCK = StoredFile(".lock", is_durable=False, backup=None)  # held by the daemon
 NAMES = StoredFile(".names", is_durable=False, backup="bytes")  # when each client first used its name
 PARTNER = StoredFile(".partner", is_durable=False, backup="bytes")  # shows that even an emptied store had a partner
 REGISTERED = StoredFile(".registered", is_durable=False, backup="bytes")  # IPv6 addresses that clients chose
-SPARE_LOG = StoredFile(".spare-wal", is_durable=False, backup=None)  # holds space on a full disk
+SPARE_LOG = StoredFile(".spare-wal", is_durable=False, backup=None)  # holds space on a full disk (disk_space.py)
 SPARE_INDEX = StoredFile(".spare-shm", is_durable=False, backup=None)  # likewise
 
 ALL = (

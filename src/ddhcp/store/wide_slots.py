@@ -18,7 +18,7 @@ from ..core.pool import FIRST_SLOT, Pool
 from ..primitives.identifiers import HIGH_HALF, LOW_HALF
 from .pool_change import BLOCK_TABLES, read_pool
 
-_NARROW: Final = f"between {FIRST_SLOT} and {LOW_HALF}"
+_NARROW: Final = f"between {FIRST_SLOT} and {LOW_HALF}"  # the SQL test for a slot of the old, 32-bit form
 
 
 def widen_slots(db: sqlite3.Connection, pool: Pool | None) -> None:
@@ -31,15 +31,19 @@ def widen_slots(db: sqlite3.Connection, pool: Pool | None) -> None:
         f"where typeof(address) = 'integer' and address {_NARROW}"
     )
     stored = read_pool(db)
-    block_mask = -stored[2] if stored is not None else -1
+    block_size = stored[2] if stored is not None else 1
+    block_mask = -block_size
     leased: dict[int, set[int]] = {}  # by the low half of a block: the high halves of its leases
     for (slot,) in db.execute(f"select address from lease where address > {LOW_HALF}"):
         leased.setdefault(slot & LOW_HALF & block_mask, set()).add(slot & HIGH_HALF)
     configured = SlotsByLowHalf(pool) if pool is not None else None
 
     def high_halves(low: int) -> set[int]:
-        found = configured.find(low) if configured is not None else []
-        return leased.get(low & block_mask) or ({found[0] & HIGH_HALF} if len(found) == 1 else set())
+        """Return the high halves for an old row: those of its block's leases, else that of the one matching pool."""
+        if of_leases := leased.get(low & block_mask):
+            return of_leases
+        matches = configured.find(low) if configured is not None else []
+        return {matches[0] & HIGH_HALF} if len(matches) == 1 else set()
 
     for table, key in (("lease", "address"), *((each, "first_address") for each in BLOCK_TABLES)):
         rows = db.execute(f"select * from {table} where typeof({key}) = 'integer' and {key} {_NARROW}").fetchall()
@@ -50,5 +54,6 @@ def widen_slots(db: sqlite3.Connection, pool: Pool | None) -> None:
 
 
 def _named_slot(low: int, binding: Binding6) -> int:
+    """Return the wide slot of the IPv6 address that a row names, or ``low`` if it names none that fits."""
     slot = slot_of(binding.address, binding.length)
     return slot if binding.address and slot & LOW_HALF == low else low

@@ -28,7 +28,7 @@ RETRY_S = 1.0  # after a failed commit; the node offers nothing until one succee
 SMALL_BYTES = 512 << 20  # hosts with less RAM count as small
 SMALL_POOL = 16384  # addresses; a thread, too, writes the leases of all of them within a few seconds
 _NAME = "ddhcp-store"  # the process name
-_SIZE = struct.Struct("@Q")
+_SIZE = struct.Struct("@Q")  # the message that submits a batch: its length in the shared memory
 _MAX_MESSAGE_BYTES = 1 << 16
 _LARGE_BATCH_BYTES = 1 << 20  # shared memory beyond this is released after use
 _MAX_ERROR_CHARACTERS = 4096
@@ -61,17 +61,17 @@ class Writer:
 
     def __init__(self) -> None:
         self._memory = syscalls.memfd_create("ddhcp-batch")
-        self._size = 0
-        self._socket, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
-        self._start(theirs, self._memory)
+        self._size = 0  # of the last batch, in bytes
+        self._socket, writers_end = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
+        self._start(writers_end, self._memory)
         self._socket.setblocking(False)
 
-    def _start(self, theirs: socket.socket, memory: int) -> None:
+    def _start(self, writers_end: socket.socket, memory: int) -> None:
         daemon = os.getpid()
         self.pid = os.fork()
         if self.pid == 0:
-            _run_writer(daemon, theirs, memory)
-        theirs.close()
+            _run_writer(daemon, writers_end, memory)
+        writers_end.close()
         self._ended = syscalls.pidfd_open(self.pid)
 
     def fileno(self) -> int:
@@ -131,9 +131,9 @@ class WriterThread(Writer):
         self._take_over = take_over
         super().__init__()
 
-    def _start(self, theirs: socket.socket, memory: int) -> None:
+    def _start(self, writers_end: socket.socket, memory: int) -> None:
         shorten_switch_interval()
-        self._thread = threading.Thread(target=self._run, args=(theirs, memory), name=_NAME, daemon=True)
+        self._thread = threading.Thread(target=self._run, args=(writers_end, memory), name=_NAME, daemon=True)
         self._thread.start()
 
     def _run(self, sock: socket.socket, memory: int) -> None:
@@ -184,7 +184,7 @@ def _detach(daemon: int, *kept: int) -> None:
         os.closerange(first, descriptor)
         first = descriptor + 1
     os.closerange(first, os.sysconf("SC_OPEN_MAX"))
-    gc.freeze()
+    gc.freeze()  # collecting the inherited objects would copy the daemon's memory pages
     gc.enable()
 
 
@@ -208,11 +208,14 @@ def serve(sock: socket.socket, memory: int, take_over: Callable[[Handover], Writ
     store = take_over(marshal.loads(handover))
     unwritten: list[StoreEffect] = []
     while True:
+        # With failed rows, wait only ``RETRY_S`` for a new batch, and then retry them alone.
         is_retry = bool(unwritten) and not select.select([sock], [], [], RETRY_S)[0]
         if not is_retry:
-            if not (size := _receive(sock)):
+            message = _receive(sock)
+            if not message:
                 break
-            unwritten = _merged(unwritten, unpack(os.pread(memory, _SIZE.unpack(size)[0], 0)))
+            (size,) = _SIZE.unpack(message)
+            unwritten = _merged(unwritten, unpack(os.pread(memory, size, 0)))
         error, is_recreated, seconds = _commit(store, unwritten)
         if error is None:
             unwritten = []

@@ -1,4 +1,7 @@
-"""Encode and decode the address in lease messages, which ddhcpd sends in host byte order."""
+"""Encode and decode the address in lease messages, which ddhcpd sends in host byte order.
+
+The message does not say which order that is, and a mesh has routers of both kinds. So the receiver tries both orders.
+"""
 
 from __future__ import annotations
 

@@ -1,10 +1,13 @@
 """Authenticate peer messages with a shared key (keyed BLAKE2b, RFC 7693).
 
-The SEALED extension reuses the header of the inner message, with the timestamp's high byte as the count. Then follow
+To *seal* a datagram is to wrap it in the SEALED extension, which carries an authentication tag.
+
+SEALED reuses the header of the inner message, with the timestamp's high byte in the count field. Then follow
 version (1), the timestamp's low byte (1), key id (4), epoch (8), sequence number (8), tag (16), and the inner command,
 count and body. The tag also covers the source and destination addresses, which prevents redirection and reflection.
 
-Replay detection is left to the receiver. A timestamp of 0 means that the sender provides none.
+Epoch, sequence number and timestamp (``stamp``) let the receiver detect replays, which this module does not do.
+A timestamp of 0 means that the sender provides none.
 """
 
 from __future__ import annotations
@@ -28,7 +31,7 @@ _COUNT_AT = 15
 _ENVELOPE: Final = struct.Struct("!BB4s8sQ16s")  # version, timestamp (low byte), key ID, epoch, sequence number, tag
 _TAG_AT = c.HEADER_SIZE + _ENVELOPE.size - _TAG_SIZE
 _INNER_AT = c.HEADER_SIZE + _ENVELOPE.size
-SEAL_OVERHEAD = _ENVELOPE.size + 2
+SEAL_OVERHEAD = _ENVELOPE.size + 2  # with the inner command and count
 MAX_STAMP: Final = 0xFFFF
 
 
@@ -99,7 +102,10 @@ class Sealer:
         self._by_id = {key.key_id: key for key in ring.accepted}
 
     def begin_epoch(self, seed: bytes) -> None:
-        """Start a new epoch, derived from the old one and ``seed``. The seed must not come from this node's memory."""
+        """Start a new epoch, derived from the old one and ``seed``.
+
+        The seed must not come from this node's memory: a VM that is reverted to a snapshot would repeat it.
+        """
         self.epoch = blake2b(self.epoch + seed, digest_size=len(self.epoch), person=b"ddhcp-epoch").digest()
 
     def seal(self, data: bytes, sender: bytes, destination: bytes) -> bytes:
@@ -120,7 +126,7 @@ class Sealer:
             raise DecodeError("unsealed")
         if len(data) < _INNER_AT + 2 or len(data) > c.MAX_DATAGRAM or data[c.HEADER_SIZE] > VERSION:
             raise DecodeError("bad-seal")
-        _, stamp, key_id, epoch, number, tag = _ENVELOPE.unpack_from(data, c.HEADER_SIZE)
+        _, stamp_low, key_id, epoch, number, tag = _ENVELOPE.unpack_from(data, c.HEADER_SIZE)
         key = self._by_id.get(key_id)
         if key is None:
             raise DecodeError("unknown-key")
@@ -128,9 +134,9 @@ class Sealer:
         inner = data[_INNER_AT:]
         if not compare_digest(tag, _tag(key, source, destination, head, inner)):
             raise DecodeError("bad-seal")
-        if inner[0] == c.SEALED:
+        if inner[0] == c.SEALED:  # seals do not nest
             raise DecodeError("bad-seal")
-        return Opened(data[:_COMMAND_AT] + inner, epoch, number, data[_COUNT_AT] << 8 | stamp)
+        return Opened(data[:_COMMAND_AT] + inner, epoch, number, data[_COUNT_AT] << 8 | stamp_low)
 
     def nonce(self) -> bytes:
         """Return a unique 16-byte nonce that cannot be predicted without the peer authentication key."""

@@ -1,4 +1,11 @@
-"""Encode and decode the common header and the messages of the classic (ddhcpd) protocol."""
+"""Encode and decode the common header and the messages of the classic (ddhcpd) protocol.
+
+A datagram is a 16-byte header and a body. The header has the sender's node id (8 bytes), the prefix, prefix length and
+block size of its pool (6), a command (1) and a count of entries (1).
+
+The blocks and addresses of DHCPv6 have numbers of more than 32 bits. A message about them is *wide*: its command is
+raised by ``WIDE``, and the numbers' high halves follow the classic body (``wide.py``).
+"""
 
 from __future__ import annotations
 
@@ -18,9 +25,11 @@ from .wide import HALF_SIZE, join, split
 _HEADER: Final = struct.Struct("!8sIBBBB")
 _HEADER_TAIL: Final = struct.Struct("!BB")  # command, count
 _SWARM: Final = struct.Struct("!IBB")  # prefix, prefix length, block size
-_CLAIM: Final = struct.Struct("!IHB")
+_CLAIM: Final = struct.Struct("!IHB")  # block index, timeout, an unused byte
 _INDEX_SIZE = 4
-_LEASE: Final = struct.Struct("!4sII16s")
+_COMMAND_AT: Final = 14  # offsets in the header
+_COUNT_AT: Final = 15
+_LEASE: Final = struct.Struct("!4sII16s")  # address, xid, lease time, chaddr
 _LEASE_COMMANDS = (c.RENEWLEASE, c.LEASEACK, c.LEASENAK, c.RELEASE)
 _CLASSIC_COMMANDS: Final = (c.UPDATECLAIM, c.INQUIRE, c.RENEWLEASE, c.LEASEACK, c.LEASENAK, c.RELEASE)
 _MULTICAST_COMMANDS: Final = (c.UPDATECLAIM, c.INQUIRE, c.HELLO, c.LOCATE)
@@ -47,7 +56,7 @@ class SwarmCodec:
         """Encode a claim announcement of up to ``MAX_CLAIMS_PER_PACKET`` (address block index, timeout in s) pairs."""
         if len(claims) > c.MAX_CLAIMS_PER_PACKET:
             raise ValueError(f"{len(claims)} claims do not fit into one packet ({c.MAX_CLAIMS_PER_PACKET})")
-        if claims and max(claims)[0] > LOW_HALF:
+        if claims and max(claims)[0] > LOW_HALF:  # the highest index needs the wide form
             wide = UpdateClaim(tuple([Claim(BlockIndex(index), timeout_s) for index, timeout_s in claims]))
             return self._wide(c.UPDATECLAIM, len(claims), wide)
         parts = [self._head, _HEADER_TAIL.pack(c.UPDATECLAIM, len(claims))]
@@ -91,9 +100,9 @@ class SwarmCodec:
     def decode(self, data: bytes) -> tuple[bytes, Message]:
         """Decode a datagram of this swarm into the sender's node id and the message. Raises :class:`DecodeError`."""
         _check_size(data)
-        if data[8:14] != self._swarm:
+        if data[c.NODE_ID_SIZE : _COMMAND_AT] != self._swarm:
             raise DecodeError("foreign-swarm")
-        if data[14] in _MULTICAST_COMMANDS:
+        if data[_COMMAND_AT] in _MULTICAST_COMMANDS:
             return _read_cached(data)
         return _read(data)
 
@@ -115,7 +124,8 @@ def encode(header: Header, message: Message) -> bytes:
 
 def without_high_halves(data: bytes) -> bytes:
     """Return the classic form of a wide UPDATECLAIM or INQUIRE."""
-    return data[:14] + bytes((data[14] - c.WIDE,)) + data[15 : len(data) - HALF_SIZE * data[15]]
+    end = len(data) - HALF_SIZE * data[_COUNT_AT]
+    return data[:_COMMAND_AT] + bytes((data[_COMMAND_AT] - c.WIDE,)) + data[_COUNT_AT:end]
 
 
 def _encode_body(command: int, message: Message) -> bytes:
@@ -154,14 +164,15 @@ def _decode_body(command: int, count: int, body: bytes) -> Message:
     if c.FIRST_EXTENSION <= command <= c.LAST_EXTENSION:
         return Extension(command, count, body)
     if command - c.WIDE in _CLASSIC_COMMANDS:
-        end = max(0, len(body) - HALF_SIZE * (1 if command - c.WIDE in _LEASE_COMMANDS else count))
+        half_count = 1 if command - c.WIDE in _LEASE_COMMANDS else count
+        end = max(0, len(body) - HALF_SIZE * half_count)
         wide: Message = join(_decode_body(command - c.WIDE, count, body[:end]), body[end:])
         return wide
     raise DecodeError("unknown-command")
 
 
 def _read(data: bytes) -> tuple[bytes, Message]:
-    return data[: c.NODE_ID_SIZE], _decode_body(data[14], data[15], data[c.HEADER_SIZE :])
+    return data[: c.NODE_ID_SIZE], _decode_body(data[_COMMAND_AT], data[_COUNT_AT], data[c.HEADER_SIZE :])
 
 
 @lru_cache(maxsize=DECODE_CACHE_SIZE)

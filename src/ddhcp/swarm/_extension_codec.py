@@ -4,6 +4,10 @@ The 16-byte header is followed by the minimum version (1 byte), flags (1 byte), 
 command, and as many fields as the header's count. A field has a type (1 byte), a length (2 bytes) and a value. Decoders
 skip unknown fields and trailing bytes in a value, so later versions can extend any message. Integers are big-endian.
 Times are durations in seconds, because clocks are not synchronised.
+
+Each message type has a writer in ``_WRITERS``, which returns command, flags, fixed part and fields, and a reader in
+``_READERS``, which takes flags, the unpacked fixed part and the fields. A message about DHCPv6 may have numbers of more
+than 32 bits. It is then *wide*: the numbers' high halves travel in a field of their own (``wide.py``).
 """
 
 from __future__ import annotations
@@ -68,15 +72,19 @@ _ADDRESS_SIZE = 16
 # Field types.
 _SOFTWARE = 1
 _IDENTITY = 3
-_CLIENT, _CLAIM, _PLAN, _BLOCKS, _NEAR, _SERVED = range(6, 12)
-
-_BLOCK_SECTION = 32
-_HIGH_HALVES = 33
-_LEDGER_PAGE: Final = 34
+_CLIENT = 6
+_CLAIM = 7
+_PLAN = 8
+_BLOCKS = 9
+_NEAR = 10
+_SERVED = 11
 _NAME = 13
 _MEMO = 14
 _WANTED = 15
 _SUBNETS = 16
+_BLOCK_SECTION = 32
+_HIGH_HALVES = 33
+_LEDGER_PAGE: Final = 34
 
 # Flags, by command.
 _IS_WIDE: Final = 128  # any
@@ -94,16 +102,16 @@ _IS_NOTE = 1  # LOOKUP
 _WANTS_ANY = 1  # LOCATE
 _DECLINED = 1  # SURRENDER
 
-_HEAD: Final = struct.Struct("!BB")
-_HELLO: Final = struct.Struct("!BBI8s")
+_HEAD: Final = struct.Struct("!BB")  # minimum version, flags
+_HELLO: Final = struct.Struct("!BBI8s")  # lowest and highest version, capabilities, incarnation
 _INDEX: Final = struct.Struct("!I")
-_CLIENT_KEY: Final = struct.Struct("!II16s")
-_FOUND: Final = struct.Struct("!II16sI")
-_REDIRECT: Final = struct.Struct("!II16s16s")
-_ASKED_CLIENT: Final = struct.Struct("!I16s")
-_CHALLENGE: Final = struct.Struct("!16s16sQ")
-_HEARD_CLAIM: Final = struct.Struct("!II8s16s")
-_SERVED_LINK: Final = struct.Struct("!IB8s")
+_CLIENT_KEY: Final = struct.Struct("!II16s")  # address, xid, chaddr
+_FOUND: Final = struct.Struct("!II16sI")  # the same, and the remaining lease time
+_REDIRECT: Final = struct.Struct("!II16s16s")  # address, xid, chaddr, owner
+_ASKED_CLIENT: Final = struct.Struct("!I16s")  # xid, chaddr
+_CHALLENGE: Final = struct.Struct("!16s16sQ")  # nonce, answer, floor
+_HEARD_CLAIM: Final = struct.Struct("!II8s16s")  # block index, seconds, the owner's node id and address
+_SERVED_LINK: Final = struct.Struct("!IB8s")  # address, prefix length, digest of the options
 
 
 def write_extension(message: ExtensionMessage) -> tuple[int, int, bytes]:
@@ -111,7 +119,7 @@ def write_extension(message: ExtensionMessage) -> tuple[int, int, bytes]:
     write = _WRITERS[type(message)]
     try:
         command, flags, fixed, fields = write(message)
-    except struct.error:  # a slot does not fit into its field
+    except struct.error:  # a number has more than 32 bits, so the message needs the wide form
         narrow, high_halves = split(message)
         command, flags, fixed, fields = write(narrow)
         flags = flags | _IS_WIDE
@@ -185,7 +193,7 @@ def _read_client(value: bytes) -> WantedClient:
 def _read_text(fields: Fields, kind: int, longest: int) -> str:
     """Decode a text field from a peer, replacing unprintable characters."""
     value = next(all_fields(fields, kind), b"")[:longest]
-    return "".join(chr(x) if 32 <= x < 127 else "?" for x in value)
+    return "".join(chr(byte) if 32 <= byte < 127 else "?" for byte in value)
 
 
 # --- messages -----------------------------------------------------------------------------------
@@ -266,21 +274,32 @@ def _read_hello(flags: int, fixed: tuple[int, int, int, bytes], fields: Fields) 
     plan = next(all_fields(fields, _PLAN), b"")[:PLAN_SIZE]
     if plan and len(plan) != PLAN_SIZE:
         raise DecodeError("extension-malformed")
-    wants_answer = bool(flags & _WANTS_ANSWER)
-    is_leaving = bool(flags & _IS_LEAVING)
-    owns_nothing = bool(flags & _OWNS_NOTHING)
-    are_owned = bool(flags & _ARE_OWNED)
-    named = next(all_fields(fields, _BLOCKS), b"")
-    blocks = struct.unpack(f"!{len(named) // _INDEX.size}I", named)
+    packed_blocks = next(all_fields(fields, _BLOCKS), b"")
+    blocks = struct.unpack(f"!{len(packed_blocks) // _INDEX.size}I", packed_blocks)
     software = _read_text(fields, _SOFTWARE, MAX_SOFTWARE_BYTES)
-    asked = next(all_fields(fields, _WANTED), b"")
-    starts = range(0, len(asked) - _ADDRESS_SIZE + 1, _ADDRESS_SIZE)
-    wanted = tuple(NodeIdentity(asked[at : at + _ADDRESS_SIZE]) for at in starts)
+    packed_wanted = next(all_fields(fields, _WANTED), b"")
+    starts = range(0, len(packed_wanted) - _ADDRESS_SIZE + 1, _ADDRESS_SIZE)
+    wanted = tuple(NodeIdentity(packed_wanted[at : at + _ADDRESS_SIZE]) for at in starts)
     return Hello(
-        wants_answer, capabilities, incarnation, software, lowest, highest, plan, blocks, is_leaving, owns_nothing,
-        are_owned, bool(flags & _ARE_DOUBTED), _read_served(fields), _read_text(fields, _NAME, MAX_NAME_BYTES),
-        wanted, next(all_fields(fields, _SUBNETS), b"")[:PLAN_SIZE], bool(flags & _RESIGNS), bool(flags & _HANDS_OVER),
-    )  # fmt: skip
+        wants_answer=bool(flags & _WANTS_ANSWER),
+        capabilities=capabilities,
+        incarnation=incarnation,
+        software=software,
+        lowest=lowest,
+        highest=highest,
+        plan=plan,
+        blocks=blocks,
+        is_leaving=bool(flags & _IS_LEAVING),
+        owns_nothing=bool(flags & _OWNS_NOTHING),
+        are_owned=bool(flags & _ARE_OWNED),
+        are_doubted=bool(flags & _ARE_DOUBTED),
+        served=_read_served(fields),
+        name=_read_text(fields, _NAME, MAX_NAME_BYTES),
+        wanted=wanted,
+        subnets=next(all_fields(fields, _SUBNETS), b"")[:PLAN_SIZE],
+        resigns=bool(flags & _RESIGNS),
+        hands_over=bool(flags & _HANDS_OVER),
+    )
 
 
 def _read_served(fields: Fields) -> tuple[ServedLink, ...]:
@@ -301,7 +320,17 @@ def _read_locate(flags: int, fixed: tuple[()], fields: Fields) -> Locate:
     return Locate(clients, bool(flags & _WANTS_ANY), _INDEX.unpack_from(near)[0])
 
 
-_NOTHING: Final = struct.Struct("")
+def _read_lookup(flags: int, fixed: tuple[Address, int, bytes], fields: Fields) -> LookupMessage:
+    address, xid, chaddr = fixed
+    return LookupMessage(address, xid, chaddr, checked_identity(one_field(fields, _IDENTITY)), bool(flags & _IS_NOTE))
+
+
+def _read_hearsay(flags: int, fixed: tuple[()], fields: Fields) -> Hearsay:
+    claims = tuple(HeardClaim(*_HEARD_CLAIM.unpack_from(value)) for value in all_fields(fields, _CLAIM))
+    return Hearsay(claims, bool(flags & _IS_PROMISE))
+
+
+_NOTHING: Final = struct.Struct("")  # for a message without a fixed part
 _READERS: dict[int, tuple[struct.Struct, Callable[..., ExtensionMessage]]] = {
     **RETIRED_READERS,
     c.SYNC: (SYNC_HEAD, _read_sync),
@@ -309,24 +338,13 @@ _READERS: dict[int, tuple[struct.Struct, Callable[..., ExtensionMessage]]] = {
     c.ROSTER: (_NOTHING, read_roster),
     c.CLONE_CHECK: (CLONE_CHECK_FIXED, read_clone_check),
     c.SUBNETS: (SUBNETS_FIXED, read_subnets),
-    c.LOOKUP: (
-        _CLIENT_KEY,
-        lambda flags, f, fields: LookupMessage(
-            f[0], f[1], f[2], checked_identity(one_field(fields, _IDENTITY)), bool(flags & _IS_NOTE)
-        ),
-    ),
-    c.FOUND: (_FOUND, lambda flags, f, fields: Found(bool(flags & _HOLDS_IT), *f)),
+    c.LOOKUP: (_CLIENT_KEY, _read_lookup),
+    c.FOUND: (_FOUND, lambda flags, fixed, fields: Found(bool(flags & _HOLDS_IT), *fixed)),
     c.LOCATE: (_NOTHING, _read_locate),
-    c.REDIRECT: (_REDIRECT, lambda flags, f, fields: Redirect(*f)),
+    c.REDIRECT: (_REDIRECT, lambda flags, fixed, fields: Redirect(*fixed)),
     c.SURRENDER: (_CLIENT_KEY, _read_surrender),
-    c.CHALLENGE: (_CHALLENGE, lambda flags, f, fields: Challenge(*f)),
-    c.SURRENDER_ACK: (_CLIENT_KEY, lambda flags, f, fields: SurrenderAck(*f)),
-    c.MEMO: (_NOTHING, lambda flags, f, fields: Memo(one_field(fields, _MEMO))),
-    c.HEARSAY: (
-        _NOTHING,
-        lambda flags, f, fields: Hearsay(
-            tuple(HeardClaim(*_HEARD_CLAIM.unpack_from(v)) for v in all_fields(fields, _CLAIM)),
-            bool(flags & _IS_PROMISE),
-        ),
-    ),
+    c.CHALLENGE: (_CHALLENGE, lambda flags, fixed, fields: Challenge(*fixed)),
+    c.SURRENDER_ACK: (_CLIENT_KEY, lambda flags, fixed, fields: SurrenderAck(*fixed)),
+    c.MEMO: (_NOTHING, lambda flags, fixed, fields: Memo(one_field(fields, _MEMO))),
+    c.HEARSAY: (_NOTHING, _read_hearsay),
 }

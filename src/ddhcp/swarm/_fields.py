@@ -10,9 +10,9 @@ from ._errors import DecodeError
 
 MAX_IDENTITY_BYTES = 256  # a type byte and a client identifier of at most 255 bytes
 MAX_HOSTNAME_BYTES = 255
-FIELD_HEAD: Final = struct.Struct("!BH")
-Fields = Iterable[tuple[int, bytes]]
-Encoded = tuple[int, int, bytes, Fields]
+FIELD_HEAD: Final = struct.Struct("!BH")  # type, length
+Fields = Iterable[tuple[int, bytes]]  # type and value of each
+Encoded = tuple[int, int, bytes, Fields]  # command, flags, fixed part, fields
 
 
 def read_fields(data: bytes, position: int, count: int) -> list[tuple[int, bytes]]:
@@ -34,17 +34,19 @@ def read_fields(data: bytes, position: int, count: int) -> list[tuple[int, bytes
 
 def one_field(fields: Fields, kind: int) -> bytes:
     """Return the value of a peer message TLV field that must occur exactly once."""
-    values = [value for found, value in fields if found == kind]
+    values = [value for field_kind, value in fields if field_kind == kind]
     if len(values) != 1:
         raise DecodeError("extension-malformed")
     return values[0]
 
 
 def all_fields(fields: Fields, kind: int) -> Iterator[bytes]:
-    return (value for found, value in fields if found == kind)
+    """Yield the value of each field of one type."""
+    return (value for field_kind, value in fields if field_kind == kind)
 
 
 def checked_identity(value: bytes) -> bytes:
+    """Return a client's identity. Raises :class:`DecodeError` if it is empty or too long."""
     if not 0 < len(value) <= MAX_IDENTITY_BYTES:
         raise DecodeError("extension-malformed")
     return value

@@ -1,4 +1,8 @@
-"""The replication messages of ddhcp 0.1 and 0.2, with their encoding. Current nodes decode and drop them."""
+"""The replication messages of ddhcp 0.1 and 0.2, with their encoding. Current nodes decode and drop them.
+
+The types remain because they are public names of ``ddhcp.swarm``. In those versions, the one owner
+of an address block sent its leases to other nodes: continuously (REPLICATE), or when it gave the block up (HANDOVER).
+"""
 
 from __future__ import annotations
 
@@ -21,26 +25,26 @@ from ._fields import (
     read_fields,
 )
 
-# field types
+# Field types.
 _LEASE = 2
 _SECTION = 4
 _PROGRESS = 5
 _INDEX: Final = struct.Struct("!I")
 _NOTHING: Final = struct.Struct("")
 _IS_GIFT = 1  # HANDOVER: the block becomes the receiver's
-# a section of REPLICATE
+# Flags of a section of REPLICATE.
 _RESET = 1
 _MORE = 2
 _DROP = 4
 _YOURS = 8
 _LOST = 16
-# a block in REPLICATE-ACK
+# Flags of a block in REPLICATE-ACK.
 _UNKNOWN = 1
 _REFUSED = 2
 _PROLONGED = 4
-_HANDOVER: Final = struct.Struct("!IHBB")
-_BLOCK: Final = struct.Struct("!IIIB")
-_LEASE_HEAD: Final = struct.Struct("!IBIII16s")
+_HANDOVER: Final = struct.Struct("!IHBB")  # block index, promised_s, part, parts
+_BLOCK: Final = struct.Struct("!IIIB")  # block index, stream, sequence, flags
+_LEASE_HEAD: Final = struct.Struct("!IBIII16s")  # the fields of LeaseRecord up to chaddr
 _SIZE: Final = struct.Struct("!H")
 PROGRESS_SIZE = FIELD_HEAD.size + _BLOCK.size  # bytes per block in a REPLICATE-ACK
 SECTION_OVERHEAD = FIELD_HEAD.size + _BLOCK.size + 1  # bytes of a section beside its leases
@@ -220,13 +224,15 @@ RETIRED_WRITERS: dict[type, Callable[..., Encoded]] = {
 }
 RETIRED_READERS: dict[int, tuple[struct.Struct, Callable[..., RetiredMessage]]] = {
     c.HANDOVER: (_HANDOVER, _read_handover),
-    c.HANDOVER_ACK: (_INDEX, lambda flags, f, fields: HandoverAck(f[0])),
+    c.HANDOVER_ACK: (_INDEX, lambda flags, fixed, fields: HandoverAck(fixed[0])),
     c.REPLICATE: (
         _NOTHING,
-        lambda flags, f, fields: Replicate(tuple(_read_section(v) for v in all_fields(fields, _SECTION))),
+        lambda flags, fixed, fields: Replicate(tuple(_read_section(value) for value in all_fields(fields, _SECTION))),
     ),
     c.REPLICATE_ACK: (
         _NOTHING,
-        lambda flags, f, fields: ReplicateAck(tuple(_read_progress(v) for v in all_fields(fields, _PROGRESS))),
+        lambda flags, fixed, fields: ReplicateAck(
+            tuple(_read_progress(value) for value in all_fields(fields, _PROGRESS))
+        ),
     ),
 }

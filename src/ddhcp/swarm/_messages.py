@@ -1,4 +1,8 @@
-"""The message types of the classic (ddhcpd) protocol."""
+"""The message types of the classic (ddhcpd) protocol.
+
+Nodes divide the pool into blocks of addresses. A node asks whether a block is free (INQUIRE), and then keeps announcing
+its *claim* on the block (UPDATECLAIM). If a client moves to another node, that node forwards its renewals to the owner.
+"""
 
 from __future__ import annotations
 
@@ -29,7 +33,7 @@ class Claim:
 
     index: BlockIndex
     timeout_s: int
-    reserved: int = 0
+    reserved: int = 0  # an unused byte on the wire
 
 
 @dataclass(slots=True, unsafe_hash=True)  # not frozen: created on the packet path
@@ -50,8 +54,8 @@ class Inquire:
 class LeaseMessage:
     """A forwarded renewal (RENEWLEASE), its reply (LEASEACK, LEASENAK) or a RELEASE, according to ``command``.
 
-    ``address_field``: 4 bytes in the sender's byte order; see :func:`ddhcp.swarm.read_address`. A slot has 8,
-    little-endian. ``xid`` and ``chaddr`` (16 bytes) come from the client's message.
+    ``address_field``: 4 bytes in the sender's byte order; see :func:`ddhcp.swarm.read_address`. For DHCPv6 it has 8
+    bytes, little-endian (``wide.py``). ``xid`` and ``chaddr`` (16 bytes) come from the client's message.
     Classic (ddhcpd) nodes send a ``lease_time_s`` of 0.
     """
 

@@ -11,14 +11,14 @@ from ..primitives.identifiers import Address
 from . import constants as c
 from ._errors import DecodeError
 
-SUBNETS_FIXED: Final = struct.Struct("!8s8sII")
+SUBNETS_FIXED: Final = struct.Struct("!8s8sII")  # digest, seen, offset, total
 SUBNETS_PER_MESSAGE: Final = 32  # 33 bytes each
 USAGES_PER_MESSAGE: Final = 96  # 11 bytes each
-_ENTRY: Final = struct.Struct("!IBBIIIIII")
-_USAGE: Final = struct.Struct("!II")
+_ENTRY: Final = struct.Struct("!IBBIIIIII")  # see ``pack_subnet``
+_USAGE: Final = struct.Struct("!II")  # an address of the range, the number of used addresses
 _ENTRY_FIELD: Final = 1
 _USAGE_FIELD: Final = 2
-_IS_REQUEST: Final = 1
+_IS_REQUEST: Final = 1  # the flag of a message; those of an entry follow
 _IS_SERVED: Final = 1
 _IS_PREFIX: Final = 2
 _IS_CONFIGURED: Final = 4
@@ -65,7 +65,7 @@ class Subnets:
 
 
 def pack_subnet(entry: SubnetEntry, mask: int = -1) -> bytes:
-    """Encode one entry of a subnet list. ``mask``: the bits of its bounds that count."""
+    """Encode one entry of a subnet list. ``mask``: the bits of ``first`` and ``last`` to encode; by default all."""
     flags = _IS_SERVED * entry.is_served | _IS_PREFIX * entry.is_prefix | _IS_CONFIGURED * entry.is_configured
     return _ENTRY.pack(
         entry.prefix, entry.prefix_len, flags, entry.first & mask, entry.last & mask, entry.size, entry.ranges,

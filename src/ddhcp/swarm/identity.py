@@ -1,4 +1,9 @@
-"""The messages that identify a node independently of its address: ENVELOPE, ROSTER and CLONE-CHECK."""
+"""The messages that identify a node independently of its address: ENVELOPE, ROSTER and CLONE-CHECK.
+
+A node's *identity* is the first address that it had on the server link, and its *locator* is the address that it has
+now. An ENVELOPE wraps a datagram whose source address does not tell the identity. An *incarnation* is a random number
+that tells two runs of a node apart. A *clone* is a second process with the same identity, such as a copied VM.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +26,7 @@ ROSTER_ENTRIES_PER_MESSAGE: Final = 27  # within MAX_EXTENSION_TARGET
 FOR_ALL: Final = 1  # the inner datagram is a multicast
 IS_CLONE_CHECK: Final = 2  # it is a CLONE-CHECK, whose sender must not be taken for the node that it names
 
-# Verdicts in a roster.
+# Verdicts in a roster: what the operator has said about a node. A retired node is down for good.
 IS_RUNNING: Final = 0
 IS_DECLARED_DOWN: Final = 1
 IS_RETIRED: Final = 2
@@ -66,7 +71,11 @@ class RosterEntry:
 
 @dataclass(frozen=True, slots=True)
 class RosterBeacon:
-    """The rank and flags that the sender's beacons have for the partner ``node``."""
+    """A copy of the sender's beacon to the partner ``node``.
+
+    A beacon is the message by which a server shows an unreachable partner, on the client link, that it runs. ``rank``
+    is its takeover rank: how far the sender serves without that partner.
+    """
 
     node: NodeIdentity
     rank: int
@@ -103,8 +112,10 @@ class CloneCheck:
 
 def write_roster(message: Roster) -> Encoded:
     """Encode the parts of a ROSTER."""
-    fields = [(_ENTRY_FIELD, _ENTRY.pack(x.node, x.locator, x.verdict, x.age_s)) for x in message.entries]
-    fields += [(_BEACON_FIELD, _BEACON.pack(x.node, x.rank, x.flags)) for x in message.beacons]
+    fields = [
+        (_ENTRY_FIELD, _ENTRY.pack(entry.node, entry.locator, entry.verdict, entry.age_s)) for entry in message.entries
+    ]
+    fields += [(_BEACON_FIELD, _BEACON.pack(beacon.node, beacon.rank, beacon.flags)) for beacon in message.beacons]
     return c.ROSTER, 0, b"", fields
 
 
@@ -124,4 +135,5 @@ def write_clone_check(m: CloneCheck) -> Encoded:
 
 def read_clone_check(flags: int, fixed: tuple[NodeIdentity, bytes, bytes, int, bytes], fields: Fields) -> CloneCheck:
     """Build a CLONE-CHECK from its parts."""
-    return CloneCheck(fixed[0], fixed[1], fixed[2], fixed[3], fixed[4], bool(flags & _MUST_YIELD))
+    identity, incarnation, addressee, uptime_ms, locator = fixed
+    return CloneCheck(identity, incarnation, addressee, uptime_ms, locator, bool(flags & _MUST_YIELD))

@@ -12,7 +12,8 @@ from typing import Final
 
 from ..primitives.identifiers import Address, NodeIdentity
 
-# A notice begins like a partner's beacon, which earlier releases drop silently if they do not know the sender.
+# A notice begins like a beacon, the sign of life that partners exchange on the same port. Earlier releases silently
+# drop a beacon from an unknown sender, and so ignore notices too.
 NOTICE: Final = b"ddhcp-alive:notice:"
 KEY_HINT_SIZE: Final = 2  # enough to tell two keys apart, too little to verify a guess
 _BODY: Final = struct.Struct(f"!BI{KEY_HINT_SIZE}sI16s")  # flags, block size, key hint, leased address, sender
@@ -26,12 +27,12 @@ _NEEDS_KEY: Final = 8
 class Notice:
     """A server's question "do you lease this address too?", or the answer "yes"."""
 
-    sender: NodeIdentity  # the identity by which its peers know it
-    address: Address  # 0 asks "am I your partner?"
+    sender: NodeIdentity  # the identity by which the sender's peers know it
+    address: Address  # the address in question; 0 asks "am I your partner?" instead
     block_size: int
     key_hint: bytes  # the start of its signing key's ID; empty without a key
-    needs_key: bool  # it drops unauthenticated messages
-    hears_you: bool  # the receiver's peer messages reach it
+    needs_key: bool  # the sender drops unauthenticated messages
+    hears_you: bool  # the receiver's peer messages reach the sender
     is_answer: bool
 
 
@@ -48,6 +49,11 @@ def read_notice(data: bytes) -> Notice | None:
         return None
     flags, block_size, key_hint, address, sender = _BODY.unpack_from(data, len(NOTICE))
     return Notice(
-        sender, address, block_size, key_hint if flags & _HAS_KEY else b"", bool(flags & _NEEDS_KEY),
-        bool(flags & _HEARS_YOU), bool(flags & _IS_ANSWER),
-    )  # fmt: skip
+        sender=sender,
+        address=address,
+        block_size=block_size,
+        key_hint=key_hint if flags & _HAS_KEY else b"",
+        needs_key=bool(flags & _NEEDS_KEY),
+        hears_you=bool(flags & _HEARS_YOU),
+        is_answer=bool(flags & _IS_ANSWER),
+    )

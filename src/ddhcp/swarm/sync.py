@@ -1,4 +1,9 @@
-"""SYNC, the message by which the members of a replica set exchange lease records, and the encoding of its sections.
+"""SYNC, the message by which nodes exchange lease records, and the encoding of its sections.
+
+The nodes that store an address block's leases are the *members* of its *replica set*. Two nodes exchange a stream of
+numbered SYNC messages, or *segments*. A segment has a *section* for each block concerned, with the block's members and
+a *record* for each changed address. A binding ends only when one member has proposed that and the others have agreed.
+``docs/explanation/protocol.md`` has the rules behind the flags.
 
 These types are created for every lease, so they are not frozen and have explicit constructors, which mypyc compiles.
 """
@@ -25,9 +30,9 @@ RECORD_ENDED: Final = 2
 RECORD_DECLINED: Final = 3
 
 # Flags of a record.
-PROPOSES_END: Final = 1
-HAS_AGREED: Final = 2
-IS_RELEASED: Final = 4
+PROPOSES_END: Final = 1  # the sender asks the members to agree that the binding is over
+HAS_AGREED: Final = 2  # the sender has agreed to that
+IS_RELEASED: Final = 4  # the client has released the binding
 IS_CONFIRMED: Final = 8  # the sender knows of a grant; otherwise it only found the record in its store
 IS_OWN_GRANT: Final = 16  # the client's latest request reached the sender directly
 HAS_GRANTED: Final = 32  # ``granted_ago_ms`` dates a grant by the sender, rather than its start
@@ -53,19 +58,24 @@ _MEMBER_SIZE: Final[int] = _MEMBER.size
 _RECORD_SIZE: Final[int] = _RECORD.size
 _STAMP_SIZE: Final = 4
 _FIELD_HEAD_SIZE: Final = 3
-_LAST_MEMBER_STATE: Final = 2
+_LAST_MEMBER_STATE: Final = 2  # joining, active, down
 _NO_CHADDR: Final = bytes(16)
 
-Member = tuple[NodeIdentity, int, int, int]  # node, rank, state, seconds since its data loss or NOT_LOST
+# Node, join rank (its order of joining the set), state, and seconds since its data loss or NOT_LOST.
+Member = tuple[NodeIdentity, int, int, int]
 
 
 @dataclass(slots=True, init=False)
 class AddressRecord:
     """The lease state of one address at the sender of a replication message.
 
+    ``generation``: grows with each change of holder; the higher one wins a merge. ``allocator``: the member that may
+    lease the address while it is free. ``stamp``: changes with each stored grant, and shows whether a grant preceded a
+    release.
+
     ``remaining_s``: until the binding ends. ``term_s``: the client's full lease time. ``age_s``: since the binding
-    began, 0 if unknown. ``granted_ago_ms``: the sender has not granted it for at least this long. ``identity`` is
-    empty if no client is known. For the other fields see :class:`ddhcp.core.records.StoredLease`.
+    began, 0 if unknown. ``granted_ago_ms``: the sender has not granted it for at least this long. ``identity`` is empty
+    if no client is known. For the other fields see :class:`ddhcp.core.records.StoredLease`.
     """
 
     address: Address
@@ -105,9 +115,11 @@ class AddressRecord:
 class BlockSection:
     """The part of a replication message about one address block: its replica set and lease records.
 
-    ``first``: the block's first address. ``claim_s``: the sender's remaining claim lifetime, or 0. ``asks``: the ID of
-    a request to compare records with ``digest``. ``answers``: the ID of the comparison that this section completes. An
-    ID of 0 means none.
+    ``first``: the block's first address. ``founder``: the node that first claimed the block. ``epoch``: tells that
+    claim from others, and is 0 before any. ``claim_s``: the sender's remaining claim lifetime, or 0.
+
+    ``asks``: the ID of a request for lease synchronisation, with a ``digest`` of the sender's records. ``answers``: the
+    ID of the request that this section completes. An ID of 0 means none.
     """
 
     first: Address
@@ -134,18 +146,21 @@ class BlockSection:
 
     def head_size(self) -> int:
         """Return the encoded size in bytes of an address block's replication section, without its lease records."""
-        return _FIELD_HEAD_SIZE + _SECTION_SIZE + _MEMBER_SIZE * len(self.members) + 4 * (self.first > LOW_HALF)
+        high_half_size = 4 if self.first > LOW_HALF else 0  # for a block of DHCPv6; see ``wide.py``
+        return _FIELD_HEAD_SIZE + _SECTION_SIZE + _MEMBER_SIZE * len(self.members) + high_half_size
 
 
 @dataclass(slots=True)
 class Sync:
     """SYNC: one segment of the ordered lease replication stream between two nodes.
 
-    ``incarnation`` is the sender's, ``addressee`` the receiver's as the sender knows it. ``number``: of this segment, 0
-    if it only acknowledges. ``base``: the lowest number that the sender still retransmits. ``acknowledged``: the sender
-    has stored the receiver's segments up to this one. ``sequence``: the sender's commit sequence; ``seen``: the highest
-    that it saw from the receiver's earlier incarnations. ``is_stopping``: the sender is shutting down.
-    ``page``: a part of the sender's ledger of terms and losses.
+    ``incarnation``: a random number for this run of the sender. ``addressee``: the receiver's, as the sender knows it.
+    ``number``: of this segment, 0 if it only acknowledges. ``base``: the lowest number that the sender still
+    retransmits. ``acknowledged``: the sender has stored the receiver's segments up to this one.
+    ``sequence``: a counter in the sender's store. ``seen``: the highest that the sender saw from the receiver's earlier
+    runs, by which the receiver notices that its disk was rolled back.
+    ``is_stopping``: the sender is shutting down.
+    ``page``: a part of the sender's *ledger*, which lists each partner's lease times and whether it is lost.
     """
 
     incarnation: bytes

@@ -26,14 +26,17 @@ Numbering = Callable[[Any], Any]  # from an address or block index to another
 
 
 def per_message(limit: int, numbers: Iterable[int]) -> int:
-    """Return how many of these addresses or block indices fit in a message with room for ``limit`` IPv4 entries."""
+    """Return how many of these addresses or block indices fit in a message with room for ``limit`` IPv4 entries.
+
+    A high half can double the size of an entry, so two fifths of the limit are safe.
+    """
     return limit if max(numbers, default=0) <= LOW_HALF else limit * 2 // 5
 
 
 def renumber(message: Any, address: Numbering, index: Numbering) -> Any:
     """Return a copy of a message, with ``address`` applied to its slot fields and ``index`` to its block indices."""
     if isinstance(message, Sync):
-        sections = [_renumber_section(each, address(each.first)) for each in message.sections]
+        sections = [_renumber_section(section, address(section.first)) for section in message.sections]
         return replace(message, sections=sections)
     if isinstance(message, UpdateClaim):
         return UpdateClaim(tuple([Claim(index(x.index), x.timeout_s, x.reserved) for x in message.claims]))
@@ -69,6 +72,7 @@ def _renumber_entry(entry: SubnetEntry, address: Numbering) -> SubnetEntry:
 
 
 def _renumber_section(section: BlockSection, first: Address) -> BlockSection:
+    """Return a section moved to the block at ``first``. All records of a block share its high half."""
     if first == section.first:
         return section
     copy = BlockSection(first, section.epoch, section.founder, section.members, section.flags)
@@ -76,20 +80,21 @@ def _renumber_section(section: BlockSection, first: Address) -> BlockSection:
     copy.asks = section.asks
     copy.answers = section.answers
     copy.digest = section.digest
-    for each in section.records:
-        record = AddressRecord(Address(first & HIGH_HALF | each.address & LOW_HALF), each.generation, each.allocator)
-        record.state = each.state
-        record.flags = each.flags
-        record.fqdn_flags = each.fqdn_flags
-        record.remaining_s = each.remaining_s
-        record.term_s = each.term_s
-        record.age_s = each.age_s
-        record.granted_ago_ms = each.granted_ago_ms
-        record.chaddr = each.chaddr
-        record.identity = each.identity
-        record.hostname = each.hostname
-        record.relay_info = each.relay_info
-        record.stamp = each.stamp
+    for original in section.records:
+        address = Address(first & HIGH_HALF | original.address & LOW_HALF)
+        record = AddressRecord(address, original.generation, original.allocator)
+        record.state = original.state
+        record.flags = original.flags
+        record.fqdn_flags = original.fqdn_flags
+        record.remaining_s = original.remaining_s
+        record.term_s = original.term_s
+        record.age_s = original.age_s
+        record.granted_ago_ms = original.granted_ago_ms
+        record.chaddr = original.chaddr
+        record.identity = original.identity
+        record.hostname = original.hostname
+        record.relay_info = original.relay_info
+        record.stamp = original.stamp
         copy.records.append(record)
     return copy
 
