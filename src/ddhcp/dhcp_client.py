@@ -60,7 +60,7 @@ class LeaseClient(Generic[Source]):
         self.xid = 0
         self.attempts = 0
         self._offered = 0
-        self._asked_at = 0.0
+        self._asked_at = 0.0  # when the last request was sent
         self._t1_at = self._t2_at = math.inf
 
     @property
@@ -142,11 +142,12 @@ class LeaseClient(Generic[Source]):
             self.lease_ends_at = -math.inf
 
     def _start_over(self, at: float) -> None:
-        """Schedule a DISCOVER for time ``at``."""
+        """Forget the previous address, and schedule a DISCOVER for time ``at``."""
         self.old_address = 0
         self._select(at)
 
     def _select(self, at: float) -> None:
+        """Schedule a DISCOVER for time ``at``, which still asks for the previous address."""
         self.state = ClientState.SELECTING
         self.attempts = 0
         self.wake_at(at)
@@ -277,9 +278,13 @@ class LeaseClient(Generic[Source]):
             self.begin(ClientState.REBINDING, now)
         elif state is ClientState.REBINDING and now >= self.lease_ends_at - 1.0:
             self.wake_at(self.lease_ends_at)
-        elif (state is ClientState.REBOOTING and self.attempts >= REBOOT_ATTEMPTS) or (
-            state is ClientState.REQUESTING and self.attempts >= SELECT_ATTEMPTS
-        ):
+        elif self._has_used_all_attempts(state):
             self.discover(now)
         else:
             self.ask(now)
+
+    def _has_used_all_attempts(self, state: ClientState) -> bool:
+        """Return whether the client should stop requesting its remembered or offered address."""
+        if state is ClientState.REBOOTING:
+            return self.attempts >= REBOOT_ATTEMPTS
+        return state is ClientState.REQUESTING and self.attempts >= SELECT_ATTEMPTS

@@ -21,8 +21,8 @@ _SERVICE = {
     "ddhcp.tmpfiles": Path("/etc/tmpfiles.d/ddhcp.conf"),
 }
 _PACKAGED_PROGRAMS = b"/usr/bin/"  # the path in the Debian package's unit
-_OTHERS_READ = 0o005
-_HIDDEN = (Path("/home"), Path("/root"), Path("/tmp"))  # from the service, by ProtectHome= and PrivateTmp=
+_OTHERS_READ = 0o005  # the mode bits that let any user read and enter a directory
+_HIDDEN = (Path("/home"), Path("/root"), Path("/tmp"))  # ProtectHome= and PrivateTmp= hide these from the service
 _EPILOG = """\
 Run it again after an upgrade. To set up and start a server:
   ddhcp init"""

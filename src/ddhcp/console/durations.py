@@ -24,7 +24,7 @@ _PART = re.compile(r"\s*([0-9]{1,10}(?:\.[0-9]{1,6})?)\s*([A-Za-z]{1,7})\s*(?:,|
 
 def whole_number(text: str) -> int | None:
     """Parse decimal digits, ignoring leading zeros; return None for anything else."""
-    digits = text.strip().lstrip("0") or text.strip()[-1:]
+    digits = text.strip().lstrip("0") or text.strip()[-1:]  # of "000", the last zero stays
     return int(digits) if digits.isascii() and digits.isdigit() and len(digits) <= _MAX_DIGITS else None
 
 
@@ -36,12 +36,14 @@ def read_seconds(text: str) -> int | None:
     total = 0.0
     position = 0
     while position < len(text.rstrip()):
-        found = _PART.match(text, position)
-        # "M" is ambiguous: months or minutes.
-        if found is None or found[2] == "M" or found[2].lower() not in _UNITS_S:
+        part = _PART.match(text, position)
+        if part is None:
             return None
-        total += float(found[1]) * _UNITS_S[found[2].lower()]
-        position = found.end()
+        number, unit = part.groups()
+        if unit == "M" or unit.lower() not in _UNITS_S:  # "M" is ambiguous: months or minutes
+            return None
+        total += float(number) * _UNITS_S[unit.lower()]
+        position = part.end()
     return int(total) if position and total == int(total) else None
 
 
@@ -59,7 +61,11 @@ def duration(seconds: float | None) -> str:
 
 def at_most(seconds: float) -> str:
     """Format a duration like :func:`duration`, but rounded up: 1 h and 10 s is ``1h 01m``."""
-    step_s = 3600 if seconds > 86400 else 60 if seconds > 3600 else 1
+    step_s = 1  # the smaller of the two units that are shown
+    if seconds > 86400:
+        step_s = 3600
+    elif seconds > 3600:
+        step_s = 60
     return duration(math.ceil(seconds / step_s) * step_s)
 
 

@@ -8,7 +8,7 @@ _SETUP = "ddhcp.setup"  # left out of the OpenWrt package
 
 
 def install_hint(error: ModuleNotFoundError) -> str:
-    """Return advice for a module that an installation may lack; re-raise other import errors."""
+    """Return the remedy for a module that an installation may lack; re-raise other import errors."""
     if error.name == _SETUP:
         return "this package has no `init` and `join`; on OpenWrt, set the server up in /etc/config/ddhcpd"
     package = (error.name or "").partition(".")[0]

@@ -12,6 +12,7 @@ from collections.abc import Callable, Mapping
 STATE_NAMES = ("free", "tentative", "claimed", "claiming", "ours", "blocked")
 
 _NUMBER = "([0-9]{1,20})"
+# The columns: index, state, owner, claim count, offered/leased or "-", timeout.
 _BLOCK = re.compile(
     rf"{_NUMBER}\s+([0-9]{{1,3}})\s+([0-9A-Fa-f]{{12,16}})\s+{_NUMBER}\s+(?:{_NUMBER}/{_NUMBER}|-)\s+(-?[0-9]{{1,20}})(?:\s|$)"
 )
@@ -32,7 +33,7 @@ _PARAMETER_KEYS = {
 }
 _LEASE_TIME = re.compile(rf"DHCP Lease Time:?\s+{_NUMBER}\s*$", re.IGNORECASE)
 _DISABLED = re.compile(r"DHCP Disabled:?\s+([01])\s*$", re.IGNORECASE)
-_OPTION = re.compile(r"([0-9]{1,3})\s+([0-9]{1,3})((?:\s+[0-9]{1,3})*)\s*$")
+_OPTION = re.compile(r"([0-9]{1,3})\s+([0-9]{1,3})((?:\s+[0-9]{1,3})*)\s*$")  # code, length, bytes
 _STATISTIC = re.compile(rf"([A-Za-z][\w.\-]*):?\s+{_NUMBER}\s*$", re.ASCII)
 
 
@@ -41,26 +42,26 @@ def parse_blocks(text: str) -> dict[str, object]:
 
     Unknown lease counts are null. Raises :class:`ValueError` if it is not a block table.
     """
-    found: dict[str, object] = {}
+    parameters: dict[str, object] = {}
     rows: list[dict[str, object]] = []
     for line in text.splitlines():
         if match := _BLOCK.match(line):
             rows.append(_block(*match.groups()))
         elif match := _SIZE.match(line):
-            found["block_size"], found["block_count"] = int(match[1]), int(match[2])
+            parameters["block_size"], parameters["block_count"] = int(match[1]), int(match[2])
         elif match := _NODE_ID.match(line):
-            found["node_id"] = match[1].upper()
+            parameters["node_id"] = match[1].upper()
         elif match := _NETWORK.match(line):
-            found["network"] = match[1]
+            parameters["network"] = match[1]
         elif match := _IN_USE.match(line):
-            found["blocks_in_use"] = int(match[1])
+            parameters["blocks_in_use"] = int(match[1])
         elif match := _LEFT_OUT.match(line):
-            found["blocks_left_out"] = int(match[1])
+            parameters["blocks_left_out"] = int(match[1])
         elif match := _PARAMETER.match(line):
-            found[_PARAMETER_KEYS[match[1]]] = int(match[2])
-    if not found and not rows:
+            parameters[_PARAMETER_KEYS[match[1]]] = int(match[2])
+    if not parameters and not rows:
         raise ValueError("the answer is not a block table")
-    return {**found, "blocks": rows}
+    return {**parameters, "blocks": rows}
 
 
 def parse_options(text: str) -> dict[str, object]:
@@ -68,22 +69,22 @@ def parse_options(text: str) -> dict[str, object]:
 
     Raises :class:`ValueError`.
     """
-    found: dict[str, object] = {}
+    parameters: dict[str, object] = {}
     rows: list[dict[str, object]] = []
     for line in text.splitlines():
         if match := _LEASE_TIME.match(line):
-            found["lease_time_s"] = int(match[1])
+            parameters["lease_time_s"] = int(match[1])
         elif match := _DISABLED.match(line):
-            found["disabled"] = match[1] == "1"
+            parameters["disabled"] = match[1] == "1"
         elif match := _OPTION.match(line):
             payload = [int(byte) for byte in match[3].split()]
             code = int(match[1])
             length = int(match[2])
             if code <= 255 and length == len(payload) and all(byte <= 255 for byte in payload):
                 rows.append({"code": code, "payload": payload})
-    if not found and not rows:
+    if not parameters and not rows:
         raise ValueError("the answer is not an option table")
-    return {**found, "options": rows}
+    return {**parameters, "options": rows}
 
 
 def parse_statistics(text: str) -> dict[str, int]:
@@ -91,13 +92,13 @@ def parse_statistics(text: str) -> dict[str, int]:
 
     Raises :class:`ValueError` if there are none.
     """
-    found: dict[str, int] = {}
+    counters: dict[str, int] = {}
     for line in text.splitlines():
         if match := _STATISTIC.match(line):
-            found[match[1]] = int(match[2])
-    if not found:
+            counters[match[1]] = int(match[2])
+    if not counters:
         raise ValueError("the answer holds no statistics")
-    return found
+    return counters
 
 
 Parser = Callable[[str], Mapping[str, object]]

@@ -1,4 +1,8 @@
-"""Search and sort client rows, and add vendor names."""
+"""Search and sort client rows, and add vendor names.
+
+``ddhcpctl`` and the HTTP API share this code, so that a search finds the same clients in both. A *row* is a lease as
+the API returns it (``Lease`` and ``Lease6`` in ``replies.py``); only a DHCPv6 row has the key "duid".
+"""
 
 from __future__ import annotations
 
@@ -20,7 +24,8 @@ _SEARCHED_BY_NAME = tuple(name for name in _SEARCHED if name != "address")
 _PART_OF_IPV4 = re.compile(r"[0-9]{0,3}(\.[0-9]{0,3})+")
 # Letters that Unicode does not split into a base letter and a mark, and the apostrophe of phones' keyboards.
 _UNDECOMPOSED = str.maketrans({"ø": "o", "ł": "l", "đ": "d", "ħ": "h", "ı": "i", "æ": "ae", "œ": "oe", "’": "'"})
-FIRST_CURSORS = {4: "0.0.0.1", 6: "0"}  # by family; a list without a cursor would query the peers
+# By family, a value of "after" that starts a list at its beginning. A request without one would query the peers.
+FIRST_CURSORS = {4: "0.0.0.1", 6: "0"}
 
 
 def folded(text: str) -> str:
@@ -70,7 +75,7 @@ def with_vendor(row: Mapping[str, Any]) -> Row:
 
 
 def matcher(text: str) -> Callable[..., bool]:
-    """Build the filter of every search. It takes the rows of one client, which must have the text or all its words.
+    """Build the filter for a search text. The filter takes all rows of one client, and each word must match one row.
 
     It searches IP address, name, label, MAC address, identifier, vendor and node. Case, accents and the separators in
     MAC addresses and DUIDs do not matter. A whole IPv6 address or prefix also finds what it overlaps.
@@ -87,10 +92,12 @@ def _word_matcher(word: str) -> Callable[[Row], bool]:
     identifier = read_identifier(word)
     digits = duid.hex() if duid else re.sub(r"[:.-]", "", wanted)
     # A few hex digits could be a word, such as "cafe", or a part of an IPv4 address.
-    is_hardware = len(digits) >= (6 if wanted.isalpha() else 4) and not digits.strip("0123456789abcdef")
-    is_hardware = is_hardware and not _PART_OF_IPV4.fullmatch(wanted)
+    min_digits = 6 if wanted.isalpha() else 4
+    is_hexadecimal = not digits.strip("0123456789abcdef")
+    is_hardware = len(digits) >= min_digits and is_hexadecimal and not _PART_OF_IPV4.fullmatch(wanted)
     # Many IPv6 addresses contain a short name such as "c1" by chance.
-    searched6 = _SEARCHED_BY_NAME if len(wanted) < 4 and wanted.isalnum() and not wanted.isdigit() else _SEARCHED
+    is_short_name = len(wanted) < 4 and wanted.isalnum() and not wanted.isdigit()
+    searched6 = _SEARCHED_BY_NAME if is_short_name else _SEARCHED
 
     def matches(row: Row) -> bool:
         searched = searched6 if "duid" in row else _SEARCHED
@@ -113,8 +120,8 @@ class Ranking:
         self._count = count
         self._address = COLUMNS["address"]
         self._is_descending = is_descending
-        self._valued: list[Row] = []
-        self._others: list[Row] = []
+        self._valued: list[Row] = []  # the rows with a value in the column
+        self._others: list[Row] = []  # those without, which come last
         self.total = 0
         self.last_wanted: Row | None = None  # no client that sorts after it is within the row limit
 
@@ -140,7 +147,10 @@ class Ranking:
 
 
 def less_complete(nodes: Row, others: Row) -> Row:
-    """Return the summary with more gaps, of the IPv4 and the IPv6 lease query. Either summary may be empty."""
+    """Of two summaries of which peers have answered a lease query, return the one with more gaps.
+
+    The summaries are those of the IPv4 and the IPv6 query (``QueriedNodes``). Either may be empty.
+    """
 
     def gaps(summary: Row) -> tuple[bool, ...]:
         return (bool(summary), *(bool(summary.get(key)) for key in ("missing", "waiting", "too_many_clients")))

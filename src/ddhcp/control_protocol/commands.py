@@ -1,6 +1,6 @@
 """The management commands, each with the type of its reply.
 
-The daemon's handler table and all callers name a command by its constant, so mypy holds both sides to one reply.
+The daemon's handler table and all callers name a command by its constant, so mypy checks both against one type.
 """
 
 from __future__ import annotations

@@ -1,5 +1,8 @@
 """Say which device a lease, reservation, denial or refusal belongs to, and what to reserve for it. No I/O.
 
+The API lists those four separately, but operators think of devices, so this module joins the rows. A *denial* is an
+entry of the deny list, and a *refusal* is a recent request that got no address. Only DHCPv6 leases have the key "duid".
+
 As in the core, a client is known by its identifier, and else by its MAC address. People know the MAC address better, so
 it names a device unless another running client uses it too, as behind a Wi-Fi extender or on a host with containers.
 """
@@ -18,7 +21,7 @@ from .vendors import vendor_of
 
 Object = dict[str, Any]
 
-ENDED_STATES: Final = ("kept", "released", "expired")
+ENDED_STATES: Final = ("kept", "released", "expired")  # "kept": over, but the address is not free yet
 _HOST_NAME: Final = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?", re.ASCII | re.IGNORECASE)
 
 
@@ -43,8 +46,8 @@ def _is_neighbour(lease: Row, other: Row) -> bool:
 
 
 def running(leases: Iterable[Row]) -> list[Row]:
-    """Return the running leases, first the one to reserve: that of the last ACK."""
-    return sorted((each for each in leases if each["state"] == "leased"), key=_grant_age)
+    """Return the running leases, the most recently acknowledged first. That is the one to reserve."""
+    return sorted((lease for lease in leases if lease["state"] == "leased"), key=_grant_age)
 
 
 def _grant_age(lease: Row) -> tuple[float, float]:
@@ -84,17 +87,20 @@ class Device:
 
     @property
     def current(self) -> list[Object]:
-        return [each for each in self.leases if each["state"] not in ENDED_STATES]
+        """The leases that have not ended."""
+        return [lease for lease in self.leases if lease["state"] not in ENDED_STATES]
 
     @property
     def addresses(self) -> list[Object]:
         """The current leases and reserved addresses, or else the ended leases."""
         current = self.current
-        leased = {each["address"] for each in current}
-        return [*current, *(x for x in self.hosts if x["address"] and x["address"] not in leased)] or self.leases
+        leased = {lease["address"] for lease in current}
+        only_reserved = [host for host in self.hosts if host["address"] and host["address"] not in leased]
+        return [*current, *only_reserved] or self.leases
 
     @property
     def rows(self) -> list[Object]:
+        """All rows about the device, those that describe it best first."""
         return [*self.current, *self.hosts, *self.leases, *filter(None, [self.denial, self._refused_row, self.unseen])]
 
     @property
@@ -118,7 +124,8 @@ class Device:
         if refusal["duid"]:
             is_outweighed = bool(self.current or self.refusal)
         else:
-            heard = [x["heard_ago_s"] for x in self.current if "duid" not in x and x["heard_ago_s"] is not None]
+            leases4 = [lease for lease in self.current if "duid" not in lease]
+            heard = [lease["heard_ago_s"] for lease in leases4 if lease["heard_ago_s"] is not None]
             is_outweighed = min(heard, default=math.inf) <= refusal["heard_ago_s"]
         if not is_outweighed:
             self.refusal = refusal
@@ -129,8 +136,8 @@ class Device:
 
     @property
     def mac(self) -> object:
-        """Its MAC address, which other devices may use too."""
-        has_none = any("duid" not in each and client_ids.device_of(each) != each["mac"] for each in self.leases)
+        """Its MAC address, which other devices may use too. None for a client without one, as on InfiniBand."""
+        has_none = any("duid" not in lease and client_ids.device_of(lease) != lease["mac"] for lease in self.leases)
         return None if has_none else self.first("mac")
 
     @property
@@ -159,7 +166,8 @@ class Device:
 
     def proposal(self) -> dict[str, object]:
         """Return the fields of a reservation that keeps the device's addresses, or gives a refused device one."""
-        latest = {each.get("type"): each["address"] for each in reversed(running(self.leases))}  # None for IPv4
+        # The latest address of each type: "address" or "prefix" for DHCPv6, and None for IPv4.
+        latest = {lease.get("type"): lease["address"] for lease in reversed(running(self.leases))}
         if self.refusal:
             latest = {None: self.refusal.get("free_address")}
         fields = self.identifier()
@@ -172,6 +180,7 @@ class Device:
         return {name: value for name, value in fields.items() if value}
 
     def first(self, name: str) -> object:
+        """Return the first value that any of the device's rows has for a field, or None."""
         return next((row[name] for row in self.rows if row.get(name)), None)
 
     @property
@@ -211,9 +220,10 @@ class Devices:
         self._add_leases(leases)
         for host in reservations["hosts"]:
             self._add_host(host)
-        for host in (each for each in reservations["shared"] if each["why_not"]):
-            rows = _host_rows(host | {"hostname": host["name"]}, host["mac"], None)
-            self._owner_of(host["mac"]).hosts += rows
+        for host in reservations["shared"]:
+            if host["why_not"]:  # this node ignores the reservation, so "hosts" does not list it
+                rows = _host_rows(host | {"hostname": host["name"]}, host["mac"], None)
+                self._owner_of(host["mac"]).hosts += rows
         for denial in reservations["denied"]:
             for device in self._users_of(denial["mac"]):
                 device.denial = denial | {"hostname": denial["name"]}
@@ -226,7 +236,8 @@ class Devices:
             return self._owner_of(subject)
         return self.by_id.get(subject) or self._by_identifier.get(subject) or self._by_address.get(subject)
 
-    def _of(self, key: str) -> Device:
+    def _device(self, key: str) -> Device:
+        """Return the device with this id, and create it if it is new."""
         if key not in self.by_id:
             self.by_id[key] = Device(key)
         return self.by_id[key]
@@ -234,24 +245,24 @@ class Devices:
     def _users_of(self, mac: str) -> list[Device]:
         """Return all devices that use a MAC address."""
         sharing = list(self._sharing.get(mac, {}).values())
-        return sharing if sharing and mac not in self.by_id else [self._of(mac), *sharing]
+        return sharing if sharing and mac not in self.by_id else [self._device(mac), *sharing]
 
     def _owner_of(self, mac: str) -> Device:
         """Of the devices that use a MAC address, return the one that names itself by it, or else the first."""
         users = self._users_of(mac)
         usual = f"{client_ids.PREFIX}01:{mac.lower()}"
-        return next((each for each in users if each.id in (mac, usual)), users[0])
+        return next((device for device in users if device.id in (mac, usual)), users[0])
 
     def _add_leases(self, leases: Sequence[Object]) -> None:
         by_mac: dict[str, list[Object]] = {}
         for lease in leases:
-            if lease.get("former_host"):
-                self._of(lease["address"]).leases.append(lease)
+            if lease.get("former_host"):  # a placeholder for the unknown host of a removed reservation
+                self._device(lease["address"]).leases.append(lease)
             elif "duid" not in lease:
                 by_mac.setdefault(client_ids.device_of(lease), []).append(lease)
         for mac, same_mac in by_mac.items():
             for lease in same_mac:
-                device = self._of(device_id(lease, same_mac) if same_mac[1:] else mac)
+                device = self._device(device_id(lease, same_mac) if len(same_mac) > 1 else mac)
                 self._add_lease(device, lease)
                 if device.id != mac:
                     self._sharing.setdefault(mac, {})[device.id] = device
@@ -274,29 +285,33 @@ class Devices:
         mac = lease["mac"]
         if (not mac or mac in self._sharing) and lease["duid"] in self._by_identifier:
             return self._by_identifier[lease["duid"]]
-        return self._owner_of(mac) if mac else self._of(lease["duid"])
+        return self._owner_of(mac) if mac else self._device(lease["duid"])
 
     def _add_host(self, host: Object) -> None:
+        """Attach a reservation to each device that it matches, or to a new device if it matches none."""
         address = host["address"] or host["address6"] or host["prefix"]
         holder = self._by_address.get(address)
-        found: dict[str, str] = {}  # by device, what the reservation knows it by
+        matched: dict[str, str] = {}  # by device id: the identifier by which the reservation matches it
         for identifier in host_identifiers(host):
-            if holder is not None and any(identifier in lease_identifiers(each) for each in holder.leases):
-                found[holder.id] = identifier
+            if holder is not None and any(identifier in lease_identifiers(lease) for lease in holder.leases):
+                matched[holder.id] = identifier
             elif identifier in self._by_identifier:
-                found[self._by_identifier[identifier].id] = identifier
+                matched[self._by_identifier[identifier].id] = identifier
             elif identifier in host["duids"]:
-                found[identifier] = identifier
+                matched[identifier] = identifier
         for mac in host["macs"]:
             device = holder if holder is not None and holder.mac == mac else self._owner_of(mac)
-            found[device.id] = mac
-        if not found:  # a host that is matched by its name or switch port is known by its address
+            matched[device.id] = mac
+        if not matched:  # a host that is matched by its name or switch port is known by its address
             key = address or host["name"]
-            found[holder.id if holder is not None and _may_be(host, holder) else key] = key
-        for key, identifier in found.items():
+            if holder is not None and _may_be(host, holder):
+                matched[holder.id] = key
+            else:
+                matched[key] = key
+        for key, identifier in matched.items():
             mac = identifier if identifier in host["macs"] else None
-            self._of(key).hosts += _host_rows(host, mac, next(iter(host["duids"]), None))
-            self._of(key).reserved_as.append(identifier)
+            self._device(key).hosts += _host_rows(host, mac, next(iter(host["duids"]), None))
+            self._device(key).reserved_as.append(identifier)
 
     def _refused(self, refusal: Object) -> Device:
         """Return the device of a refusal.
@@ -307,8 +322,8 @@ class Devices:
         if mac and refusal["duid"]:
             return self._owner_of(mac)
         sharing = self._sharing.get(mac, {}).values()
-        named = (each for each in sharing if each.first("hostname") == refusal["hostname"])
-        return next(named, None) or self._of(mac or str(refusal["duid"]))
+        named = (device for device in sharing if device.first("hostname") == refusal["hostname"])
+        return next(named, None) or self._device(mac or str(refusal["duid"]))
 
 
 def _may_be(host: Row, holder: Device) -> bool:
@@ -320,6 +335,7 @@ def _may_be(host: Row, holder: Device) -> bool:
 
 
 def _host_rows(host: Object, mac: str | None, duid: str | None) -> list[Object]:
+    """Return a row, shaped like a lease, for each address of a reservation; one without an address if it has none."""
     common = {name: host.get(name) for name in ("label", "hostname", "deny", "shared", "why_not")}
     common |= {"mac": mac, "maker": mac and vendor_of(mac)}
     rows = [common | {"address": host["address"]}] if host["address"] else []

@@ -1,4 +1,8 @@
-"""The steps of ``explain`` for ``ddhcpctl`` and HTTP: resolve a name, ask the daemon, and add what its peers know."""
+"""The steps of ``explain`` for ``ddhcpctl`` and HTTP: resolve a name, ask the daemon, and add what its peers know.
+
+``explain SUBJECT`` says in sentences how an address or client is served. The daemon's own answer covers only what that
+node stores. In a mesh the client may have its lease elsewhere, so this module adds the matching leases of all nodes.
+"""
 
 from __future__ import annotations
 
@@ -36,19 +40,23 @@ class Source(Protocol):
 
 async def explain(source: Source, subject: str) -> replies.Explanation:
     """Explain how an address or client is served. Raises :class:`AmbiguousName`, or an error of the source."""
-    found = await source.local_explanation(subject)
-    if isinstance(found, Exception) and (known_as := await _resolved(source, subject)):
-        found = await source.local_explanation(known_as)
-    if isinstance(found, Exception):
-        raise found
+    explained = await source.local_explanation(subject)
+    if isinstance(explained, Exception):  # the subject may be a host name
+        known_as = await _resolved(source, subject)
+        if known_as:
+            explained = await source.local_explanation(known_as)
+    if isinstance(explained, Exception):
+        raise explained
     leases = []
-    if (address := _only_address(found)) is not None:
-        leases = await source.leases_at(address, asks_peers=not _is_own_lease(found))
-    elif device := found.get("mac") or found.get("duid"):
+    if (address := _only_address(explained)) is not None:
+        leases = await source.leases_at(address, asks_peers=not _is_own_lease(explained))
+    elif device := explained.get("mac") or explained.get("duid"):
         leases = await source.leases_about(device, 4)
-    clients = list(filter(_about(found), leases))
-    clients6 = [row for each in _ipv6_subjects(subject, found, clients) for row in await source.leases_about(each, 6)]
-    return with_location(found, clients, clients6)
+    clients = list(filter(_about(explained), leases))
+    clients6: list[Row] = []
+    for subject6 in _ipv6_subjects(subject, explained, clients):
+        clients6 += await source.leases_about(subject6, 6)
+    return with_location(explained, clients, clients6)
 
 
 async def _resolved(source: Source, name: str) -> str | None:
@@ -101,7 +109,8 @@ def _address_of(name: str, called: Sequence[Row]) -> str | None:
 
 def _duid_of(name: str, called: Sequence[Row]) -> str | None:
     """Return the DUID of the DHCPv6 client named ``name``, or None."""
-    by_duid = {row["duid"]: row for row in [row for row in called if row["state"] == "leased"] or called}
+    active = [row for row in called if row["state"] == "leased"]
+    by_duid = {row["duid"]: row for row in active or called}
     if len(by_duid) > 1:
         raise _ambiguous(name, list(by_duid.values()))
     return next(iter(by_duid), None)
@@ -133,33 +142,41 @@ def with_location(
     explained: replies.LocalExplanation, clients: Iterable[Row], clients6: Iterable[Row] = ()
 ) -> replies.Explanation:
     """Add the node that currently serves the client to a ``ddhcpctl explain`` result."""
-    found = [row for row in clients if row["node"] is not None or row.get("lessor")]
-    found6 = sorted({row["address"]: row for row in clients6}.values(), key=address_order)
-    locations = []
-    for row in (x for x in (*found, *found6) if not x.get("former_host")):
-        who = row.get("label") or row["hostname"] or (row["mac"] or row["duid"] if "duid" in row else device_of(row))
-        who += f" ({row['maker']})" if row["maker"] else ""
-        if row["state"] != "leased":
-            state = _KEPT if row["state"] == "kept" else row["state"]
-            locations.append(f"{row['address']} was last leased to {who}; that lease is {state}.")
-            continue
-        if row["node"] is None:
-            lessor = row.get("lessor_name") or row["lessor"]
-            locations.append(f"{who} has {row['address']} from {lessor}, which does not report the client's location.")
-            continue
-        since = "" if row["there_s"] is None else f" for {duration(row['there_s'])}"
-        heard = "" if row["heard_ago_s"] is None else f", and was last heard {duration(row['heard_ago_s'])} ago"
-        locations.append(f"{who} has {row['address']}. It has been at {row['node']}{since}{heard}.")
-    superseded = [
-        reason
-        for reasons, rows in ((explained.get("if_nowhere", ()), found), (explained.get("if_nowhere6", ()), found6))
-        if any(row["state"] == "leased" for row in rows)
-        for reason in reasons
-    ]
-    because = [*locations, *(reason for reason in explained["because"] if reason not in superseded)]
+    leases = [row for row in clients if row["node"] is not None or row.get("lessor")]
+    leases6 = sorted({row["address"]: row for row in clients6}.values(), key=address_order)
+    locations = [_location(row) for row in (*leases, *leases6) if not row.get("former_host")]
+    # The daemon marks the sentences that are true only if no node has a running lease for the client.
+    refuted: list[str] = []
+    if any(row["state"] == "leased" for row in leases):
+        refuted += explained.get("if_nowhere", ())
+    if any(row["state"] == "leased" for row in leases6):
+        refuted += explained.get("if_nowhere6", ())
+    because = [*locations, *(reason for reason in explained["because"] if reason not in refuted)]
     return {
         **explained,
         "because": because,
-        "clients": cast("list[replies.Lease]", found),
-        "clients6": cast("list[replies.Lease6]", found6),
+        "clients": cast("list[replies.Lease]", leases),
+        "clients6": cast("list[replies.Lease6]", leases6),
     }
+
+
+def _location(row: Row) -> str:
+    """Say in a sentence who has or had a lease, and at which node."""
+    who = _client_name(row)
+    if row["state"] != "leased":
+        state = _KEPT if row["state"] == "kept" else row["state"]
+        return f"{row['address']} was last leased to {who}; that lease is {state}."
+    if row["node"] is None:
+        lessor = row.get("lessor_name") or row["lessor"]
+        return f"{who} has {row['address']} from {lessor}, which does not report the client's location."
+    since = "" if row["there_s"] is None else f" for {duration(row['there_s'])}"
+    heard = "" if row["heard_ago_s"] is None else f", and was last heard {duration(row['heard_ago_s'])} ago"
+    return f"{who} has {row['address']}. It has been at {row['node']}{since}{heard}."
+
+
+def _client_name(row: Row) -> str:
+    """Name a lease's client by its label, host name or identifier, followed by its vendor."""
+    name: str = row.get("label") or row["hostname"]
+    if not name:
+        name = (row["mac"] or row["duid"]) if "duid" in row else device_of(row)
+    return f"{name} ({row['maker']})" if row["maker"] else name

@@ -9,6 +9,7 @@ MAX_SUBJECT = 400  # characters: the longest DUID, with colons
 _MAC_SIZE = 6
 _DUID_SIZES = range(3, 131)  # RFC 8415 11.1
 _BITS = 128
+# An address, optionally in brackets, with a zone (%eth0) or with a length. The groups are address and length.
 _ADDRESS = re.compile(r"\[?([0-9a-f.]*:[0-9a-f:.]+)(?:%[^\]/\s]+)?\]?(?:\s*/\s*([0-9]{1,3}))?")
 _OCTETS = re.compile(r"[0-9a-f]{1,2}(?:[: .-][0-9a-f]{1,2})+")
 # networkctl names the type in place of the first two bytes.
@@ -36,7 +37,7 @@ def read_duid(text: str) -> bytes | None:
     """Parse a DUID in hexadecimal, with or without separators; None for anything else, such as a MAC address."""
     text = text.strip().lower()
     kind, _, rest = text.partition(":")
-    is_separated = _OCTETS.fullmatch(text) is not None and text.count(".") != 3
+    is_separated = _OCTETS.fullmatch(text) is not None and text.count(".") != 3  # three dots: an IPv4 address
     if is_separated:
         digits = "".join(octet.zfill(2) for octet in re.split("[: .-]", text))
     else:

@@ -1,4 +1,9 @@
-"""Refuse a JSON request that would take too much memory, before it is parsed. No Python code runs for each value."""
+"""Refuse a JSON request that would take too much memory, before it is parsed.
+
+Parsing turns a few bytes such as ``[],`` into a much larger object, so a limit on the request's size is not enough.
+This module counts commas and brackets outside strings. It uses only bulk operations on bytes, since a Python loop over
+the values would stall the daemon.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +17,7 @@ MAX_DEPTH: Final = 32
 MAX_STRING: Final = 128 << 10  # bytes; only the key "toml", whose value is a whole file, may have more
 _WINDOW: Final = 64 << 10  # bytes that are split at once
 _KEY_ROOM: Final = 256  # bytes before a string in which its key is looked for
-_STEPS: Final = bytes.maketrans(b"[{]}", b"\1\1\xff\xff")  # as signed bytes
+_STEPS: Final = bytes.maketrans(b"[{]}", b"\1\1\xff\xff")  # the change of depth, as signed bytes: +1 or -1
 _NO_BRACKETS: Final = bytes(set(range(256)) - set(b"[{]}"))
 
 
@@ -25,6 +30,7 @@ def count_values(data: bytes) -> int:
     values = depth = quotes = 0
     for at in range(0, len(data), _WINDOW):
         parts = data[at : at + _WINDOW].split(b'"')
+        # Every second part lies outside the strings. After an odd number of quotes, the window begins in a string.
         structure = b"".join(parts[quotes % 2 :: 2])
         quotes += len(parts) - 1
         steps = structure.translate(_STEPS, _NO_BRACKETS)
@@ -35,7 +41,7 @@ def count_values(data: bytes) -> int:
         if max(depths) > MAX_DEPTH:
             raise ValueError(f"request is not a JSON object of at most {MAX_DEPTH} levels; it is nested too deeply")
         depth = depths[-1]
-        if quotes % 2 and len(parts) > 1:
+        if quotes % 2 and len(parts) > 1:  # a string begins in this window and goes on, so it may be too long
             _check_string(data, data.rindex(b'"', at, at + _WINDOW))
     return values
 

@@ -1,4 +1,8 @@
-"""Build JSON Schema objects. Keyword arguments are JSON Schema keywords, except in :func:`record`."""
+"""Build the JSON Schema objects of the HTTP API's OpenAPI document.
+
+Keyword arguments are JSON Schema keywords, except in :func:`record` and :func:`with_optional`, where they are
+properties.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""Join the parts in which the daemon sends a large block map."""
+"""Join the parts in which the daemon sends a large block map.
+
+The map shows who owns which part of the pool. Each *cell* stands for a run of blocks, and lists how many of them each
+owner has in each state, as ``[number of the owner, state, blocks]``.
+"""
 
 from __future__ import annotations
 

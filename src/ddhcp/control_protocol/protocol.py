@@ -1,8 +1,9 @@
 """Encode and parse control socket requests.
 
-A UNIX stream socket: the client writes one request, the daemon answers with text and closes. The first byte is the
-command. Requests 1-7 are those of classic tools; 64 is ours and carries a JSON object up to the client's half-close. A
-classic daemon closes on a command that it does not know; ours answers "error: REASON".
+The control socket is a UNIX stream socket: the client writes one request, and the daemon answers with text and closes.
+The first byte is the command. Requests 1-7 are those of the *classic* C daemon ddhcpd and its tools. Request 64 is
+ddhcp's own, and carries a JSON object up to the client's half-close. A classic daemon closes on a command that it does
+not know; ddhcp answers "error: REASON".
 """
 
 from __future__ import annotations
@@ -106,7 +107,7 @@ def request_is_complete(data: bytes | bytearray) -> bool:
         return True
     match data[0]:
         case Command.SET_OPTION:
-            return len(data) >= 3 and len(data) >= 3 + data[2]
+            return len(data) >= 3 and len(data) >= 3 + data[2]  # command, code, length, and that many bytes
         case Command.REMOVE_OPTION | Command.SET_LOG_LEVEL:
             return len(data) >= 2
         case Command.JSON:

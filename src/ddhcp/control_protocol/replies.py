@@ -5,6 +5,9 @@ mypy checks the daemon and ``ddhcpctl`` against these types, and the OpenAPI doc
 
 Every reply also has the key "api". An older daemon lacks the newer keys, so ``ddhcpctl`` reads those with ``get``.
 Only the HTTP server needs this module at run time; to save memory, the others import it under ``TYPE_CHECKING``.
+
+``commands.py`` says which command has which reply, and ``docs/reference/glossary.md`` explains the terms. A key that
+ends in ``_s`` is in seconds, and one that ends in ``left_out`` counts the entries omitted from a list.
 """
 
 from typing import Annotated, Any, NotRequired, TypedDict
@@ -51,6 +54,7 @@ class Remedy(TypedDict):
     values: NotRequired[Annotated[dict[str, str], "For config-set, the settings that accept that server"]]
 
 
+# A finding: something wrong that the status reports.
 class Problem(TypedDict):
     name: Identifier
     level: Annotated[str, one_of("warning", "failing")]
@@ -66,6 +70,7 @@ class Consequence(TypedDict):
     text: str
 
 
+# A finding together with the further findings that it causes.
 class Attention(TypedDict):
     name: Annotated[str, "The finding that is the cause"]
     title: str
@@ -108,6 +113,8 @@ class PoolSize(TypedDict):
     blocks: Count
 
 
+# By state. A peer is asking for a "tentative" block and owns a "claimed" one. This node is asking for a "claiming"
+# block. A "blocked" one has no usable address.
 class BlockCounts(TypedDict):
     free: Count
     tentative: Count
@@ -217,6 +224,8 @@ class Times(TypedDict):
     lease_time_s: Count
 
 
+# "only_own_share": a missing peer restricts which free blocks this node can claim. "orphans": blocks whose owner's
+# claim has expired while leases may run. "held": blocks in which allocation is paused after an adoption or a dispute.
 class Claiming(TypedDict):
     prefers: Annotated[str, one_of("safety", "availability")]
     only_own_share: bool
@@ -922,6 +931,7 @@ class HostChange(Change, SharedHosts):
     blocked_by: NotRequired[BlockingLease | None]
 
 
+# Despite their names, the commands reserve and unreserve withhold addresses; host reservations have reserve-host.
 class Held(TypedDict):
     held: Annotated[list[Ipv4], "Addresses that an operator withholds from allocation"]
     held6: Annotated[list[Leased6], "The same for DHCPv6"]

@@ -1,6 +1,8 @@
-"""Derive node settings from a mesh's expected load.
+"""Derive node settings from a mesh's expected load, for ``ddhcp-plan``.
 
-The results are estimates based on averages, not limits that the daemon enforces.
+Each node takes addresses from the pool in whole *blocks*, and keeps announcing a *claim* on each. Large blocks waste
+addresses, and small ones make longer announcements. The results are estimates based on averages, not limits that the
+daemon enforces.
 """
 
 from __future__ import annotations
@@ -86,12 +88,13 @@ def make_plan(demand: Demand) -> Plan:
     """Compute pool size and timers for ``demand``. Raises :class:`PlanError` if no private network is large enough."""
     busiest = demand.busiest or min(demand.clients, math.ceil(BUSIEST_FACTOR * demand.clients / demand.nodes))
     # Clients renew at half time, so a departed client's lease has 75% of its time left on average.
-    outlived = 1 + 0.75 * demand.lease_s / demand.stay_s
-    held = math.ceil(demand.clients * outlived)
-    bits = _block_bits(demand, held, math.ceil(busiest * outlived))
+    leases_per_client = 1 + 0.75 * demand.lease_s / demand.stay_s
+    held = math.ceil(demand.clients * leases_per_client)
+    bits = _block_bits(demand, held, math.ceil(busiest * leases_per_client))
     size = 1 << bits
+    # Each node has its spare addresses, and on average half a block, unused.
     partly_used = demand.nodes * (demand.spares + size / 2)
-    wanted = HEADROOM * (1 + LOST_NODES_SHARE) * held + partly_used + 2
+    wanted = HEADROOM * (1 + LOST_NODES_SHARE) * held + partly_used + 2  # 2: network and broadcast address
     prefix_len = 32 - max(2, math.ceil(math.log2(wanted)))
     if prefix_len < MIN_PREFIX_LEN:
         raise PlanError(
@@ -100,11 +103,12 @@ def make_plan(demand: Demand) -> Plan:
     prefix_len = min(prefix_len, MAX_PREFIX_LEN)
     bits = min(bits, 32 - prefix_len)
     size = 1 << bits
+    # The timers, as ``core/state/claim_lifetime.py`` computes them. Jitter shortens the average refresh period.
     peer_down_s = 2 * demand.lease_s + CLAIM_SLACK_S
     claim_s = min(peer_down_s, MAX_TIMEOUT_S)
     period_s = (claim_s - min(demand.lease_s, claim_s / 2) - CLAIM_MARGIN_S) / (LOST_REFRESHES_TOLERATED + 1)
     period_s *= 1 - REFRESH_JITTER / 2
-    busiest_blocks = math.ceil((busiest * outlived + demand.spares) / size)
+    busiest_blocks = math.ceil((busiest * leases_per_client + demand.spares) / size)
     blocks_per_node = math.ceil((held / demand.nodes + demand.spares) / size)
     packets = demand.nodes * math.ceil(blocks_per_node / MAX_CLAIMS_PER_PACKET) / period_s
     packet_bytes = OVERHEAD_BYTES + HEADER_BYTES + CLAIM_BYTES * blocks_per_node

@@ -1,1 +1,1 @@
-"""Pure helpers without knowledge of DHCP: digests, a histogram, and pickling in the compiled build."""
+"""Small helpers without I/O: typed identifiers, digests, a histogram, and aids for the compiled build."""

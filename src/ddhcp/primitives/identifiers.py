@@ -1,6 +1,10 @@
 """Addresses, block indices, scope numbers and node identities: plain integers and bytes that mypy keeps apart.
 
-Calling such a type converts nothing. It is done only where a value is computed, decoded or loaded.
+Calling such a type converts nothing, and is needed only where a value is computed, decoded or loaded.
+
+A *block* is an aligned run of addresses, the unit in which nodes divide the pool. The *home prefix* is the network that
+``-N`` names. A *slot* is a number of up to 62 bits that stands for an IPv6 address or prefix, so that both families can
+share the same tables.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""Single bytes by their value. Compiled, joining these takes half the time of ``bytes((a, b))`` or ``struct.pack``."""
+"""``OCTETS[n]`` is the single byte with the value n, for the packet encoders.
+
+In the compiled build, joining these takes half the time of ``bytes((a, b))`` or ``struct.pack``.
+"""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
 """Write files so that they survive a power cut. All functions raise OSError.
 
-The sync of a file keeps only its contents. Its name is kept by the sync of its directory (fsync(2)).
+Syncing a file makes only its contents durable. Its name is durable once its directory is synced too (fsync(2)).
 """
 
 from __future__ import annotations
