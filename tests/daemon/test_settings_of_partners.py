@@ -80,7 +80,7 @@ def test_what_belongs_to_one_machine_may_differ(lan):
 
 
 def test_alerts_on_one_server_are_reported_until_that_server_is_retired(lan):
-    lan.servers[0].api.health.alerts = SimpleNamespace(urls=["json://127.0.0.1/SECRET"], problems=list)
+    lan.servers[0].api.health.alerts = SimpleNamespace(urls=["json://127.0.0.1/SECRET"], findings=list)
     assert "alerts.url-file differs: on at attic; off at cellar" in said(lan)
     lan.kill(0)
     assert "ddhcp init --notify URL" in said(lan)
@@ -151,7 +151,7 @@ def test_alert_urls_travel_only_encrypted_and_with_consent(lan, settings, is_giv
     reload(attic, settings)
     for count in (1, 8):
         urls = [f"json://127.0.0.1/SECRET/{str(number) * 2000}" for number in range(count)]
-        attic.api.health.alerts = SimpleNamespace(urls=urls, problems=list)
+        attic.api.health.alerts = SimpleNamespace(urls=urls, findings=list)
         (server,) = cellar.ask("partner-setup", alert_urls=True)["servers"]
         assert decrypt(server["alert_urls"], cellar.node.config.keys.signing) == (urls if is_given else [])
         assert decrypt(server["alert_urls"], Key.derive(b"another swarm's key")) == []
