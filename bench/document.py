@@ -331,8 +331,10 @@ def _where_kea_leads(results: Results) -> str:
     slower = [each for each in _DHCP if any(_has_lower_rate(results, each, phase) for phase in ("acquire", "renew"))]
     sentences = [_lead_of_kea(each) for each in slower]
     waits_longer = any(_has_longer_wait(results, each, case) for each in _DHCP for case in _WAITS.get(each.name, ()))
-    if waits_longer or _has_lower_rate(results, SINGLE, "ramp"):
-        sentences.append("Kea answers a sudden burst sooner.")
+    if _has_lower_rate(results, SINGLE, "ramp"):
+        sentences.append("In the first seconds of a rush, a single Kea server serves more new clients.")
+    if waits_longer:
+        sentences.append("Kea can answer the first clients sooner.")
     return _paragraph(" ".join(sentences)) or "Kea is ahead in none of the measured cases."
 
 

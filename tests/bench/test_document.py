@@ -89,7 +89,7 @@ def test_the_headlines_name_the_build_pure_python_and_where_kea_is_ahead(write) 
     assert status == 0
     assert "are for the compiled build of ddhcp 0.5.0, beside Kea 3.0.4" in page
     assert "| one server in pure Python | 2,000 (2.0 " in page
-    assert "A single Kea server is faster at DHCPv6. Kea answers a sudden burst sooner." in page
+    assert "A single Kea server is faster at DHCPv6. In the first seconds of a rush, a single Kea" in page
     assert "pair is faster" not in page
     assert "Each ratio is from 3 rounds. Other work took at most 2 % of the machine" in page
 
