@@ -12,6 +12,7 @@ from ddhcp.sim.families.ordinary import draw_setup
 from ddhcp.sim.fault import FREEZE, LEAVE, MOVE, RUSH
 from ddhcp.sim.fault_injector import FaultInjector
 from ddhcp.sim.main import main
+from ddhcp.sim.options import build_parser, reproduce_command
 from ddhcp.sim.simulation import Simulation, world_for
 
 
@@ -129,6 +130,11 @@ def test_a_failing_run_prints_the_command_that_reproduces_it(capsys: pytest.Capt
     assert main(command.split()) == 1
     violation = next(line for line in output.splitlines() if " I2 " in line)
     assert violation.partition(" I2 ")[2] in capsys.readouterr().out
+
+
+def test_the_command_to_reproduce_keeps_a_value_of_zero() -> None:
+    command = reproduce_command(build_parser().parse_args(["--clients", "0", "--fault-length", "0"]), 3)
+    assert command == "ddhcp-sim --clients 0 --fault-length 0.0 --seed 3 --trace -"
 
 
 @pytest.mark.slow

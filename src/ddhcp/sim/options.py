@@ -97,7 +97,7 @@ def build_parser() -> argparse.ArgumentParser:
     add("--faults", metavar="KINDS", help="comma-separated kinds of faults to inject, or 'none'")
     add("--fault-length", type=float, metavar="F",
         help="the longest partition, as a share of the longest that a block claim survives")  # fmt: skip
-    add("--without", action="append", default=[], metavar="REMEDY", help="disable a safety mechanism (repeatable)")
+    add("--without", action="append", default=[], metavar="MECHANISM", help="disable a safety mechanism (repeatable)")
     add("--trace", metavar="FILE", help="write one seed's packets and events to FILE ('-' for standard output)")
     add("--address", type=_address, metavar="IP", help="trace only this address or prefix, faults and peer events")
     add("--json", metavar="FILE", help="write a line of JSON for each seed to FILE ('-' for standard output)")
@@ -106,7 +106,7 @@ def build_parser() -> argparse.ArgumentParser:
     add("--shrink", action="store_true", help="minimise the faults and clients of a failing run")
     add("--twice", action="store_true", help="run every seed twice and compare the traces (I11)")
     add("--scenario", metavar="NAME",
-        help="run a scripted failure, or 'all', with and without its remedy")  # fmt: skip
+        help="run a scripted failure, or 'all', with and without its safety mechanism")  # fmt: skip
     add("--quiet", action="store_true", help="show no progress")
     return parser
 
@@ -154,9 +154,10 @@ def fixed_by(options: argparse.Namespace) -> dict[str, object]:
 def reproduce_command(options: argparse.Namespace, seed: int) -> str:
     """Return the command that traces one seed of a batch of simulations."""
     words = ["ddhcp-sim"]
+    defaults = {"family": ORDINARY, "classic": 0.0}
     for name in ("family", "nodes", "clients", "classic", "hours", "lease", "faults", "fault_length"):
         value = getattr(options, name)
-        if value not in (None, 0.0, ORDINARY):
+        if value != defaults.get(name):
             words += [f"--{name.replace('_', '-')}", str(value)]
     if options.older is not None:
         words += ["--older", shlex.quote(options.older)]
