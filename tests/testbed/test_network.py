@@ -183,6 +183,11 @@ def test_only_processes_of_the_test_network_are_ended(net: Network) -> None:
             process.wait()
 
 
+def test_a_missing_file_under_the_lock_reaches_the_caller(isolated: None, tmp_path: Path) -> None:
+    with pytest.raises(FileNotFoundError), Network(tmp_path / "state").locked():
+        (tmp_path / "missing").read_text()
+
+
 def test_a_state_directory_that_others_can_use_is_refused(isolated: None, tmp_path: Path) -> None:
     state = tmp_path / "state"
     state.mkdir(mode=0o777)

@@ -120,10 +120,12 @@ class Network:
             fd = os.open(self.state, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
             try:
                 fcntl.flock(fd, fcntl.LOCK_EX)
+                is_current = False  # net-stop may have removed the directory meanwhile
                 with contextlib.suppress(FileNotFoundError):
-                    if self.state.stat().st_ino == os.fstat(fd).st_ino:  # else net-stop removed it meanwhile
-                        yield
-                        return
+                    is_current = self.state.stat().st_ino == os.fstat(fd).st_ino
+                if is_current:
+                    yield
+                    return
             finally:
                 os.close(fd)
 
