@@ -143,8 +143,9 @@ def _ranges_of(entry: Entry) -> list[_Span]:
 
 
 def _entry_name(span: _Span) -> str:
-    """Name the entry that a span belongs to, such as ``subnet[2]``."""
-    return f"{span.place[0]}[{int(span.place[1]) + 1}]"
+    """Name the entry that a span belongs to, such as ``subnet[2]`` or ``dhcp.ranges``."""
+    table, key = span.place[:2]
+    return f"{table}[{key + 1}]" if isinstance(key, int) else f"{table}.{key}"
 
 
 def _overlaps(spans: Iterable[_Span]) -> Iterator[tuple[_Span, _Span]]:

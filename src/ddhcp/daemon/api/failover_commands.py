@@ -107,7 +107,7 @@ def _find_peer(
     """Look a peer up by name, node id, or any address that it has reported or used."""
     wanted = arguments["node"].strip()
     if not wanted:
-        raise RequestError('"server" must be the name or address of another server')
+        raise RequestError('"node" must be the name or address of another server')
     key = _normalised(wanted)
     peers = _peers_and_absentees(node, absentees, now)
     aliased = _identities_with_alias(node, absentees, key, now)

@@ -80,7 +80,7 @@ class OptionCommands:
         return self.show(arguments)
 
     def set_option(self, arguments: Arguments) -> replies.Options:
-        """Set an option on this node, until the next reload."""
+        """Set an option on this node, until a restart or an edit of that option."""
         code = arguments["code"]
         try:
             value = bytes.fromhex(arguments["value"])
@@ -90,6 +90,6 @@ class OptionCommands:
         return self._change_option(e.SetOption(code, value), arguments)
 
     def remove_option(self, arguments: Arguments) -> replies.Options:
-        """Remove an option on this node, until the next reload."""
+        """Remove an option on this node, until a restart or an edit of that option."""
         code = arguments["code"]
         return self._change_option(e.RemoveOption(code), arguments)
