@@ -6,6 +6,6 @@
 * A *host* is a simulated machine, and a *node* is the DHCP server that runs on it.
 * In a *mesh*, each node has a client network of its own, its *realm*. On a *LAN*, all servers serve all clients.
 * A *segment* is a client network with its addresses and clients.
-* A *remedy* is a safety mechanism that a run can disable.
+* A *safeguard* is a safety mechanism that a run can disable.
 * The *granter* of a lease is the node that approved it. After a forwarded renewal, another node sends the ACK.
 """

@@ -96,15 +96,16 @@ def _run_scenarios(name: str) -> int:
         return EXIT_USAGE
     is_good = True
     for scenario in chosen:
-        fails_with_remedy = scenario.fails(has_remedy=True)
-        fails_without_remedy = scenario.fails(has_remedy=False)
-        if fails_with_remedy or not fails_without_remedy:
+        fails_with_safeguard = scenario.fails(has_safeguard=True)
+        fails_without_safeguard = scenario.fails(has_safeguard=False)
+        if fails_with_safeguard or not fails_without_safeguard:
             is_good = False
-        outcomes = ["fails" if failed else "holds" for failed in (fails_with_remedy, fails_without_remedy)]
-        also_without = (
-            f" (without {', '.join(remedy.value for remedy in scenario.also_without)})" if scenario.also_without else ""
+        outcomes = ["fails" if failed else "holds" for failed in (fails_with_safeguard, fails_without_safeguard)]
+        others = ", ".join(each.value for each in scenario.also_without)
+        also_without = f" (without {others})" if others else ""
+        print(
+            f"{scenario.name}: {outcomes[0]} with {scenario.safeguard}, {outcomes[1]} without{also_without}", flush=True
         )
-        print(f"{scenario.name}: {outcomes[0]} with {scenario.remedy}, {outcomes[1]} without{also_without}", flush=True)
     return EXIT_GOOD if is_good else EXIT_SAFETY
 
 

@@ -1,6 +1,6 @@
 """The command-line options of ``ddhcp-sim``.
 
-The invariants I1 to I22 and the remedies (safety mechanisms) are explained in ``docs/development/simulator.md``.
+The invariants I1 to I22 and the safeguards (safety mechanisms) are explained in ``docs/development/simulator.md``.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from typing import Any
 from .families import FAMILIES, ORDINARY
 from .fault import FAULT_KINDS
 from .older_releases import older_release
-from .setup import REMEDY_NAMES
+from .setup import SAFEGUARD_NAMES
 
 EXIT_GOOD = 0
 EXIT_SAFETY = 1
@@ -61,7 +61,7 @@ exit status:
   {EXIT_EXCEPTION}  a node raised an exception (I10), or its tables disagree (I22)
   {EXIT_TRACE}  the same seed gave two different traces (I11, with --twice)
 
-{_wrapped("remedies", REMEDY_NAMES)}
+{_wrapped("safeguards", SAFEGUARD_NAMES)}
 {_wrapped("faults", FAULT_KINDS)}
 
 Parameters that no option sets are drawn from the family and the seed."""
@@ -97,7 +97,7 @@ def build_parser() -> argparse.ArgumentParser:
     add("--faults", metavar="KINDS", help="comma-separated kinds of faults to inject, or 'none'")
     add("--fault-length", type=float, metavar="F",
         help="the longest partition, as a share of the longest that a block claim survives")  # fmt: skip
-    add("--without", action="append", default=[], metavar="MECHANISM", help="disable a safety mechanism (repeatable)")
+    add("--without", action="append", default=[], metavar="SAFEGUARD", help="disable a safety mechanism (repeatable)")
     add("--trace", metavar="FILE", help="write one seed's packets and events to FILE ('-' for standard output)")
     add("--address", type=_address, metavar="IP", help="trace only this address or prefix, faults and peer events")
     add("--json", metavar="FILE", help="write a line of JSON for each seed to FILE ('-' for standard output)")
@@ -163,6 +163,6 @@ def reproduce_command(options: argparse.Namespace, seed: int) -> str:
         words += ["--older", shlex.quote(options.older)]
     if options.older_share is not None:
         words += ["--older-share", str(options.older_share)]
-    for remedy in options.without:
-        words += ["--without", remedy]
+    for safeguard in options.without:
+        words += ["--without", safeguard]
     return " ".join([*words, "--seed", str(seed), "--trace", "-"])

@@ -1,8 +1,8 @@
-"""Scripted failures of the classic (ddhcpd) protocol, each with the *remedy*: the safety mechanism that prevents it.
+"""Scripted failures of the classic (ddhcpd) protocol, each with the *safeguard*: the safety mechanism that prevents it.
 
-``ddhcp-sim --scenario`` runs each script twice. It must pass with its remedy and fail without, which shows that the
-remedy is needed. Remedies overlap, so a scenario disables the redundant ones (``also_without``) in both runs.
-``core/safeguards.py`` describes each remedy.
+``ddhcp-sim --scenario`` runs each script twice. It must pass with its safeguard and fail without, which shows that the
+safeguard is needed. Safeguards overlap, so a scenario disables the redundant ones (``also_without``) in both runs.
+``core/safeguards.py`` describes each safeguard.
 
 A node takes a *block* of addresses by sending *inquiries*, which ask for objections. It then *owns* the block while it
 keeps announcing its *claim*. In the scripts, ``runner.join(0, 2)`` adds two clients at node 0, ``runner.run(5)`` lets
@@ -30,25 +30,25 @@ TINY = Setup(
 )  # fmt: skip
 ONE_BLOCK = TINY.replaced(pool_prefix_len=29, block_bits=3)
 ROOMY = TINY.replaced(pool_prefix_len=24, block_bits=2)
-# Other remedies that protect an unreachable node's blocks and clients.
+# Other safeguards that protect an unreachable node's blocks and clients.
 FOR_UNREACHABLE_OWNERS = (Safeguard.QUARANTINE, Safeguard.GUARDIAN, Safeguard.MISSING_PEERS, Safeguard.REPLICATION)
 
 
 @dataclass(frozen=True)
 class Scenario:
-    """A scripted failure and its remedy. ``script`` returns whether the failure occurred."""
+    """A scripted failure and its safeguard. ``script`` returns whether the failure occurred."""
 
     name: str
-    remedy: str
+    safeguard: str
     setup: Setup
     also_without: tuple[Safeguard, ...]
     script: Callable[[ScenarioRunner], bool]
 
-    def fails(self, *, has_remedy: bool, seed: int = 1) -> bool:
+    def fails(self, *, has_safeguard: bool, seed: int = 1) -> bool:
         """Run the script with or without the safety mechanism, and return whether the failure occurred."""
-        without = {remedy.value for remedy in self.also_without}
-        if not has_remedy:
-            without.add(self.remedy)
+        without = {safeguard.value for safeguard in self.also_without}
+        if not has_safeguard:
+            without.add(self.safeguard)
         return self.script(ScenarioRunner(self.setup, seed, frozenset(without)))
 
 
@@ -56,12 +56,12 @@ SCENARIOS: list[Scenario] = []
 
 
 def _scenario(
-    name: str, remedy: Safeguard | str, setup: Setup = TINY, also_without: tuple[Safeguard, ...] = ()
+    name: str, safeguard: Safeguard | str, setup: Setup = TINY, also_without: tuple[Safeguard, ...] = ()
 ) -> Callable[[Callable[[ScenarioRunner], bool]], Callable[[ScenarioRunner], bool]]:
     """Return a decorator that adds a script to ``SCENARIOS``. Several scripts may have the same name."""
 
     def add(script: Callable[[ScenarioRunner], bool]) -> Callable[[ScenarioRunner], bool]:
-        value = remedy.value if isinstance(remedy, Safeguard) else remedy
+        value = safeguard.value if isinstance(safeguard, Safeguard) else safeguard
         SCENARIOS.append(Scenario(name, value, setup, also_without, script))
         return script
 

@@ -2,7 +2,7 @@
 
 A run has a *safety phase* with faults, followed by a recovery without. Its topology is a mesh, in which each node has
 its own clients, or a LAN, on which all servers share them. Nodes own *blocks* of addresses, and must keep announcing
-their *claims* on them. A *segment* is a client network, and a *remedy* a safety mechanism that can be disabled.
+their *claims* on them. A *segment* is a client network, and a *safeguard* a safety mechanism that can be disabled.
 """
 
 from __future__ import annotations
@@ -25,11 +25,11 @@ from .topology import Lan, Segment, policy_of
 _KEY = Key.derive(b"a simulated swarm's key")  # routed peers need one
 STARTUP_S = 30.0  # for a server to resume service, and for two connected servers to synchronise
 
-# Remedies that the simulated machine implements, as the daemon does. The others are the core's ``Safeguard``.
+# Safeguards that the simulated machine implements, as the daemon does. The others are the core's ``Safeguard``.
 MONOTONIC_TIME = "monotonic-time"  # the node runs on boot time, which never steps
 DURABLE_STORE = "durable-store"  # a lease is committed before its ACK is sent
-DRIVER_REMEDIES = (MONOTONIC_TIME, DURABLE_STORE)
-REMEDY_NAMES = (*(remedy.value for remedy in Safeguard), *DRIVER_REMEDIES)
+DRIVER_SAFEGUARDS = (MONOTONIC_TIME, DURABLE_STORE)
+SAFEGUARD_NAMES = (*(safeguard.value for safeguard in Safeguard), *DRIVER_SAFEGUARDS)
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,7 +63,7 @@ class Setup:
     foreign_nodes: int = 0  # further nodes on the same link that belong to another swarm
     same_ids: bool = False  # whether all nodes have the same node id
     looks_for_leaks: bool = True  # whether the run continues until unused blocks must have been released
-    without: frozenset[str] = field(default_factory=frozenset)  # the disabled remedies
+    without: frozenset[str] = field(default_factory=frozenset)  # the disabled safeguards
     older: str | None = None  # the directory of a checkout of an older release
     older_share: float = 0.5  # the share of the ddhcp nodes that run the older release
     family: str = "ordinary"  # the name of the generator that drew this setup
@@ -78,8 +78,8 @@ class Setup:
     ipv6: tuple[Segment, ...] = ()  # the segments of a mesh's last clients, which use DHCPv6
 
     def __post_init__(self) -> None:
-        if unknown := sorted(self.without.difference(REMEDY_NAMES)):
-            raise ValueError(f"no such remedy: {', '.join(unknown)}; choose from {', '.join(REMEDY_NAMES)}")
+        if unknown := sorted(self.without.difference(SAFEGUARD_NAMES)):
+            raise ValueError(f"no such safeguard: {', '.join(unknown)}; choose from {', '.join(SAFEGUARD_NAMES)}")
         if unknown := sorted(set(self.faults).difference(FAULT_KINDS)):
             raise ValueError(f"no such fault: {', '.join(unknown)}; choose from {', '.join(FAULT_KINDS)}")
         if not 0 <= self.classic <= 1:
@@ -175,7 +175,7 @@ class Setup:
             peer_down_after_s=self._peer_down_after_s(),
             policy=policy_of(segments) if self.lan or version or self.ipv6 else Policy(),
             keys=KeyRing(_KEY, (_KEY,)) if self.lan and (self.lan.has_key or self.lan.is_routed) else None,
-            without=frozenset(remedy for remedy in Safeguard if remedy.value in self.without),
+            without=frozenset(safeguard for safeguard in Safeguard if safeguard.value in self.without),
         )
 
     def _peer_down_after_s(self) -> int | None:
