@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Final
 from ...core import Node
 from ...core.inspection.reach import MAX_SERVERS
 from ...core.membership.foreign_servers import server_text
+from ...core.views import ReplicaPeerView
 from ...primitives.identifiers import NO_PEER, NodeIdentity
 from ...settings.addresses import read_ipv4
 from ..cluster.evidence import Dated, Evidence
@@ -36,6 +37,7 @@ _JUDGED_HERE: Final = ("subnet-unserved", "subnet-not-redundant", "settings-diff
 _WHERE_DNS: Final = "in `dns-servers`, for all subnets or in a subnet's own options: ddhcpctl config edit"
 
 Reports = Mapping[NodeIdentity, Dated]
+Trials = Mapping[NodeIdentity, Trial]
 
 
 class Check:
@@ -64,37 +66,48 @@ class Check:
         self._running = None
 
     def _start(self) -> Deferred[replies.Check]:
-        """Find the servers that can take part, let each run its trial, and compare their reports."""
+        """Take the three steps of a check. Each begins when the replies of the step before have arrived."""
         evidence = self._evidence
         clock = self._clock
         known = self._node.inspect.known_peers(clock())
         is_small = len(known) < MAX_SERVERS  # in a large mesh, only the partners take part
         peers = [peer for peer in known if peer.is_partner or is_small]
-        # A peer that is up counts as NO_ANSWER until its trial and its report have arrived.
-        states = {NO_PEER: CHECKED} | {x.address: NO_ANSWER if x.state == "up" else ABSENT for x in peers}
-        if self._node.inspect.is_muted:
-            states.update((peer.address, NOT_ASKED) for peer in peers)
+        states = {NO_PEER: CHECKED} | {peer.address: self._first_state(peer) for peer in peers}
 
-        def try_all(before: Reports) -> Deferred[replies.Check]:
-            able = [peer for peer in before if peer != NO_PEER]
-            return evidence.trials(able, clock()).chain(
-                lambda trials: evidence.collect(able, clock()).map(lambda after: conclude(trials, after))
-            )
+        def run_trials(first_reports: Reports) -> Deferred[replies.Check]:
+            answering = [peer for peer in first_reports if peer != NO_PEER]
+            return evidence.trials(answering, clock()).chain(lambda trials: collect_again(answering, trials))
 
-        def conclude(trials: Mapping[NodeIdentity, Trial], reports: Reports) -> replies.Check:
+        def collect_again(answering: list[NodeIdentity], trials: Trials) -> Deferred[replies.Check]:
+            return evidence.collect(answering, clock()).map(lambda reports: conclude(trials, reports))
+
+        def conclude(trials: Trials, reports: Reports) -> replies.Check:
             evidence.checked = dict(reports)
-            missing = [x.address for x in self._node.inspect.known_peers(clock()) if x.state != "up"]
-            states.update((peer, ABSENT) for peer in (*missing, *evidence.absentees()) if states.get(peer) == NO_ANSWER)
-            states.update((peer, CHECKED) for peer in trials if peer in reports)
+            self._update_states(states, trials, reports)
             return self._answer(states, trials, reports, left_out=len(known) - len(peers))
 
-        return evidence.collect([peer for peer, state in states.items() if state == NO_ANSWER], clock()).chain(try_all)
+        to_ask = [peer for peer, state in states.items() if state == NO_ANSWER]
+        return evidence.collect(to_ask, clock()).chain(run_trials)
+
+    def _first_state(self, peer: ReplicaPeerView) -> str:
+        """Return a peer's state at the start. A peer that is up has NO_ANSWER until its trial and report arrive."""
+        if self._node.inspect.is_muted:  # the disk fails, so this server sends nothing to its peers
+            return NOT_ASKED
+        return NO_ANSWER if peer.state == "up" else ABSENT
+
+    def _update_states(self, states: dict[NodeIdentity, str], trials: Trials, reports: Reports) -> None:
+        """Mark the peers that have answered, and those whose absence this server or a peer has noticed meanwhile."""
+        missing = [peer.address for peer in self._node.inspect.known_peers(self._clock()) if peer.state != "up"]
+        for peer in (*missing, *self._evidence.absentees()):
+            if states.get(peer) == NO_ANSWER:
+                states[peer] = ABSENT
+        states.update((peer, CHECKED) for peer in trials if peer in reports)
 
     def _name(self, peer: NodeIdentity) -> str:
         return node_name(self._node, peer or self._node.inspect.address)
 
     def _answer(
-        self, states: dict[NodeIdentity, str], trials: Mapping[NodeIdentity, Trial], reports: Reports, *, left_out: int
+        self, states: dict[NodeIdentity, str], trials: Trials, reports: Reports, *, left_out: int
     ) -> replies.Check:
         now = self._clock()
         judged = self._redundancy.judge(reports, now)
@@ -103,8 +116,8 @@ class Check:
         found = [
             *self._conflicts(trials),
             *own,
-            *self._problems_of_peers(trials, own),
-            *_lacking(offered),
+            *self._findings_of_peers(trials, own),
+            *_missing_routers_and_dns(offered),
             *_failing_resolvers(trials),
         ]
         found += _silent_routers(trials)
@@ -136,11 +149,13 @@ class Check:
         reported = (each.server for each in self._node.service.foreign_servers(now))
         return [each.replace(":", "") for each in (*accepted, *reported)]
 
-    def _problems_of_peers(self, trials: Mapping[NodeIdentity, Trial], own: list[Finding]) -> Iterator[Finding]:
+    def _findings_of_peers(self, trials: Trials, own: list[Finding]) -> Iterator[Finding]:
         """Yield what the peers' own status reports, unless the same text has been reported already."""
         said = {each.text for each in own}
         for peer, trial in trials.items():
-            for each in trial.problems if peer != NO_PEER else ():
+            if peer == NO_PEER:
+                continue
+            for each in trial.problems:
                 if each.text not in said and each.name not in _JUDGED_HERE:
                     said.add(each.text)
                     # Without remedies, which would have to run on the peer.
@@ -152,7 +167,7 @@ class Check:
                         server=self._name(peer),
                     )
 
-    def _conflicts(self, trials: Mapping[NodeIdentity, Trial]) -> Iterator[Finding]:
+    def _conflicts(self, trials: Trials) -> Iterator[Finding]:
         for peer, trial in trials.items():
             for each in trial.conflicts[:MAX_NAMED]:
                 yield finding(
@@ -162,18 +177,13 @@ class Check:
                 )
 
     def _resolvers_on_one_server(
-        self, trials: Mapping[NodeIdentity, Trial], reports: Reports, judged: Mapping[str, Judgement]
+        self, trials: Trials, reports: Reports, judged: Mapping[str, Judgement]
     ) -> Iterator[Finding]:
         """Report the subnets with several DHCP servers whose DNS servers all run on one of those."""
-        shared = {network for network, each in judged.items() if len(each.servers) > 1}
-        for peer, dated in reports.items():
-            elsewhere = {x for other, each in reports.items() if other != peer for x in each.report.identifiers}
-            addresses = set(dated.report.identifiers) - elsewhere
-            # A mesh node may be the DNS server of its own clients, which roam when it is down.
-            offering = [other for other in trials if other != peer or self._node.subnets.reach.has_partners]
-            offered = [each for server in offering for each in trials[server].offered]
-            dependent = [x.network for x in offered if x.dns_servers and addresses.issuperset(x.dns_servers)]
-            if networks := [network for network in dict.fromkeys(dependent) if network in shared]:
+        with_several_servers = {network for network, judgement in judged.items() if len(judgement.servers) > 1}
+        for peer in reports:
+            dependent = self._networks_resolving_only_at(peer, trials, reports)
+            if networks := [network for network in dependent if network in with_several_servers]:
                 yield finding(
                     "dns-not-redundant",
                     f"All DNS servers of the clients in {listed(networks)} are on {self._name(peer)}, so they resolve "
@@ -181,8 +191,21 @@ class Check:
                     subnets=networks,
                 )
 
+    def _networks_resolving_only_at(self, peer: NodeIdentity, trials: Trials, reports: Reports) -> list[str]:
+        """Return the networks whose clients get only DNS servers that run on the machine of ``peer``."""
+        # An address that another server has too stays reachable when ``peer`` fails.
+        only_there = set(reports[peer].report.identifiers)
+        for other, dated in reports.items():
+            if other != peer:
+                only_there -= set(dated.report.identifiers)
+        # A mesh node may be the DNS server of its own clients, which roam when it is down.
+        offering = [server for server in trials if server != peer or self._node.subnets.reach.has_partners]
+        offered = [offer for server in offering for offer in trials[server].offered]
+        dependent = [offer for offer in offered if offer.dns_servers and only_there.issuperset(offer.dns_servers)]
+        return list(dict.fromkeys(offer.network for offer in dependent))
 
-def _lacking(offered: list[Offered]) -> Iterator[Finding]:
+
+def _missing_routers_and_dns(offered: list[Offered]) -> Iterator[Finding]:
     """Report the subnets whose clients get no router, an unreachable router, or no DNS server."""
     if networks := list(dict.fromkeys(each.network for each in offered if each.lacks_router)):
         yield finding(
@@ -205,12 +228,13 @@ def _lacking(offered: list[Offered]) -> Iterator[Finding]:
         )
 
 
-def _silent_routers(trials: Mapping[NodeIdentity, Trial]) -> Iterator[Finding]:
+def _silent_routers(trials: Trials) -> Iterator[Finding]:
     """Report the routers that answer none of the servers on their link."""
     asked = [each for trial in trials.values() for each in trial.routers]
     silent = {each.address for each in asked} - {each.address for each in asked if each.has_answered}
     offered = [each for trial in trials.values() for each in trial.offered]
-    if found := list(dict.fromkeys(f"{x} for {each.network}" for each in offered for x in each.routers if x in silent)):
+    uses = [f"{router} for {offer.network}" for offer in offered for router in offer.routers if router in silent]
+    if found := list(dict.fromkeys(uses)):
         yield finding(
             "router-silent",
             f"No host answers ARP for the address of a router: {listed(found)}. Start that router, or correct "
@@ -219,7 +243,7 @@ def _silent_routers(trials: Mapping[NodeIdentity, Trial]) -> Iterator[Finding]:
         )
 
 
-def _failing_resolvers(trials: Mapping[NodeIdentity, Trial]) -> Iterator[Finding]:
+def _failing_resolvers(trials: Trials) -> Iterator[Finding]:
     """Report the DNS servers that fail for every DHCP server that asked them.
 
     A DNS server that works for some is not reported: the others may merely have no route to it.
@@ -242,14 +266,15 @@ def _foreign_servers(
 ) -> Iterator[Finding]:
     """Report the replies to trial requests that came from no server of the swarm, and from no ``known`` server."""
     ours = [each for dated in reports.values() for each in dated.report.identifiers]
-    found = {
-        f"a program on {name_of(peer)} itself" if answer.source == THIS_MACHINE else answer.source: subnet.network
-        for peer, dated in reports.items()
-        for subnet in dated.report.subnets
-        for answer in subnet.answers
-        if not is_from(answer, ours) and not is_from(answer, known)
-    }
-    for source, network in list(found.items())[:MAX_NAMED]:
+    network_by_source: dict[str, str] = {}
+    for peer, dated in reports.items():
+        for subnet in dated.report.subnets:
+            for answer in subnet.answers:
+                if is_from(answer, ours) or is_from(answer, known):
+                    continue
+                source = f"a program on {name_of(peer)} itself" if answer.source == THIS_MACHINE else answer.source
+                network_by_source[source] = subnet.network
+    for source, network in list(network_by_source.items())[:MAX_NAMED]:
         yield finding(
             "other-dhcp-server",
             f"Another DHCP server answers the clients in {network}: {source}. Switch it off, make it a partner if "

@@ -52,8 +52,8 @@ class DaemonState:
     clients_without_policy: tuple[str, ...] = ()
     routed_port_error: str = ""
     peers_unresolved: tuple[str, ...] = ()
-    is_broken: bool = False
-    unheard_groups: tuple[bytes, ...] = ()
+    is_broken: bool = False  # the core has raised an exception, and is not rebuilt yet
+    unheard_groups: tuple[bytes, ...] = ()  # multicast groups
     dhcp6: Dhcp6Status = field(default_factory=Dhcp6Status)
     addresses: tuple[OwnAddress, ...] = ()
     held_back: Mapping[str, Sequence[str]] = field(default_factory=dict)  # foreign DHCP servers, by interface

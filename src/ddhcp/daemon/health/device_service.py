@@ -42,7 +42,8 @@ def device_service(
 ) -> replies.DeviceService:
     """Return the status's "devices" object. ``judged``: each subnet with the state of its servers."""
     running = [peer for peer in view.peers if peer.is_partner and peer.is_running]
-    if any(each.impact is Impact.THIS_SERVER and each.level == FAILING for each in found):
+    serves_nobody = any(each.impact is Impact.THIS_SERVER and each.level == FAILING for each in found)
+    if serves_nobody:
         return _without_this_server(node, running)
     if admitted.is_closed:
         return _answer(NONE, NONE, WARNING, f"No device gets an address: {admitted.cause}, and there is none.", {})
@@ -51,6 +52,7 @@ def device_service(
         return _answer(NONE, NONE, WARNING, "No device gets an address, as no subnet is served.", {})
 
     impacts = {each.impact for each in found}
+    # The devices that only this server fails are still served while a partner runs.
     has_gaps = Impact.SOME_DEVICES in impacts or (Impact.THIS_SERVER in impacts and not running)
     waits = _shortest_waits(node, subnets, now)
     known = SOME if has_gaps else ALL
@@ -61,7 +63,7 @@ def device_service(
     elif has_gaps:
         new = SOME
     elif any(each.name == "clients-unanswered" and each.impact is not Impact.NONE for each in found):
-        new = SOME  # no wait is expected, but what clients have got counts for more
+        new = SOME  # the servers expect to have addresses, but clients have really gone without a reply
         sentences.append("Some new ones have got none.")
     else:
         new = ALL
@@ -123,22 +125,34 @@ def _shortest_waits(node: Node, subnets: Sequence[Judgement], now: float) -> dic
 
     Each pool maps to the seconds until the first of these servers can.
     """
-    own = node.subnets.supply.waits(now)
-    found = {}
-    for each in subnets:
-        this_server, *others = each.servers
-        reported = [x.pools_open_at for x in others if x.state in _REACHED and x.pools_open_at is not None]
-        by_server = [{pool: at - now for pool, at in pools.items()} for pools in reported]
-        if this_server.state in _REACHED:
-            by_server.append(own.get(each.subnet.network, {}))
-        for pool in by_server[0] if by_server else ():
+    own_waits = node.subnets.supply.waits(now)
+    shortest = {}
+    for judgement in subnets:
+        by_server = _waits_by_server(judgement, own_waits.get(judgement.subnet.network, {}), now)
+        if not by_server:
+            continue
+        for pool in by_server[0]:  # a pool that any server does not list has no wait, so one server's list is enough
             wait_s = min(waits.get(pool, 0.0) for waits in by_server)
             if wait_s > 0:
-                found[pool] = wait_s
-    return found
+                shortest[pool] = wait_s
+    return shortest
+
+
+def _waits_by_server(judgement: Judgement, own_waits: dict[str, float], now: float) -> list[dict[str, float]]:
+    """Return the seconds left in each pool, for each server that clients may reach and whose waits are known."""
+    this_server, *others = judgement.servers
+    by_server = [
+        {pool: opens_at - now for pool, opens_at in server.pools_open_at.items()}
+        for server in others
+        if server.state in _REACHED and server.pools_open_at is not None
+    ]
+    if this_server.state in _REACHED:
+        by_server.append(own_waits)
+    return by_server
 
 
 def _about_waits(waits: Mapping[str, float], *, is_everywhere: bool) -> str:
+    """Return a sentence such as "New ones get one within 30s in 10.0.1.0/24; none in 10.0.2.0/24"."""
     by_time: dict[str, list[str]] = {}
     for pool in sorted(waits, key=waits.__getitem__):
         by_time.setdefault(_what_and_when(waits[pool]), []).append(pool)
@@ -154,6 +168,6 @@ def _what_and_when(wait_s: float) -> str:
         return "none"
     if wait_s <= COUNTDOWN_S:
         return f"one within {at_most(wait_s)}"
-    end = time.localtime(60 * math.ceil((time.time() + wait_s) / 60))
-    is_today = end[:3] == time.localtime()[:3]
+    end = time.localtime(60 * math.ceil((time.time() + wait_s) / 60))  # rounded up to a minute
+    is_today = end[:3] == time.localtime()[:3]  # year, month and day
     return f"one from {time.strftime('%H:%M %Z' if is_today else '%Y-%m-%d %H:%M %Z', end)}"

@@ -3,6 +3,8 @@
 After a failure, a server withholds the addresses on which leases unknown to it may run. That period is a wait (see
 ``waits.py``). A takeover gives a running server the addresses of a server that is down. A server is *unconfirmed* from
 its own return until it has synchronised with its partners, and *demoted* while a partner serves in its place.
+
+A peer's ``state`` is "up", "unreachable" or "down". Its ``phase`` is finer, and ``_MEANINGS`` explains each.
 """
 
 from __future__ import annotations
@@ -73,8 +75,9 @@ def redundancy_status(
         "waits": wait_rows(view),
         "lease_cap_s": view.lease_cap_s,
     }
-    for row in status["peers"] if is_muted else ():
-        row.update({"meaning": MUTED, "ends_s": None, "at_end": None, "command": None, "remedy": None})
+    if is_muted:  # the disk fails, so this server sends nothing to its peers
+        for row in status["peers"]:
+            row.update({"meaning": MUTED, "ends_s": None, "at_end": None, "command": None, "remedy": None})
     return status
 
 
@@ -114,10 +117,15 @@ def _meaning(peer: ReplicaPeerView, view: RedundancyView) -> str:
     if peer.phase == DOWN.name and (needed := takeover_needs(view)):
         return f"It counts as off; the takeover of its free addresses needs {listed(needed)} back or declared down."
     if peer.sooner:  # subnets with shorter leases have shorter timers
-        first_s = peer.sooner[0][1]
-        subnets = [subnet for subnet, ends_s in peer.sooner if ends_s == first_s]
+        subnets, first_s = _earliest(peer.sooner)
         return f"{_MEANINGS[peer.phase]} In {listed(subnets)}, it counts as down in {at_most(first_s)}."
     return _MEANINGS[peer.phase]
+
+
+def _earliest(timers: Sequence[tuple[str, float]]) -> tuple[list[str], float]:
+    """Return the subnets whose timers end first, and their seconds left. ``timers`` has the earliest first."""
+    _, first_s = timers[0]
+    return [subnet for subnet, left_s in timers if left_s == first_s], first_s
 
 
 def _at_end(peer: ReplicaPeerView, view: RedundancyView) -> str | None:
@@ -130,6 +138,7 @@ def _at_end(peer: ReplicaPeerView, view: RedundancyView) -> str | None:
         return "Both serve new clients again"
     if not view.unconfirmed_s:
         return "That server is declared down"
+    # This server is unconfirmed, and waits for the peer. The wait of a recovery may outlast that.
     return "The wait for that server ends" if view.recovering_s > peer.ends_s else "This server serves new clients"
 
 
@@ -150,12 +159,7 @@ def redundancy_findings(view: RedundancyView, takeover: Takeover) -> Iterator[Fi
     """Yield the failover health warnings: missing peers, unreplicated leases, and the waits that are running."""
     yield from _missing_peers(view, takeover)
     if view.unreplicated:
-        missing = [peer for peer in view.peers if peer.state != "up"]
-        otherwise = "retire what will stay off" if _has_running_partner(view) else "add a server"
-        remedy = f"Bring back {labels(missing)}, or {otherwise}." if missing else "See `ddhcpctl peers`."
-        has_copies = len(missing) < len(view.peers)
-        where = "on fewer servers than intended" if has_copies else "on this server only"
-        yield finding("leases-unreplicated", f"{view.unreplicated} of {view.leases} leases are {where}. {remedy}")
+        yield _unreplicated(view)
     yield from wait_findings(view, takeover_needs(view))
     if not view.waits and (elsewhere := partners_waits(view)):
         yield finding("takeover-pending", f"Some addresses of a server that is down are withheld, as {elsewhere}.")
@@ -166,6 +170,15 @@ def redundancy_findings(view: RedundancyView, takeover: Takeover) -> Iterator[Fi
             f"No answer from {named} (swarm.peers). Check that ddhcp runs there with the same key and prefix, the "
             "route, and that the firewalls pass swarm.routed-port (UDP).",
         )
+
+
+def _unreplicated(view: RedundancyView) -> Finding:
+    missing = [peer for peer in view.peers if peer.state != "up"]
+    otherwise = "retire what will stay off" if _has_partner_in_sync(view) else "add a server"
+    remedy = f"Bring back {labels(missing)}, or {otherwise}." if missing else "See `ddhcpctl peers`."
+    has_copies = len(missing) < len(view.peers)
+    where = "on fewer servers than intended" if has_copies else "on this server only"
+    return finding("leases-unreplicated", f"{view.unreplicated} of {view.leases} leases are {where}. {remedy}")
 
 
 def _missing_peers(view: RedundancyView, takeover: Takeover) -> Iterator[Finding]:
@@ -180,29 +193,32 @@ def _missing_peers(view: RedundancyView, takeover: Takeover) -> Iterator[Finding
         )
     silent = [peer for peer in unreachable if not peer.is_running]
     if silent:
-        first = min(silent, key=lambda peer: (peer.phase == STOPPED.name, peer.silent_s))
-        outlook, remedies = _outlook(first, view, takeover)
+        # The text is about one peer: the most recent failure, or else the most recent clean stop.
+        latest = min(silent, key=lambda peer: (peer.phase == STOPPED.name, peer.silent_s))
+        outlook, remedies = _outlook(latest, view, takeover)
         yield finding(
             "peer-missing",
-            f"No contact with {labels(silent)} for {duration(int(first.silent_s))}. {outlook}",
+            f"No contact with {labels(silent)} for {duration(int(latest.silent_s))}. {outlook}",
             remedies=remedies,
             subjects=map(label, silent),
             causes=("mesh-split",),
         )
 
 
-def _has_running_partner(view: RedundancyView) -> bool:
+def _has_partner_in_sync(view: RedundancyView) -> bool:
     return any(peer.is_partner and peer.phase == NORMAL.name for peer in view.peers)
 
 
 def _outlook(peer: ReplicaPeerView, view: RedundancyView, takeover: Takeover) -> tuple[str, list[Remedy]]:
-    """Say what the absence of a peer means for clients, and what the operator can do."""
+    """Say what the absence of a peer means for clients, and what the operator can do. The first fitting case wins."""
     peer_down = Remedy(commands.PEER_DOWN, label(peer))
     retire = Remedy(commands.RETIRE, label(peer))
-    if _has_running_partner(view):
+    if _has_partner_in_sync(view):
         return f"The other servers go on. Start it again or, if it was replaced, run `{retire}`.", [retire]
     absent = _absent_partners(view)
-    if len(absent) > 1 and any(x.phase != STOPPED.name for x in absent) and not view.unconfirmed_s:
+    is_unconfirmed = view.unconfirmed_s > 0  # then no command is suggested, as in ``_remedy``
+    has_any_failed = any(partner.phase != STOPPED.name for partner in absent)
+    if len(absent) > 1 and has_any_failed and not is_unconfirmed:  # a takeover needs all of them declared down
         remedies = [Remedy(commands.PEER_DOWN, label(x)) for x in absent if x.state != "down"]
         lines = listed([f"`{each}`" for each in remedies])
         return (
@@ -220,31 +236,32 @@ def _outlook(peer: ReplicaPeerView, view: RedundancyView, takeover: Takeover) ->
             "That partner has taken over without hearing this server, which prolongs no lease and serves no new "
             f"client. Repair the link or, if the partner is off, run `{peer_down}`."
         ), [peer_down]
-    if view.unconfirmed_s > 0:
+    if is_unconfirmed:
         return "Known leases are still renewed.", []
-    if view.has_resigned:
+    if view.has_resigned:  # back from a clean stop, and not synchronised since
         return (
             "Known leases are still renewed, but this server handed most free addresses over when it was shut down. "
             f"Start the partner, or run `{peer_down}` if it is off and will stay off."
         ), [peer_down]
-    if not peer.is_partner and peer.ends_s is not None:
+    is_mesh_node_with_timer = not peer.is_partner and peer.ends_s is not None
+    if is_mesh_node_with_timer:
         return "Known leases are still renewed. A mesh goes on without a silent node, and needs no command.", []
     delay = f" within {at_most(takeover.by_command_s)}" if takeover.by_command_s else ""
+    until = _until_timer_ends(takeover)
     return (
-        f"Known leases are still renewed, but its free addresses cannot be used{_until(takeover)}. If it is off and "
+        f"Known leases are still renewed, but its free addresses cannot be used{until}. If it is off and "
         f"will stay off, `{peer_down}` takes them over{delay}."
     ), [peer_down]
 
 
-def _until(takeover: Takeover) -> str:
+def _until_timer_ends(takeover: Takeover) -> str:
     """Say for how long a missing partner keeps its free addresses without a command; empty if no timer runs."""
     if is_endless(takeover.by_timer_s):
         return ""
     text = f" for up to {at_most(takeover.by_timer_s)}"
     if not takeover.sooner:
         return text
-    first_s = takeover.sooner[0][1]
-    subnets = [subnet for subnet, left_s in takeover.sooner if left_s == first_s]
+    subnets, first_s = _earliest(takeover.sooner)
     return f"{text}, though some in {listed(subnets)} after {at_most(first_s)}"
 
 

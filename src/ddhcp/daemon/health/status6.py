@@ -52,25 +52,34 @@ def ipv6_status(
 def ignored_clients(node: Node, recent: RecentEvents, now: float) -> Iterator[Finding]:
     """Report the relays and interfaces whose clients have recently been ignored."""
     ignored = recent.since("dhcp6-client-ignored", time.time() - IGNORED_WITHIN_S)
-    places = {(each.get("relay"), str(each["link"])): None for each in ignored if each["reason"] == "no-subnet"}
-    for relay, link in [place for place in places if place[0]][-MAX_NAMED:]:
+    # Dictionaries serve as ordered sets of (relay, interface). A client on the link itself has no relay.
+    no_subnet = dict.fromkeys((x.get("relay"), str(x["link"])) for x in ignored if x["reason"] == "no-subnet")
+    misrouted = dict.fromkeys((x["relay"], x["link"]) for x in ignored if x["reason"] == "relay-elsewhere")
+    relayed = [(relay, link) for relay, link in no_subnet if relay]
+    for relay, link in relayed[-MAX_NAMED:]:
         yield finding(
             "relay-dropped",
             f"DHCPv6 messages from relay {relay} on {link} are dropped: no subnet contains that address, or `relays` "
             f'lists only others. Add a [[subnet]] for its clients, or relays = ["{relay}"] to theirs.',
         )
-    misrouted = {(each["relay"], each["link"]): None for each in ignored if each["reason"] == "relay-elsewhere"}
     for address, name in list(misrouted)[-MAX_NAMED:]:
         yield finding(
             "relay-dropped",
             f"DHCPv6 messages from relay {address} on {name} are dropped: the route to it uses another interface. If "
             f'it is your relay, correct the route or set dhcp.relay-interfaces = ["{name}"].',
         )
-    links = [link for relay, link in places if not relay]
-    views = node.subnets.ipv6.views(now) if links else []
-    # Hosts also ask on links that are meant to have no DHCPv6. So warn only if some subnet has no server.
+    if links := [link for relay, link in no_subnet if not relay]:
+        yield from _unserved_interfaces(node, links, now)
+
+
+def _unserved_interfaces(node: Node, ignored_on: list[str], now: float) -> Iterator[Finding]:
+    """Report the interfaces whose clients were ignored, and which still have no subnet.
+
+    Hosts also ask on links that are meant to have no DHCPv6. So there is a finding only if some subnet has no server.
+    """
+    views = node.subnets.ipv6.views(now)
     idle = [str(view.subnet.network) for view in views if not view.servers]
-    links = [link for link in links if not any(link in view.interfaces for view in views)]
+    links = [link for link in ignored_on if not any(link in view.interfaces for view in views)]
     if idle and links:
         yield finding(
             "interface-unserved",

@@ -18,7 +18,7 @@ import math
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from ...core import Node
 from ...core.inspection.reach import MAX_SERVERS, SubnetReach
@@ -35,10 +35,13 @@ if TYPE_CHECKING:
     from ...control_protocol import replies
 
 EVIDENCE_LASTS_S: Final = 86400.0
-SLACK_S: Final = 1.0  # the tolerance when the times in different servers' reports are compared
+_LONG_AGO: Final = -math.inf
+TOLERANCE_S: Final = 1.0  # when the times in different servers' reports are compared
 SUBNETS_PER_S: Final = 500  # judgements are cached for one second per this many subnets, to limit their CPU time
 
+# The states of a subnet.
 REDUNDANT, UNPROVEN, SINGLE, NONE, UNUSED = STATES = ("redundant", "unproven", "single", "none", "unused")
+# The states of one server in one subnet. UNPROVEN is also one of these.
 PROVEN = "proven"
 UNREACHED = "unreached"
 SILENT = "silent"
@@ -46,6 +49,7 @@ NOT_SERVING = "not-serving"
 ABSENT = "absent"
 UNREADY: Final = "unready"
 SERVER_STATES: Final = (PROVEN, UNPROVEN, UNREACHED, SILENT, NOT_SERVING, ABSENT, UNREADY)
+# The kinds of evidence.
 BY_CLIENTS = "clients"
 BY_CHECK = "check"
 
@@ -62,7 +66,7 @@ class Server:
     name: str
     state: str
     evidence: str | None = None
-    at: float = -math.inf
+    at: float = _LONG_AGO
     relay: str = ""
     is_on_link: bool = True
     is_settling: bool = False
@@ -200,33 +204,39 @@ def _cause(server: Server, subnet: SubnetReach) -> str:
     )
 
 
+class _Path(NamedTuple):
+    """When clients' messages reached a server through the relay agent ``relay``, or on its link if that is ""."""
+
+    relay: str
+    last_at: float
+    third_last_at: float
+
+
 class _Seen:
     """One server's report on one subnet, with its ages converted to this node's clock.
 
-    Evidence older than ``EVIDENCE_LASTS_S`` gets the time ``-math.inf``, which means "never".
+    Evidence older than ``EVIDENCE_LASTS_S`` gets the time ``_LONG_AGO``, like an event that has never happened.
     """
 
     def __init__(self, dated: Dated, report: SubnetReport, now: float) -> None:
-        def instant(age: int) -> float:
-            at = dated.at - age / 1000
-            return at if at > now - EVIDENCE_LASTS_S else -math.inf
+        def instant(age_ms: int) -> float:
+            at = dated.at - age_ms / 1000
+            return at if at > now - EVIDENCE_LASTS_S else _LONG_AGO
 
         self.identifiers = dated.report.identifiers
         self.is_on_link = report.is_on_link
-        self.answers = report.answers
+        self.answers = report.answers  # to its own last trial
         self.hears_router = report.hears_router
-        # The server was listening in this period.
-        self.since = dated.at - report.served_age / 1000
-        self.until = dated.at
-        self.informed_at = instant(report.informed_age)  # when it last answered a trial request
-        self.tried_at = instant(report.trial_age)  # when its own last trial began
+        self.serves_since = dated.at - report.served_age / 1000
+        self.reported_at = dated.at
+        self.answered_trial_at = instant(report.informed_age)
+        self.trial_began_at = instant(report.trial_age)
         self.unready_s = None if report.unready_age == NEVER else report.unready_age / 1000
         self.pools_open_at = {
             x.pool: math.inf if x.wait_ms == NEVER else dated.at + x.wait_ms / 1000 for x in report.pool_waits
         }
-        # By relay agent, or "" for the link: when the last message came, and when the third from last.
-        self.paths = [(path.relay, instant(path.age), instant(path.thrice_age)) for path in report.paths]
-        self.heard_at = max((at for _, at, _ in self.paths), default=-math.inf)
+        self.paths = [_Path(path.relay, instant(path.age), instant(path.thrice_age)) for path in report.paths]
+        self.heard_at = max((path.last_at for path in self.paths), default=_LONG_AGO)
 
     def heard_from(self, relay: str) -> float:
         """Return when this server last heard the clients that a partner hears through ``relay``.
@@ -235,23 +245,31 @@ class _Seen:
         """
         if not relay:
             return self.heard_at
-        return max((at for path, at, _ in self.paths if path in ("", relay)), default=-math.inf)
+        return max((path.last_at for path in self.paths if path.relay in ("", relay)), default=_LONG_AGO)
 
-    def has_missed(self, relay: str, at: float) -> bool:
-        """A partner has got several messages through ``relay`` since ``at``. Return whether this server missed them.
+    def _was_serving_at(self, partners_time: float) -> bool:
+        """Return whether this report covers an instant from a partner's report, and so would show a message of then."""
+        return self.serves_since <= partners_time + TOLERANCE_S < self.reported_at
 
-        That is so if this server was listening then, and has heard nothing of those clients since.
+    def has_missed_clients(self, partners_path: _Path) -> bool:
+        """Return whether this server missed the last three messages that a partner got on a path; one may be chance."""
+        since = partners_path.third_last_at
+        return self._was_serving_at(since) and self.heard_from(partners_path.relay) < since - TOLERANCE_S
+
+    def has_missed_trial(self, partner: _Seen) -> bool:
+        """Return whether this server was serving, but has heard nothing since the trial of ``partner`` began.
+
+        The trials of one check begin together. If this server began one within the tolerance before the partner, that
+        start is the better limit, as it comes from the same report as ``heard_at``. Example: the partner's trial began
+        at 10.0 s, and this server's at 9.8 s. A message heard at 9.5 s is then from before the check.
         """
-        return self.since <= at + SLACK_S < self.until and self.heard_from(relay) < at - SLACK_S
+        first_trial_at = min(self.trial_began_at, partner.trial_began_at)
+        check_began_at = max(partner.trial_began_at - TOLERANCE_S, first_trial_at)
+        return self._was_serving_at(partner.trial_began_at) and self.heard_at < check_began_at
 
-    def has_missed_trial(self, other: _Seen) -> bool:
-        """Return whether this server was listening, but has heard nothing since the trial of ``other`` began.
-
-        The trials of one check begin together. If this server ran a trial too, that trial's start gives the instant by
-        this server's own clock, so no slack is needed.
-        """
-        began_at = max(other.tried_at - SLACK_S, min(self.tried_at, other.tried_at))
-        return self.since <= other.tried_at + SLACK_S < self.until and self.heard_at < began_at
+    def has_answered_trial(self, partner: _Seen) -> bool:
+        """Return whether this server was serving when the trial of ``partner`` began, and has answered one since."""
+        return self.serves_since <= partner.trial_began_at + TOLERANCE_S <= self.answered_trial_at + TOLERANCE_S
 
 
 def is_from(answer: Answer, identifiers: list[str]) -> bool:
@@ -259,51 +277,54 @@ def is_from(answer: Answer, identifiers: list[str]) -> bool:
     return answer.source in identifiers or answer.server in identifiers
 
 
-def _unreached(name: str, own: _Seen, others: list[_Seen]) -> Server | None:
+def _unreached(name: str, server: _Seen, partners: list[_Seen]) -> Server | None:
     """Judge a server as unreached if it has missed a partner's trial, or messages that a partner has received."""
-    for other in others:
+    for partner in partners:
         # If two servers miss each other's trials, the one that does not hear the router either is the one cut off.
-        is_other_cut_off = own.hears_router and not other.hears_router and other.has_missed_trial(own)
-        if own.has_missed_trial(other) and not is_other_cut_off:
-            return Server(name, UNREACHED, BY_CHECK, other.tried_at, is_on_link=own.is_on_link)
-        for relay, at, thrice_since in other.paths:
-            if own.has_missed(relay, thrice_since):
-                return Server(name, UNREACHED, BY_CLIENTS, at, relay, own.is_on_link)
+        is_partner_cut_off = server.hears_router and not partner.hears_router and partner.has_missed_trial(server)
+        if server.has_missed_trial(partner) and not is_partner_cut_off:
+            return Server(name, UNREACHED, BY_CHECK, partner.trial_began_at, is_on_link=server.is_on_link)
+        for path in partner.paths:
+            if server.has_missed_clients(path):
+                return Server(name, UNREACHED, BY_CLIENTS, path.last_at, path.relay, server.is_on_link)
     return None
 
 
-def _silent(name: str, own: _Seen, others: list[_Seen]) -> Server | None:
+def _silent(name: str, server: _Seen, partners: list[_Seen]) -> Server | None:
     """Judge a server as silent if it has answered its partners' trial requests, and none of them got the answer."""
-    askers = [other for other in others if own.since <= other.tried_at + SLACK_S <= own.informed_at + SLACK_S]
-    if askers and not any(is_from(answer, own.identifiers) for asker in askers for answer in asker.answers):
-        return Server(name, SILENT, BY_CHECK, askers[0].tried_at)
+    askers = [partner for partner in partners if server.has_answered_trial(partner)]
+    if askers and not any(is_from(answer, server.identifiers) for asker in askers for answer in asker.answers):
+        return Server(name, SILENT, BY_CHECK, askers[0].trial_began_at)
     return None
 
 
-def _compared(name: str, own: _Seen, running: list[_Seen], gone: list[_Seen]) -> Server:
-    """Compare a server's ``own`` report with its partners'. ``gone``: the last reports of absent partners."""
-    others = [*running, *gone]
-    if fault := _unreached(name, own, others) or _silent(name, own, others):
+def _judge_by_reports(name: str, server: _Seen, running: list[_Seen], absent: list[_Seen]) -> Server:
+    """Compare a server's report with those of its ``running`` partners, and the last ones of its ``absent`` ones."""
+    partners = [*running, *absent]
+    if fault := _unreached(name, server, partners) or _silent(name, server, partners):
         return fault
-    if own.unready_s is not None and running:
-        return Server(name, UNREADY, is_settling=own.unready_s < SETTLE_S)
-    # The server is proven once it has heard clients on every path on which a partner has.
-    relays = {relay for other in others for relay, at, _ in other.paths if at > -math.inf}
-    if any(own.heard_from(relay) == -math.inf for relay in ("", *relays)):
+    if server.unready_s is not None and running:
+        return Server(name, UNREADY, is_settling=server.unready_s < SETTLE_S)
+    # The server is proven once it has heard clients at all, and on every path on which a partner has.
+    relays = {path.relay for partner in partners for path in partner.paths if path.last_at > _LONG_AGO}
+    if any(server.heard_from(relay) == _LONG_AGO for relay in ("", *relays)):
         return Server(name, UNPROVEN)
-    is_of_trial = any(-SLACK_S <= own.heard_at - other.tried_at <= TRIAL_S for other in others)
-    return Server(name, PROVEN, BY_CHECK if is_of_trial else BY_CLIENTS, own.heard_at)
+    is_of_trial = any(-TOLERANCE_S <= server.heard_at - partner.trial_began_at <= TRIAL_S for partner in partners)
+    return Server(name, PROVEN, BY_CHECK if is_of_trial else BY_CLIENTS, server.heard_at)
 
 
-def _by_answers(name: str, identifiers: list[str], askers: Iterable[_Seen]) -> Server:
-    """Judge a server by its answers to the trial requests of servers with other addresses."""
+def _judge_by_answers(name: str, identifiers: list[str], askers: Iterable[_Seen]) -> Server:
+    """Judge a server by whether its answer to another server's trial request has arrived.
+
+    An answer from an address that the asker has too does not count, since the asker itself may have sent it.
+    """
     answered = [
-        asker.tried_at
+        asker.trial_began_at
         for asker in askers
-        if any(is_from(x, identifiers) and not is_from(x, asker.identifiers) for x in asker.answers)
+        if any(is_from(answer, identifiers) and not is_from(answer, asker.identifiers) for answer in asker.answers)
     ]
-    latest = max(answered, default=-math.inf)
-    return Server(name, PROVEN, BY_CHECK, latest) if latest > -math.inf else Server(name, UNPROVEN)
+    latest = max(answered, default=_LONG_AGO)
+    return Server(name, PROVEN, BY_CHECK, latest) if latest > _LONG_AGO else Server(name, UNPROVEN)
 
 
 def _seen_in(network: str, reports: Mapping[NodeIdentity, Dated], now: float) -> dict[NodeIdentity, _Seen]:
@@ -312,16 +333,29 @@ def _seen_in(network: str, reports: Mapping[NodeIdentity, Dated], now: float) ->
 
 def _possible_servers(
     subnet: SubnetReach,
-    serving: list[NodeIdentity],
+    announcing: list[NodeIdentity],
     partners: Iterable[NodeIdentity],
     seen: Mapping[NodeIdentity, _Seen],
 ) -> list[NodeIdentity]:
-    """Return the servers that may have clients in a subnet. ``serving``: the peers that announce the subnet."""
-    servers = [NO_PEER] * subnet.is_served + serving
+    """Return the servers that may have clients in a subnet. ``announcing``: the peers that say that they serve it."""
+    servers = [NO_PEER, *announcing] if subnet.is_served else [*announcing]
     is_on_a_link = subnet.links or any(each.is_on_link for each in seen.values())
-    if servers and subnet.takes_any_relay and not is_on_a_link:  # the others may just not have heard the relay
+    # A server announces a subnet that takes any relay only after the first relayed message. So if one server does,
+    # the others may just not have heard the relay yet.
+    if servers and subnet.takes_any_relay and not is_on_a_link:
         servers += [NO_PEER, *partners]
     return servers
+
+
+class _Peers(NamedTuple):
+    """What is known about the servers, for all subnets alike."""
+
+    partners: list[NodeIdentity]
+    absent: set[NodeIdentity]  # the partners that are not up
+    others: list[NodeIdentity]  # the servers that are up, but no partners
+    names: dict[NodeIdentity, str]
+    reports: dict[NodeIdentity, Dated]  # of this server and its partners, from one round
+    last_reports: dict[NodeIdentity, Dated]  # of the absent partners that are missing from that round
 
 
 class SubnetRedundancy:
@@ -330,85 +364,98 @@ class SubnetRedundancy:
     def __init__(self, node: Node, evidence: Evidence) -> None:
         self._node = node
         self._evidence = evidence
-        self._latest: dict[str, Judgement] = {}
-        self._basis: tuple[object, object, float] = (None, None, -math.inf)  # plan, reports, end of reuse
+        # The cached judgements, what they were made from, and when they expire.
+        self._cached: dict[str, Judgement] = {}
+        self._cached_plan: object = None
+        self._cached_reports: object = None
+        self._cached_until = _LONG_AGO
 
     def judgements(self, now: float) -> dict[str, Judgement]:
-        """Return the judgement of each subnet, by network."""
-        plan, reports, until = self._basis
+        """Return the judgement of each subnet by the regular reports, by network. The result may be cached."""
         reach = self._node.subnets.reach
-        if plan is not reach.plan or reports is not self._evidence.reports or now >= until:
-            self._latest = self.judge(self._evidence.current(now), now)
-            self._basis = reach.plan, self._evidence.reports, now + len(self._latest) // SUBNETS_PER_S
-        return self._latest
+        have_subnets_changed = self._cached_plan is not reach.plan
+        has_new_reports = self._cached_reports is not self._evidence.reports
+        if have_subnets_changed or has_new_reports or now >= self._cached_until:
+            self._cached = self.judge(self._evidence.current(now), now)
+            self._cached_plan = reach.plan
+            self._cached_reports = self._evidence.reports
+            self._cached_until = now + len(self._cached) // SUBNETS_PER_S
+        return self._cached
 
     def judge(self, reports: Mapping[NodeIdentity, Dated], now: float) -> dict[str, Judgement]:
         """Judge each subnet by ``reports``, which the servers gave at about the same time."""
         node = self._node
-        inspect = self._node.inspect
-        partners, others = self._peers(now)
+        peers = self._peers(reports, now)
         subnets = node.subnets.reach.subnets()
-        serving = node.subnets.reach.servers(subnets, [*partners, *others])
-        compared = {peer: reports[peer] for peer in (NO_PEER, *partners) if peer in reports}
-        absent = {peer for peer, is_up in partners.items() if not is_up}
-        last_of_absent = [x for peer, x in self._evidence.latest.items() if peer in absent and peer not in reports]
+        announcing = node.subnets.reach.servers(subnets, [*peers.partners, *peers.others])
         found = {
-            subnet.network: Judgement(subnet, is_muted=inspect.is_muted, has_partners=bool(partners))
+            subnet.network: Judgement(subnet, is_muted=node.inspect.is_muted, has_partners=bool(peers.partners))
             for subnet in subnets
         }
-        names = {peer: node_name(node, peer or inspect.address) for peer in (NO_PEER, *partners, *others)}
         for subnet in subnets:
-            if subnet.key is None:
-                continue
-            network = subnet.network
-            seen = _seen_in(network, compared, now)
-            gone = [_Seen(x, x.subnets[network], now) for x in last_of_absent if network in x.subnets]
-            servers = _possible_servers(subnet, serving[network], partners, seen)
-            concerned = list(dict.fromkeys([NO_PEER, *partners, *servers]))
-            found[network].unlisted = len(concerned[MAX_SERVERS:])
-            for peer in concerned[:MAX_SERVERS]:
-                name = names[peer]
-                if peer in absent:
-                    server = Server(name, ABSENT)
-                elif peer not in servers:
-                    server = Server(name, NOT_SERVING)
-                elif peer in seen or peer in partners:
-                    server = self._by_report(name, peer, seen, gone)
-                    if peer != NO_PEER and peer in seen:
-                        server.pools_open_at = seen[peer].pools_open_at
-                else:
-                    server = self._elsewhere(name, peer, network, now)
-                found[network].servers.append(server)
+            if subnet.key is not None:  # it has something to lease
+                self._add_servers(found[subnet.network], subnet, announcing[subnet.network], peers, now)
         return found
 
-    def _peers(self, now: float) -> tuple[dict[NodeIdentity, bool], list[NodeIdentity]]:
-        """Return whether each partner is up, and the other servers that are up."""
+    def _peers(self, reports: Mapping[NodeIdentity, Dated], now: float) -> _Peers:
         inspect = self._node.inspect
         known = [peer for peer in inspect.known_peers(now) if peer.is_partner]
-        partners = {peer.address: peer.is_running if inspect.is_muted else peer.state == "up" for peer in known}
-        others = [peer.address for peer in inspect.peers(now) if peer.state == "up" and peer.address not in partners]
-        return partners, others
+        # A muted server sends nothing and so gets no replies. Any sign of life must do then.
+        is_up = {peer.address: peer.is_running if inspect.is_muted else peer.state == "up" for peer in known}
+        partners = list(is_up)
+        absent = {peer for peer in partners if not is_up[peer]}
+        others = [peer.address for peer in inspect.peers(now) if peer.state == "up" and peer.address not in is_up]
+        return _Peers(
+            partners=partners,
+            absent=absent,
+            others=others,
+            names={peer: node_name(self._node, peer or inspect.address) for peer in (NO_PEER, *partners, *others)},
+            reports={peer: reports[peer] for peer in (NO_PEER, *partners) if peer in reports},
+            last_reports={
+                peer: x for peer, x in self._evidence.latest.items() if peer in absent and peer not in reports
+            },
+        )
 
-    def _by_report(
-        self, name: str, peer: NodeIdentity, seen: Mapping[NodeIdentity, _Seen], gone: list[_Seen]
+    def _add_servers(
+        self, judgement: Judgement, subnet: SubnetReach, announcing: list[NodeIdentity], peers: _Peers, now: float
+    ) -> None:
+        """Judge this server, its partners, and the other servers of one subnet."""
+        seen = _seen_in(subnet.network, peers.reports, now)
+        seen_of_absent = list(_seen_in(subnet.network, peers.last_reports, now).values())
+        possible = _possible_servers(subnet, announcing, peers.partners, seen)
+        concerned = list(dict.fromkeys([NO_PEER, *peers.partners, *possible]))
+        judgement.unlisted = len(concerned[MAX_SERVERS:])
+        for peer in concerned[:MAX_SERVERS]:
+            name = peers.names[peer]
+            if peer in peers.absent:
+                server = Server(name, ABSENT)
+            elif peer not in possible:
+                server = Server(name, NOT_SERVING)
+            elif peer in seen or peer in peers.partners:
+                server = self._judge_self_or_partner(name, peer, seen, seen_of_absent)
+                if peer != NO_PEER and peer in seen:
+                    server.pools_open_at = seen[peer].pools_open_at
+            else:
+                server = self._judge_by_last_check(name, peer, subnet.network, now)
+            judgement.servers.append(server)
+
+    def _judge_self_or_partner(
+        self, name: str, peer: NodeIdentity, seen: Mapping[NodeIdentity, _Seen], seen_of_absent: list[_Seen]
     ) -> Server:
-        """Judge this server or a partner by its report.
-
-        A partner of an older version sends no report, and is judged by its answers to trial requests.
-        """
         if self._node.inspect.is_muted:
             return Server(name, UNREADY if peer == NO_PEER else UNPROVEN)
-        if peer in seen:
-            return _compared(name, seen[peer], [each for other, each in seen.items() if other != peer], gone)
-        return _by_answers(name, [self._node.inspect.client_address(peer)], seen.values())
+        if peer not in seen:  # a partner of an older version sends no report
+            return _judge_by_answers(name, [self._node.inspect.client_address(peer)], seen.values())
+        seen_of_running = [each for other, each in seen.items() if other != peer]
+        return _judge_by_reports(name, seen[peer], seen_of_running, seen_of_absent)
 
-    def _elsewhere(self, name: str, peer: NodeIdentity, network: str, now: float) -> Server:
+    def _judge_by_last_check(self, name: str, peer: NodeIdentity, network: str, now: float) -> Server:
         """Judge a server that is no partner by its answers in the last ``check``.
 
         Its report is not compared, since it may have clients of its own, as in a mesh.
         """
         seen = _seen_in(network, self._evidence.checked, now)
-        return _by_answers(name, seen[peer].identifiers if peer in seen else [], seen.values())
+        return _judge_by_answers(name, seen[peer].identifiers if peer in seen else [], seen.values())
 
     def counts(self, now: float) -> replies.SubnetCounts:
         """Return the status's "subnet_redundancy" object."""
@@ -422,7 +469,7 @@ class SubnetRedundancy:
 
     def findings(self, settings: Settings, now: float) -> Iterator[Finding]:
         """Report the subnets without a server, and those that a running partner is meant to serve but cannot."""
-        if self._node.inspect.totals().is_learning:  # it may not know its peers yet
+        if self._node.inspect.totals().is_learning:  # this server may not know its peers yet
             return
         judged = self.judgements(now).values()
         yield from _grouped("subnet-unserved", "No server is known to serve", unserved(judged))
@@ -450,9 +497,9 @@ def _grouped(name: str, lead: str, judged: list[Judgement]) -> Iterator[Finding]
     for each in judged:
         by_cause.setdefault(each.text, []).append(each.subnet.network)
     groups = list(by_cause.items())
-    waiting = {each.text for each in judged if each.count(UNREADY)}
+    texts_of_unready = {each.text for each in judged if each.count(UNREADY)}  # a wait may be their cause
     for text, networks in groups[:MAX_NAMED]:
-        causes = WAITS if text in waiting else ()
+        causes = WAITS if text in texts_of_unready else ()
         yield finding(name, f"{lead} {listed(networks)}. {text}", subjects=networks, subnets=networks, causes=causes)
     if more := [network for _, networks in groups[MAX_NAMED:] for network in networks]:
         yield finding(name, f"{lead} {counted(len(more), 'further subnet')}. See `ddhcpctl subnets`.", subjects=more)

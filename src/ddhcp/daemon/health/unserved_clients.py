@@ -65,6 +65,7 @@ def _unanswered(
     what, who = ("lease for", "DHCPv6 client") if ipv6 else ("reply to", "client")
     subnets: list[str] = []
     remedies: list[Remedy] = []
+    # These three values are for a shortage of addresses. The other cases replace them.
     is_failing = found.is_failing
     impact = Impact.NEW_DEVICES
     causes: tuple[str, ...] = SHORTAGES
@@ -83,7 +84,7 @@ def _unanswered(
         cause = f"no address is free in {listed(subnets)}. {shortage_remedy(node, full, redundancy)}"
         is_failing = False  # the finding "pool-full" sets the level, by whether all subnets are full
     else:
-        cause, remedies = _unusable(sum(each.free for each in rooms), redundancy)
+        cause, remedies = _why_free_ones_are_unusable(sum(each.free for each in rooms), redundancy)
     return finding(
         "clients-unanswered",
         f"No {what} {counted(found.clients, who)} for {duration(int(found.seconds))}: {cause}.",
@@ -96,8 +97,13 @@ def _unanswered(
     )
 
 
-def _unusable(free: int, redundancy: RedundancyView) -> tuple[str, list[Remedy]]:
-    """Say why a node cannot use the free addresses, and what helps."""
+def _why_free_ones_are_unusable(free: int, redundancy: RedundancyView) -> tuple[str, list[Remedy]]:
+    """Say why new clients get no address although ``free`` are unused, and what helps.
+
+    The causes are tried in turn: an unreachable peer, a peer that has lost its store, a wait on this server, and a wait
+    on a partner. A server that is back from an absence and waits for its partners (``unconfirmed_s``) reports that wait
+    instead of their silence.
+    """
     addresses = counted(free, "free address", "free addresses")
     cause = f"this server cannot lease any of the {addresses}"
     silent = [peer for peer in redundancy.peers if peer.state == "unreachable"]
@@ -108,10 +114,11 @@ def _unusable(free: int, redundancy: RedundancyView) -> tuple[str, list[Remedy]]
         peer_down = Remedy(commands.PEER_DOWN, names[0])
         remedy = f"Restore contact, or run `{peer_down}` if it is off and will stay off"
         return f"{cause} without {listed(names)}. {remedy}", [peer_down]
+    is_recovering_here = bool(redundancy.recovering_s)  # the phase RECOVERING does not say which server has lost leases
     for peer in redundancy.peers:
-        if peer.phase == RECOVERING and peer.ends_s and not redundancy.recovering_s:
+        if peer.phase == RECOVERING and peer.ends_s and not is_recovering_here:
             return f"{cause}, as {label(peer)} has lost its store, and withholds its share {time_left(peer.ends_s)}", []
-    # Clients are served again once the first share is usable.
+    # This server's own free addresses end the shortage. So the time of a takeover is given only if those have no wait.
     if left_s := max(redundancy.recovering_s, redundancy.unconfirmed_s) or redundancy.takeover_s:
         remedy = WHEN_TO_END if can_be_ended(redundancy) else "Only waiting helps"
         return f"{cause} for another {at_most(left_s)}, as leases unknown to it may be running. {remedy}", []
@@ -148,6 +155,7 @@ def _client(node: Node, chaddr: bytes) -> str:
 
 
 def _address(node: Node, address: Address) -> str:
+    """Format an IPv4 address, or the IPv6 address or prefix for which a number from ``FIRST_SLOT`` on stands."""
     return dotted(address) if address < FIRST_SLOT else str(node.inspect.slots.prefix_at(address))
 
 

@@ -2,6 +2,9 @@
 
 A wait is a period in which a server gives certain addresses to no new client, because leases that it does not know may
 still run on them. Example: a server that has lost its lease store waits until its former leases have expired.
+
+The core gives each wait a reason. The reason's ``addresses`` is the kind of addresses withheld (see ``SUBJECTS``). Its
+``needless_if`` is the condition under which the operator may end the wait early, or "" if there is none.
 """
 
 from __future__ import annotations
@@ -42,43 +45,63 @@ def time_left(ends_s: float) -> str:
     return "without an end" if is_endless(ends_s) else f"for another {at_most(ends_s)}"
 
 
-def _time(wait: WaitView) -> str:
-    return time_left(wait.ends_s)
-
-
 def describe_waits(waits: list[WaitView]) -> str:
     """Describe waits that withhold the same kind of addresses, and when ``end-wait`` is safe for them.
 
-    ``waits`` has the longest first. A subnet with several waits is named once, with its longest.
+    ``waits`` has the longest first. The text gives only the reason of that wait.
     """
-    reason = REASONS[waits[0].reason]
-    time_of_subnet = {subnet: _time(wait) for wait in reversed(waits) for subnet in wait.subnets}
-    subnets_by_time: dict[str, list[str]] = {_time(wait): [] for wait in waits}
-    for subnet in sorted(time_of_subnet):
-        subnets_by_time[time_of_subnet[subnet]].append(subnet)
-    spans = [f"{time} in {listed(names)}" for time, names in subnets_by_time.items() if names] or [_time(waits[0])]
-    text = f"{SUBJECTS[reason.addresses]} are withheld {', and '.join(spans[:MAX_DESCRIBED])}: {reason.because}."
-    where = " on every running server" if waits[0].others else ""
-    if not reason.needless_if:
+    longest = waits[0]
+    reason = REASONS[longest.reason]
+    text = f"{SUBJECTS[reason.addresses]} are withheld {_how_long_and_where(waits)}: {reason.because}."
+    return f"{text} {_when_safe_to_end(longest)}" if reason.needless_if else text
+
+
+def _how_long_and_where(waits: list[WaitView]) -> str:
+    """Return a phrase such as "for another 1h in 10.0.1.0/24, and for another 5m in 10.0.2.0/24".
+
+    A subnet with several waits is named once, with the longest. ``waits`` has the longest first.
+    """
+    subnets_by_time: dict[str, list[str]] = {}
+    named: set[str] = set()
+    for wait in waits:
+        subnets_by_time.setdefault(time_left(wait.ends_s), []).extend(set(wait.subnets) - named)
+        named.update(wait.subnets)
+    if not named:  # the waits apply to all subnets
+        return time_left(waits[0].ends_s)
+    spans = [f"{time} in {listed(sorted(subnets))}" for time, subnets in subnets_by_time.items() if subnets]
+    return ", and ".join(spans[:MAX_DESCRIBED])
+
+
+def _when_safe_to_end(wait: WaitView) -> str:
+    """Say what the operator must know before running ``end-wait``.
+
+    The reason's own condition is about one lost lease store, but the command ends all waits. So a stricter condition
+    applies if several stores are lost, or this server's own. Example: A fails, and its partner B loses its disk. That A
+    was in contact with B until it failed then proves nothing, since B's copies of A's leases are gone.
+    """
+    reason = REASONS[wait.reason]
+    lost_stores = wait.lost if reason.addresses in (PARTNERS_FREE, ENDED) else ()  # by the name of their server
+    is_own_store_lost = "" in lost_stores
+    are_several_lost = len(lost_stores) > 1
+    condition = LISTS_ALL if is_own_store_lost or are_several_lost else reason.needless_if
+    where = " on every running server" if wait.others else ""
+    text = f"If {condition}, `{END_WAIT}`{where} frees them now."
+    if not are_several_lost:
         return text
-    # ``end-wait`` ends all waits, so its condition must cover every lost store. Contact with a partner proves nothing
-    # if that partner's store is lost too.
-    # ``lost`` has the names of the servers whose stores are lost; "" is this server.
-    lost = waits[0].lost if reason.addresses in (PARTNERS_FREE, ENDED) else ()
-    condition = LISTS_ALL if "" in lost or len(lost) > 1 else reason.needless_if
-    names = list(dict.fromkeys(name or "this server" for name in lost))
-    several = f" Leases may be missing from these stores: {listed(names)}." if len(lost) > 1 else ""
-    return f"{text} If {condition}, `{END_WAIT}`{where} frees them now.{several}"
+    names = list(dict.fromkeys(name or "this server" for name in lost_stores))
+    return f"{text} Leases may be missing from these stores: {listed(names)}."
 
 
 def running_waits(inspect: Inspection, address: Address, now: float) -> list[str]:
-    """Describe the waits that withhold an address."""
-    wait = inspect.waits.at(address, now)
-    return ([] if wait is None else [describe_waits([wait])]) + [
-        f"Server {node_text(inspect, node)} decides about this address, and withholds some in its subnet "
-        f"{time_left(ends_s)}. `ddhcpctl explain` on that server says whether this is one of them."
-        for node, ends_s in inspect.waits.of_deciders(address, now).items()
-    ]
+    """Describe this server's wait for an address, and the waits of the partners that would lease the address."""
+    own_wait = inspect.waits.at(address, now)
+    texts = [] if own_wait is None else [describe_waits([own_wait])]
+    for partner, ends_s in inspect.waits.of_deciders(address, now).items():
+        texts.append(
+            f"Server {node_text(inspect, partner)} decides about this address, and withholds some in its subnet "
+            f"{time_left(ends_s)}. `ddhcpctl explain` on that server says whether this is one of them."
+        )
+    return texts
 
 
 def why_withheld(inspect: Inspection, address: Address, now: float) -> list[str]:
@@ -92,7 +115,7 @@ def why_withheld(inspect: Inspection, address: Address, now: float) -> list[str]
 def why_reserved_is_withheld(inspect: Inspection, address: Address, text: str, now: float) -> list[str]:
     """Like :func:`why_withheld`, but for a reserved address or prefix, which the result calls ``text``."""
     because = why_withheld(inspect, address, now)
-    verb = "may be" if inspect.waits.of_deciders(address, now) else "is"
+    verb = "may be" if inspect.waits.of_deciders(address, now) else "is"  # partners report their waits only by subnet
     return [f"{text} {verb} withheld.", *because] if because else []
 
 
@@ -103,21 +126,19 @@ def advice(inspect: Inspection, forecast: Forecast, names: Sequence[str], now: f
     """
     if inspect.is_muted:
         return MUTED
-    peers = [peer for peer in inspect.known_peers(now) if peer.address in forecast.missing]
-    is_cut_off = any(peer.is_running for peer in peers)
+    missing_peers = [peer for peer in inspect.known_peers(now) if peer.address in forecast.missing]
+    is_cut_off = any(peer.is_running for peer in missing_peers)  # a running peer must not be declared down
     missing = sorted(inspect.name_of(node) or str(address_text(node)) for node in forecast.missing)
-    servers = f"{listed(missing)} {'is' if len(missing) == 1 else 'are'}"
+    servers_are = f"{listed(missing)} {'is' if len(missing) == 1 else 'are'}"
     steps = []
     if missing:
-        doubt = "may not know the reservation" if names else "may not know the range"
-        steps.append(
-            f"{servers} out of contact, and {'may still renew the old lease' if forecast.is_bound else doubt}."
-        )
+        steps.append(f"{servers_are} out of contact, and {_risk_of_absence(forecast, is_range=not names)}.")
     if is_cut_off:
         steps.append("Repair the server link.")
     elif missing:
         lines = " and ".join(f"`{Remedy(commands.PEER_DOWN, name)}`" for name in missing)
-        steps.append(f"Restore contact or, if {servers} off and will stay off, run {lines}{_timer(peers, forecast)}.")
+        timer = _timer_note(missing_peers, forecast)
+        steps.append(f"Restore contact or, if {servers_are} off and will stay off, run {lines}{timer}.")
     if forecast.needs_release:
         lines = listed([f"`ddhcpctl release {name}`" for name in names[:MAX_NAMED]], len(names))
         steps.append(f"{'After that, if' if missing else 'If'} the former client is gone, run {lines}.")
@@ -126,12 +147,20 @@ def advice(inspect: Inspection, forecast: Forecast, names: Sequence[str], now: f
     return " ".join([*steps, f"{subject} {'then ' if steps else ''}available {when}."])
 
 
-def _timer(peers: Sequence[ReplicaPeerView], forecast: Forecast) -> str:
-    """Say when these peers are declared down without a command, if they ever are."""
-    ends_s = [peer.ends_s for peer in peers if peer.ends_s is not None and peer.phase != UNCONFIRMED]
-    if not peers or len(ends_s) < len(peers):
+def _risk_of_absence(forecast: Forecast, *, is_range: bool) -> str:
+    """Say why addresses cannot be used while a server is out of contact."""
+    if forecast.is_bound:  # to another client
+        return "may still renew the old lease"
+    return "may not know the range" if is_range else "may not know the reservation"
+
+
+def _timer_note(peers: Sequence[ReplicaPeerView], forecast: Forecast) -> str:
+    """Say when these peers are declared down without a command; "" unless a timer runs for each of them."""
+    # In the phase UNCONFIRMED, ``ends_s`` is the end of this server's own wait, and no timer.
+    timers_s = [peer.ends_s for peer in peers if peer.ends_s is not None and peer.phase != UNCONFIRMED]
+    if not peers or len(timers_s) < len(peers):
         return ""
-    return f" (the timer does that {_within(forecast.timer_s or max(ends_s))})"
+    return f" (the timer does that {_within(forecast.timer_s or max(timers_s))})"
 
 
 def _within(seconds: float) -> str:
@@ -160,26 +189,32 @@ def can_be_ended(view: RedundancyView) -> bool:
     return any(REASONS[wait.reason].needless_if for wait in view.waits)
 
 
-def _for(view: RedundancyView, addresses: str) -> list[WaitView]:
+def _withholding(view: RedundancyView, addresses: str) -> list[WaitView]:
     """Return the running waits that withhold one kind of addresses, the longest first."""
     return [wait for wait in view.waits if REASONS[wait.reason].addresses == addresses]
 
 
 def ended_wait_text(view: RedundancyView, subnets: set[str]) -> str | None:
     """If a wait withholds expired and released addresses in ``subnets``, say for how long; else return None."""
-    waits = [wait for wait in _for(view, ENDED) if not subnets.isdisjoint(wait.subnets)]
-    return f"{SUBJECTS[ENDED]} there are withheld {_time(waits[0])}. {WHEN_TO_END}" if waits else None
+    waits = [wait for wait in _withholding(view, ENDED) if not subnets.isdisjoint(wait.subnets)]
+    if not waits:
+        return None
+    return f"{SUBJECTS[ENDED]} there are withheld {time_left(waits[0].ends_s)}. {WHEN_TO_END}"
 
 
 def takeover_text(view: RedundancyView) -> str | None:
     """Describe the waits for the addresses of the servers that are down, if there are any."""
-    kinds = _for(view, PARTNERS_FREE), _for(view, ENDED)
+    kinds = _withholding(view, PARTNERS_FREE), _withholding(view, ENDED)
     return " ".join(describe_waits(waits) for waits in kinds if waits) or None
 
 
 def verdict_text(view: RedundancyView) -> str | None:
-    """Describe every wait that delays the use of a lost server's addresses, this server's own waits first."""
-    texts = [describe_waits(waits) for kind in (ALL_FREE, OWN_FREE) if (waits := _for(view, kind))]
+    """Describe all running waits, for the operator who declares a peer down; None if there is none.
+
+    The waits for this server's own free addresses come first, since they also delay the takeover.
+    """
+    own_waits = _withholding(view, ALL_FREE), _withholding(view, OWN_FREE)
+    texts = [describe_waits(waits) for waits in own_waits if waits]
     if texts:
         texts.append("Addresses that this server takes over there are withheld at least as long.")
     return " ".join(filter(None, [*texts, takeover_text(view)])) or None
@@ -187,7 +222,7 @@ def verdict_text(view: RedundancyView) -> str | None:
 
 def wait_findings(view: RedundancyView, needed: list[str]) -> Iterator[Finding]:
     """Yield a warning for each kind of withheld addresses. ``needed``: the missing partners that delay a takeover."""
-    if waits := _for(view, ALL_FREE):
+    if waits := _withholding(view, ALL_FREE):
         yield _wait_finding(
             "unconfirmed", f"{describe_waits(waits)} Contact with the partners ends the wait.", view, ALL_FREE
         )
@@ -199,7 +234,7 @@ def wait_findings(view: RedundancyView, needed: list[str]) -> Iterator[Finding]:
             PARTNERS_FREE,
             ENDED,
         )
-    if waits := _for(view, OWN_FREE):
+    if waits := _withholding(view, OWN_FREE):
         yield _wait_finding("recovering", f"{describe_waits(waits)} Known leases are renewed.", view, OWN_FREE)
 
 
@@ -209,7 +244,7 @@ def _wait_finding(name: str, text: str, view: RedundancyView, *kinds: str) -> Fi
     It offers ``end-wait`` only if ``text`` says when that is safe. The text does so if the longest wait of some kind
     has such a condition.
     """
-    groups = [waits for kind in kinds if (waits := _for(view, kind))]
+    groups = [waits for kind in kinds if (waits := _withholding(view, kind))]
     has_condition = any(REASONS[waits[0].reason].needless_if for waits in groups)
     subnets = sorted(subnet for waits in groups for wait in waits for subnet in wait.subnets)
     return finding(name, text, remedies=[END_WAIT] if has_condition else [], subnets=subnets)
