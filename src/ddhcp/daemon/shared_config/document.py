@@ -2,6 +2,9 @@
 
 :func:`read` serves ``ddhcpctl config apply``, and :func:`write` serves the export. An entry is one setting, subnet,
 class, reservation or denied MAC address: a key such as ``subnet 10.0.0.0/24``, with JSON text as its value.
+
+The file may mix IPv4 and IPv6 in one setting, but the IPv6 part is stored as a second entry, ``ipv6 KEY``. So reading
+ends by splitting the entries, and writing begins by joining them (see ``dual_stack``).
 """
 
 from __future__ import annotations
@@ -56,44 +59,66 @@ def read(text: str, source: str, fits_node: Callable[[Values], bool] = lambda va
     A file may be invalid alone because it refers to the node's own settings, such as a class. It is then accepted if
     ``fits_node(values)`` is true.
     """
-    import tomllib  # on demand: a daemon without a file starts faster
-
     settings = parse(text.encode(), source, SHARED)
-    ignored = [key for key in settings.given if key not in SCALARS and key not in _LISTS]
-    for key in ignored:
+    ignored = [*_remove_local_settings(settings), *_local_fields_and_options(settings)]
+    values = _values_as_written(settings, text)
+    inactive = frozenset(re.findall(f"^{_INACTIVE}(.+?)\r?$", text, re.MULTILINE))
+    try:
+        combine(settings, from_flags=Settings())  # only for its validation of the settings against each other
+    except StartError:
+        if not fits_node({key: value for key, value in values.items() if key not in inactive}):
+            raise
+    return Document(values, ignored, inactive, _lines_by_key(settings))
+
+
+def _remove_local_settings(settings: Settings) -> list[str]:
+    """Remove the global settings that nodes do not share, such as paths, and return their keys."""
+    local_keys = [key for key in settings.given if key not in SCALARS and key not in _LISTS]
+    for key in local_keys:
         del settings.given[key]
-    for name, tables in settings.entries.items():
+    return local_keys
+
+
+def _local_fields_and_options(settings: Settings) -> list[str]:
+    """Name what else will not be shared: fields such as ``subnet.interface``, and the server identifier."""
+    names = []
+    for table_name, tables in settings.entries.items():
         local_fields: set[str] = set()
         for entry in tables:
-            local_fields |= entry.values.keys() - shared_fields(name, entry.values).keys()
-        ignored += sorted(f"{name}.{field}" for field in local_fields - {dhcp.HOST_ADDRESS6.name})
-    if OPT_SERVER_ID in settings[dhcp.GLOBAL_OPTIONS]:
-        ignored.append(option_key(OPT_SERVER_ID))
+            local_fields |= entry.values.keys() - shared_fields(table_name, entry.values).keys()
+        # The parser makes this field from the IPv6 part of ``address``, which is shared.
+        local_fields.discard(dhcp.HOST_ADDRESS6.name)
+        names += sorted(f"{table_name}.{field}" for field in local_fields)
+    if OPT_SERVER_ID in settings[dhcp.GLOBAL_OPTIONS]:  # each server needs an identifier of its own
+        names.append(option_key(OPT_SERVER_ID))
+    return names
+
+
+def _values_as_written(settings: Settings, text: str) -> Values:
+    """Return the entries in the operator's own spelling, such as "1h" for 3600 seconds, which ``settings`` has lost."""
+    import tomllib  # on demand: a daemon without a file starts faster
+
     root = tomllib.loads(decode(text.encode()))
 
     def as_written(place: tuple[str | int, ...], parsed: Any, convert: _Convert) -> object:
-        """Prefer the operator's own spelling, such as "1h" for 3600 seconds."""
         value: Any = root
         try:
             for part in place:
                 value = value[part]
-        except KeyError:
+        except KeyError:  # the file does not have the setting at this place
             return convert(parsed)
         return value
 
-    values = _values(settings, as_written)
-    root.clear()  # frees memory before the validation below, which needs the most
-    inactive = frozenset(re.findall(f"^{_INACTIVE}(.+?)\r?$", text, re.MULTILINE))
-    try:
-        combine(settings, Settings())
-    except StartError:
-        if not fits_node({key: value for key, value in values.items() if key not in inactive}):
-            raise
+    return _values(settings, as_written)
+
+
+def _lines_by_key(settings: Settings) -> dict[str, int | None]:
+    """Return the line at which each setting and table begins. Of several tables with one key, the first counts."""
     places: dict[str, Place] = {key: setting.place for key, setting in SCALARS.items()}
     for table in TABLES.values():
         for entry in settings.all_of(table):
             places.setdefault(table_key(table, entry), entry.place)
-    return Document(values, ignored, inactive, {key: line_of(settings.lines, place) for key, place in places.items()})
+    return {key: line_of(settings.lines, place) for key, place in places.items()}
 
 
 def values_of(settings: Settings) -> Values:
@@ -116,6 +141,7 @@ def _values(settings: Settings, toml_value: _TomlValue) -> Values:
     for name, table in TABLES.items():
         keys = []
         for entry in settings.all_of(table):
+            # A device with a reservation in each of two subnets gets "reservation MAC" and "reservation MAC #2".
             key = unused_key(table_key(table, entry), by_key)
             keys.append(key)
             written = toml_value(entry.place, entry.values, to_toml_table)
@@ -125,7 +151,8 @@ def _values(settings: Settings, toml_value: _TomlValue) -> Values:
         if table is not dhcp.RESERVATION and keys != sorted(keys):
             by_key[ORDER + name] = keys
     parts = dual_stack.split({key: json.dumps(value) for key, value in by_key.items()})
-    return {**{key: value for key, value in parts.items() if value is not None}, **labels.to_values(settings[LABELS])}
+    entries = {key: value for key, value in parts.items() if value is not None}  # None stands for an empty part
+    return {**entries, **labels.to_values(settings[LABELS])}
 
 
 def write(values: Values) -> str:

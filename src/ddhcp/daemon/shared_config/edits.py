@@ -107,7 +107,7 @@ def merge(current: Values, fragment: Values) -> Changes:
     parts = (part for key in given for part in (key, IPV6 + key))
     old = dual_stack.join_text({key: current[key] for key in parts if try_parse(key, current.get(key))})
     for key in given.keys() & old.keys():
-        if key.partition(" ")[0] in TABLES:
+        if key.partition(" ")[0] in TABLES:  # a subnet, class or reservation
             given[key] = json.dumps(_merged_fields(json.loads(old[key]), json.loads(given[key])))
     changes = dual_stack.split(given)
     for table in _ORDERED_TABLES:
@@ -167,10 +167,10 @@ def remove_tables(current: Values, keys: Sequence[str], *, prune: bool) -> Chang
 
     if prune:
         for key, value in reservations(current).items():
-            reserved = _reserved(try_parse(key, value) or {})
+            reserved = _addresses_in(try_parse(key, value) or {})
             remaining = list(filter(stays, reserved))
             if remaining != reserved:
-                unsplit[key] = json.dumps(_with_reserved(json.loads(value), remaining)) if remaining else None
+                unsplit[key] = json.dumps(_with_addresses(json.loads(value), remaining)) if remaining else None
     changes = dual_stack.split(unsplit)
     for table in _ORDERED_TABLES:
         if ORDER + table.name in current:
@@ -254,10 +254,10 @@ def unreserve(current: Values, device: bytes, address: Reserved | None, subnet: 
     hosts = reservations(current)
     changes: dict[str, str | None] = {}
     for key in keys_in(current, device, subnet):
-        reserved = _reserved(try_parse(key, hosts[key]))
+        reserved = _addresses_in(try_parse(key, hosts[key]))
         if address is None or address in reserved:
             others = [] if address is None else [each for each in reserved if each != address]
-            changes[key] = json.dumps(_with_reserved(json.loads(hosts[key]), others)) if others else None
+            changes[key] = json.dumps(_with_addresses(json.loads(hosts[key]), others)) if others else None
     return dual_stack.split(changes)
 
 
@@ -279,38 +279,61 @@ def reserve(current: Values, hosts: Sequence[HostEdit]) -> tuple[Changes, list[s
     A device can have one reservation per subnet. If ``hosts`` gives a device two IPv4 addresses, the second address
     therefore goes into another reservation instead of overwriting the first. The same holds for IPv6.
     """
-    values = dict(reservations(current))  # this and the next two follow the edits, so that each edit sees earlier ones
-    keys_by_device = reservations_by_device(values)
-    taken_keys = {**current, **values}
-    changes: dict[str, str | None] = {}
-    keys = []
-    already_set: set[tuple[str, type]] = set()  # the key and the type of address of each edit so far
-    for host in hosts:
-        address_type = type(host.address)
+    batch = _ReservationBatch(current)
+    keys = [batch.apply(host) for host in hosts]
+    return dual_stack.split(batch.changes), keys
+
+
+class _ReservationBatch:
+    """Applies several edits of reservations in turn, so that each sees the result of the earlier ones."""
+
+    def __init__(self, current: Values) -> None:
+        self.changes: dict[str, str | None] = {}  # with the IPv4 and IPv6 parts joined
+        self._values = dict(reservations(current))
+        self._keys_by_device = reservations_by_device(self._values)
+        self._taken_keys = {**current, **self._values}
+        self._already_set: set[tuple[str, type]] = set()  # the key and the type of address of each edit so far
+
+    def apply(self, host: HostEdit) -> str:
+        """Add or update one reservation, and return its key."""
         device = host.old_mac or host.mac
+        key = self._key_to_update(device, host)
+        if key is None:
+            fields = _edited({host.kind: host.mac.hex(":")}, [], host)
+            key = self._new_key(host.mac)
+        elif device == host.mac:
+            fields = _edited(json.loads(self._values[key]), _addresses_in(self._parsed(key)), host)
+        else:  # the reservation moves to another MAC address, which its key must contain
+            fields = json.loads(self._values[key])
+            fields["mac"] = [(host.mac if mac == device else mac).hex(":") for mac in self._parsed(key)["mac"]]
+            fields = _edited(fields, _addresses_in(self._parsed(key)), host)
+            self._remove(key, device)
+            key = self._new_key(host.mac)
+        self.changes[key] = self._values[key] = self._taken_keys[key] = json.dumps(fields)
+        self._already_set.add((key, type(host.address)))
+        return key
+
+    def _parsed(self, key: str) -> Any:
+        return try_parse(key, self._values[key])
+
+    def _key_to_update(self, device: bytes, host: HostEdit) -> str | None:
+        """Choose which of a device's reservations an edit is about; None if a new one is needed."""
         candidates = [
             key
-            for key in keys_by_device.get(device, ())
-            if _is_in(try_parse(key, values[key]) or {}, host.subnet) and (key, address_type) not in already_set
+            for key in self._keys_by_device.get(device, ())
+            if _is_in(self._parsed(key) or {}, host.subnet) and (key, type(host.address)) not in self._already_set
         ]
-        key = _closest(values, candidates, host.address)  # None: a new reservation is needed
-        fields: dict[str, Any] = json.loads(values[key]) if key else {host.kind: host.mac.hex(":")}
-        reserved = _reserved(try_parse(key, values[key])) if key else []
-        if key and device != host.mac:
-            # The reservation moves to another MAC address. Its key contains that address, so it gets a new key.
-            macs = try_parse(key, values[key])["mac"]
-            fields["mac"] = [(host.mac if mac == device else mac).hex(":") for mac in macs]
-            changes[key] = None
-            key = None
-            keys_by_device[device] = [each for each in keys_by_device[device] if not _is_removed(each, changes)]
-        fields = _edited(fields, reserved, host)
-        if key is None:
-            key = unused_key(RESERVATION + host.mac.hex(":"), taken_keys)
-            keys_by_device.setdefault(host.mac, []).append(key)
-        changes[key] = values[key] = taken_keys[key] = json.dumps(fields)
-        already_set.add((key, address_type))
-        keys.append(key)
-    return dual_stack.split(changes), keys
+        return _closest(self._values, candidates, host.address)
+
+    def _new_key(self, device: bytes) -> str:
+        key = unused_key(RESERVATION + device.hex(":"), self._taken_keys)
+        self._keys_by_device.setdefault(device, []).append(key)
+        return key
+
+    def _remove(self, key: str, device: bytes) -> None:
+        self.changes[key] = None
+        remaining = [each for each in self._keys_by_device[device] if not _is_removed(each, self.changes)]
+        self._keys_by_device[device] = remaining
 
 
 def _is_removed(key: str, changes: Changes) -> bool:
@@ -319,7 +342,7 @@ def _is_removed(key: str, changes: Changes) -> bool:
 
 def _edited(fields: dict[str, Any], reserved: Sequence[Reserved], host: HostEdit) -> dict[str, Any]:
     """Return a reservation's TOML table after an edit. ``reserved``: its addresses before the edit."""
-    fields = _with_address(fields, reserved, host)
+    fields = _with_edited_address(fields, reserved, host)
     if host.name:
         fields["hostname"] = host.name
     elif host.replaces:
@@ -328,16 +351,16 @@ def _edited(fields: dict[str, Any], reserved: Sequence[Reserved], host: HostEdit
     return _with_subnets(_with_values(fields, host), host, had_settings=had_settings)
 
 
-def _with_address(fields: dict[str, Any], reserved: Sequence[Reserved], host: HostEdit) -> dict[str, Any]:
+def _with_edited_address(fields: dict[str, Any], reserved: Sequence[Reserved], host: HostEdit) -> dict[str, Any]:
     """Return a reservation's TOML table with the edit's address in place of the ``reserved`` address of that kind.
 
     An edit that ``replaces`` the reservation and has no address removes the IPv4 address.
     """
     if host.address is not None:
         others = [each for each in reserved if not isinstance(each, type(host.address))]
-        return _with_reserved(fields, [*others, host.address])
+        return _with_addresses(fields, [*others, host.address])
     if host.replaces:
-        return _with_reserved(fields, [each for each in reserved if not isinstance(each, IPv4Address)])
+        return _with_addresses(fields, [each for each in reserved if not isinstance(each, IPv4Address)])
     return fields
 
 
@@ -378,18 +401,20 @@ def _with_subnets(fields: dict[str, Any], host: HostEdit, *, had_settings: bool)
     if host.subnet is None:
         return fields
     gets_first_settings = not had_settings and not _CLIENT_SETTINGS.isdisjoint(fields)
-    has_one_address = len(_reserved(parsed)) == 1
-    if (gets_first_settings and has_one_address) or not _is_in(parsed, host.subnet):
+    has_one_address = len(_addresses_in(parsed)) == 1
+    would_spread_settings = gets_first_settings and has_one_address  # to the subnets in which the device has no address
+    is_tied_by_address = _is_in(parsed, host.subnet)
+    if would_spread_settings or not is_tied_by_address:
         return fields | {dhcp.IN_SUBNETS.name: [str(host.subnet)]}
     return fields
 
 
-def _reserved(fields: Mapping[str, Any]) -> list[Reserved]:
+def _addresses_in(fields: Mapping[str, Any]) -> list[Reserved]:
     """List the IPv4 address, IPv6 address and prefix that a parsed reservation has."""
     return [fields[x.name] for x in (dhcp.HOST_ADDRESS, dhcp.HOST_ADDRESS6, dhcp.HOST_PREFIX) if x.name in fields]
 
 
-def _with_reserved(fields: dict[str, Any], reserved: Sequence[Reserved]) -> dict[str, Any]:
+def _with_addresses(fields: dict[str, Any], reserved: Sequence[Reserved]) -> dict[str, Any]:
     """Return a reservation's TOML table with exactly these addresses and this prefix."""
     addresses = [str(x) for x in sorted(reserved, key=lambda x: x.version) if not isinstance(x, IPv6Network)]
     prefix = next((str(each) for each in reserved if isinstance(each, IPv6Network)), None)
@@ -402,7 +427,7 @@ def _closest(values: Values, keys: Sequence[str], address: Reserved | None) -> s
     wanted = IPv4Address(0) if address is None else address
 
     def distance(key: str) -> float:
-        alike = [each for each in _reserved(try_parse(key, values[key])) if isinstance(each, type(wanted))]
+        alike = [each for each in _addresses_in(try_parse(key, values[key])) if isinstance(each, type(wanted))]
         # The more leading bits two addresses have in common, the smaller their XOR.
         return _number(alike[0]) ^ _number(wanted) if alike else math.inf
 

@@ -39,33 +39,39 @@ def amended(current: Effective, before: HostIndex, after: HostIndex, local: OwnH
     """Return the configuration with the records of ``after``; None if it has to be built from all entries."""
     old, new = before.shared, after.shared
     changed = new.changed_since(old.digests)
+    if changed is None or current.is_outdated:  # the difference to ``current`` is not known
+        return None
     # While any shared entry (``rejected``) or local reservation (``stranded``) is left out as invalid, a change may
     # make it valid, which only a full rebuild notices.
-    if changed is None or current.is_outdated or current.rejected or current.stranded:
+    if current.rejected or current.stranded:
         return None
     keys = {key for key in changed if is_entry(key) and (key in old.values or key in new.values)}
     if not all(_stands_alone(key, index, local) for key in keys for index in (before, after)):
         return None
-    added = {key for key in keys if key in new.values}
-    excerpt = RecordMap({key: new.records[key] for key in sorted(after.context | added)})
+    remaining = {key for key in keys if key in new.values}  # the others were removed
+    excerpt = RecordMap({key: new.records[key] for key in sorted(after.context | remaining)})
     trial = overlay(local.context, excerpt, build)
     if trial.rejected or trial.stranded:
         return None
-    # Something else has changed since the last build, such as the address of an interface.
-    if _apart_from_hosts(trial) != _apart_from_hosts(current):
+    if _apart_from_policy(trial) != _apart_from_policy(current):  # for example, an interface has another address now
         return None
     return _spliced(current, trial, new, keys)
 
 
 def _stands_alone(key: str, index: HostIndex, local: OwnHosts) -> bool:
     """Whether an entry is, or would be, a reservation on which no other entry depends."""
-    if not key.startswith(RESERVATION) or key in index.context or IPV6 + key in index.shared.values:
+    if not key.startswith(RESERVATION):
         return False
+    assigns_class = key in index.context
+    has_ipv6_part = IPV6 + key in index.shared.values  # the index does not show clashes in IPv6
+    if assigns_class or has_ipv6_part:
+        return False
+    # No other reservation, local or shared, may have any of its identifiers, its address or its key.
     return all(claim not in local.claims and len(index.claimants[claim]) == 1 for claim in index.claims(key))
 
 
-def _apart_from_hosts(effective: Effective) -> object:
-    """Return a value that is equal for two configurations that agree in what the node derives from its host.
+def _apart_from_policy(effective: Effective) -> object:
+    """Return a value that is equal for two configurations that agree in what the node derives from its machine.
 
     It leaves out the policy and the pool's further ranges, since reservations change both.
     """
@@ -86,16 +92,16 @@ def _spliced(current: Effective, trial: Effective, shared: RecordMap, keys: set[
     tables = list(current.settings.all_of(dhcp.RESERVATION))
     removed: list[Reservation] = []
     added: list[Reservation] = []
-    for key in keys:
+    for key in keys:  # take the former versions out
         if key in current.shared.values:
-            index = bisect_left(order, position_of(current.shared, key, key))
+            index = bisect_left(order, position_of(current.shared, key, entry=key))
             del order[index], tables[local_count + index]
             removed.append(hosts.pop(local_count + index))
     built = zip(trial.settings.all_of(dhcp.RESERVATION), trial.config.policy.reservations, strict=True)
     shared_built = ((table, host) for table, host in built if table.is_shared)
-    for position, (table, host) in zip(trial.order, shared_built, strict=True):
+    for position, (table, host) in zip(trial.order, shared_built, strict=True):  # put the new versions in
         _, _, key = position
-        if key in keys:
+        if key in keys:  # the others are only context
             index = bisect_left(order, position)
             order.insert(index, position)
             tables.insert(local_count + index, table)

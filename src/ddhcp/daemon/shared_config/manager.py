@@ -136,7 +136,7 @@ class ConfigManager:
         current = self.effective
         here = current if shared is current.shared else self._overlay(current.local, shared)
         invalid = set(here.rejected)
-        if invalid:
+        if invalid:  # keep those that are valid without this node's file; no real configuration is built for that
             without_local_settings = overlay(Settings(), shared, lambda settings: current.config)
             invalid &= without_local_settings.rejected.keys()
         return {key: value for key, value in shared.values.items() if key not in invalid}
@@ -218,24 +218,19 @@ class ConfigManager:
                 for key, value in make(before).items()
                 if not entries.is_equivalent(key, value, before.value_of(key))
             }
-            if not has_key and not all(entries.is_basic(k.removeprefix(CONFLICT), v) for k, v in changes.items()):
+            if not has_key and _needs_key(changes):
                 raise NotEditable(NEEDS_KEY)
             if not changes:
                 return _Outcome(Edit(before, changes))
-            at = int(time.time())
-            logged = change_log.completed(before)
-            shared = logged.edited(changes, author, name, at)
-            labels.require_room(before, shared)
-            difference = change_log.difference_of(before, changes)
-            if difference or any(key.startswith(CONFLICT) for key in changes):
-                # ``describe`` reads only the version, the author and the time of this record.
-                this_edit = Record("", None, logged.next_version(at), author, name, max(at, 1))
-                shared = change_log.completed(shared.merged([change_log.describe(this_edit, origin, difference)]))
+            shared = _with_logged_edit(before, changes, origin, author, name)
             effective = self._build_changed(current, shared)
             _require_valid(current, effective, changes, may_be_inactive)
-            if not dry_run and (error := self._save(effective.shared)):
+            edit = Edit(before, changes, configurations=(current, effective))
+            if dry_run:
+                return _Outcome(edit)
+            if error := self._save(effective.shared):
                 raise NotEditable(f"nothing was changed: {error}")
-            return _Outcome(Edit(before, changes, configurations=(current, effective)), None if dry_run else effective)
+            return _Outcome(edit, effective)
 
         return self._submit(work)
 
@@ -356,6 +351,25 @@ class ConfigManager:
             )  # fmt: skip
 
 
+def _needs_key(changes: Changes) -> bool:
+    return not all(entries.is_basic(key.removeprefix(CONFLICT), value) for key, value in changes.items())
+
+
+def _with_logged_edit(before: RecordMap, changes: Changes, origin: Origin, author: str, author_name: str) -> RecordMap:
+    """Return the records after an edit on this node, with its record in the change log. Raises ValueError."""
+    at = int(time.time())
+    logged = change_log.completed(before)
+    after = logged.edited(changes, author, author_name, at)
+    labels.require_room(before, after)
+    difference = change_log.difference_of(before, changes)
+    touches_conflict = any(key.startswith(CONFLICT) for key in changes)
+    if not difference and not touches_conflict:  # nothing that operators edit, such as a remembered host name
+        return after
+    # ``describe`` reads only the version, the author and the time of this record.
+    this_edit = Record("", None, logged.next_version(at), author, author_name, edited_at=max(at, 1))
+    return change_log.completed(after.merged([change_log.describe(this_edit, origin, difference)]))
+
+
 def _require_valid(before: Effective, after: Effective, changes: Changes, is_exempt: Callable[[str], bool]) -> None:
     """Raise ValueError, beginning with the key to blame, if a configuration edit makes any entry invalid."""
     for key, reason in after.rejected.items():
@@ -364,6 +378,7 @@ def _require_valid(before: Effective, after: Effective, changes: Changes, is_exe
         if key in changes:
             raise ValueError(f"{key}: {reason}")
         if key not in before.rejected:
+            # The edit has made another entry invalid. If it took that entry's address, blame the edit's own key.
             address = entries.reserved_address(key, after.shared.values[key])
             for changed_key, value in changes.items():
                 if address and entries.reserved_address(changed_key, value) == address:

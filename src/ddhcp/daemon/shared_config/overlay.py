@@ -41,7 +41,8 @@ _OPTION_KEYS: Final[Mapping[str, Callable[[int], str]]] = {
 }
 
 Build = Callable[[Settings], NodeConfig]  # raises StartError if the settings are invalid on this host
-Place = tuple[str | int, ...]  # the path of a setting in a TOML file, such as ("reservation", 3, "address")
+# The path of a setting in a TOML file, such as ("reservation", 3, "address"). The first two items name the table.
+Place = tuple[str | int, ...]
 Position = tuple[int, bool, str]  # see ``position_of``; the last item is the reservation's key
 
 
@@ -75,13 +76,21 @@ def standing_alone(local: Settings, build: Build) -> Effective:
     stranded = list[Problem]()
     while True:
         try:
-            combine(settings, Settings())  # validates the settings against each other
-            return Effective(local, EMPTY, settings, build(settings), {}, {}, stranded=tuple(stranded))
+            _validated(settings)
+            return Effective(
+                local, EMPTY, settings, build(settings), overridden={}, rejected={}, stranded=tuple(stranded)
+            )
         except InvalidSettings as error:
             stranded += error.problems
-            if any(problem.place[:1] != (dhcp.RESERVATION.name,) for problem in error.problems):
+            are_of_reservations = all(problem.place[:1] == (dhcp.RESERVATION.name,) for problem in error.problems)
+            if not are_of_reservations:
                 raise_problems(local, stranded)
             settings = _without(local, stranded)
+
+
+def _validated(settings: Settings) -> Settings:
+    """Check the settings against each other. Raises :class:`InvalidSettings`."""
+    return combine(settings, from_flags=Settings())
 
 
 def _without(local: Settings, problems: Sequence[Problem]) -> Settings:
@@ -92,13 +101,7 @@ def _without(local: Settings, problems: Sequence[Problem]) -> Settings:
 
 def overlay(local: Settings, shared: RecordMap, build: Build) -> Effective:
     """Build the node's configuration. Raises :class:`StartError` only if :func:`standing_alone` does."""
-    parsed = {}  # the shared entries that have not been rejected so far
-    rejected = {}
-    for key, value in shared.values.items():
-        try:
-            parsed[key] = entries.parse(key, value)
-        except ValueError as error:
-            rejected[key] = str(error)
+    parsed, rejected = _parse_entries(shared)  # an entry that is blamed moves from the first to the second
     local_only = cache(partial(standing_alone, local, build))  # built only if it is needed
     rounds = 0
     usable_local = local
@@ -106,7 +109,7 @@ def overlay(local: Settings, shared: RecordMap, build: Build) -> Effective:
     while parsed:
         merge = _Merge(usable_local, shared, parsed, stranded_count=len(stranded))
         try:
-            settings = combine(merge.settings, Settings())
+            settings = _validated(merge.settings)
             config = build(settings)
             return Effective(
                 local, shared, settings, config, merge.overridden, rejected, merge.order, stranded=tuple(stranded)
@@ -114,21 +117,34 @@ def overlay(local: Settings, shared: RecordMap, build: Build) -> Effective:
         except StartError as error:
             problems = error.problems if isinstance(error, InvalidSettings) else [Problem(str(error))]
         first_problem = str(problems[0])
+        # Leave something out: the shared entries that the problems point at; or else the local reservations that need
+        # a missing shared entry; or else the shared entries that a search finds.
         blamed = merge.blame(problems)
         if not blamed:
-            # No problem points at a shared entry. The cause is a local reservation, or else has to be searched for.
             newly_stranded = _of_dependent_hosts(problems, local_only())
             if newly_stranded:
                 stranded += newly_stranded
                 usable_local = _without(local, stranded)
                 continue
-            blamed = dict.fromkeys(_suspects(local_only(), shared, parsed, build), first_problem)
+            blamed = dict.fromkeys(_search_for_cause(local_only(), shared, parsed, build), first_problem)
         rounds += 1
         if rounds >= _MAX_ROUNDS:  # give up, and reject all shared entries
             blamed = dict.fromkeys(parsed, first_problem)
         rejected |= blamed
         parsed = {key: value for key, value in parsed.items() if key not in rejected}
     return replace(local_only(), shared=shared, rejected=rejected)
+
+
+def _parse_entries(shared: RecordMap) -> tuple[dict[str, Any], dict[str, str]]:
+    """Return the parsed value of each entry that is valid by itself, and the reason for each that is not."""
+    parsed = {}
+    rejected = {}
+    for key, value in shared.values.items():
+        try:
+            parsed[key] = entries.parse(key, value)
+        except ValueError as error:
+            rejected[key] = str(error)
+    return parsed, rejected
 
 
 def _of_dependent_hosts(problems: Iterable[Problem], alone: Effective) -> list[Problem]:
@@ -143,10 +159,11 @@ def position_of(shared: RecordMap, key: str, entry: str) -> Position:
     If two reservations have one address, validation blames the later in the list. The newer edit is to win, so it goes
     first. ``entry`` is the key under which the reservation is stored: ``key``, or ``ipv6 KEY`` if it has no IPv4 part.
     """
-    return -shared.records[entry].version, entry != key, key
+    has_only_ipv6 = entry != key
+    return -shared.records[entry].version, has_only_ipv6, key
 
 
-def _suspects(alone: Effective, shared: RecordMap, parsed: Mapping[str, Any], build: Build) -> list[str]:
+def _search_for_cause(alone: Effective, shared: RecordMap, parsed: Mapping[str, Any], build: Build) -> list[str]:
     """Find the shared entries that cause a validation error which names none of them.
 
     One group of entries after another is omitted, until the rest builds: the reservations, each global setting (newest
@@ -162,7 +179,7 @@ def _suspects(alone: Effective, shared: RecordMap, parsed: Mapping[str, Any], bu
         rest = {key: without_hosts[key] for key in without_hosts.keys() - group}
         try:
             merge = _Merge(alone.settings, shared, rest, stranded_count=len(alone.stranded))
-            build(combine(merge.settings, Settings()))
+            build(_validated(merge.settings))
         except StartError:
             continue
         return group
@@ -202,6 +219,7 @@ class _Merge:
             else:
                 keys = [key for key in entries.keys_of(table, shared.values) if key in self._parts]
                 merged.entries[table.name] = self._tables(table, keys)
+        # So far the keys are those of joined entries. One that has only an IPv6 part is stored as ``ipv6 KEY``.
         self.overridden = {dual_stack.entry_of(key, self._parts): why for key, why in self.overridden.items()}
 
     def _add_scalars(self) -> None:
@@ -231,7 +249,8 @@ class _Merge:
 
     def _placed_entry(self, table: Entries, key: str) -> Entry:
         """Turn a shared subnet, class or reservation into a table of the settings, at a place that is unused."""
-        place = (table.name, len(self._local.all_of(table)) + self._stranded_count + len(self._key_by_place))
+        after_local_tables = len(self._local.all_of(table)) + self._stranded_count
+        place = (table.name, after_local_tables + len(self._key_by_place))  # that length grows with every call
         self._key_by_place[place] = key
         return Entry(self._joined[key], place, is_shared=True)
 
@@ -268,24 +287,23 @@ class _Merge:
         The first matching subnet wins, so local subnets go first. The last matching class wins, so local classes go
         as late as possible. Example: shared classes A, B, C and local classes B, X give A, B, C, X.
         """
-        tables = list(self._local.all_of(table))  # shared tables without a local namesake are appended
-        local_indexes: dict[str, int] = {}
-        for number, entry in enumerate(tables):
-            local_indexes[entries.unused_key(entries.table_key(table, entry), local_indexes)] = number
-        order = list(range(len(tables))) if table is dhcp.SUBNET else []  # indexes into ``tables``
-        local_count = len(tables)
-        placed = len(order)  # how many local tables are in ``order``
+        local = list(self._local.all_of(table))
+        index_by_key: dict[str, int] = {}
+        for number, entry in enumerate(local):
+            index_by_key[entries.unused_key(entries.table_key(table, entry), index_by_key)] = number
+        # An index into ``local`` stands for a local table, since a later key may still merge fields into that table.
+        result: list[int | Entry] = list(range(len(local))) if table is dhcp.SUBNET else []
+        next_local = len(result)  # the first local table that is not in the result yet
         for key in keys:
-            index = local_indexes.get(key)
-            if index is None:
-                order.append(len(tables))
-                tables.append(self._placed_entry(table, key))
+            namesake = index_by_key.get(key)
+            if namesake is None:
+                result.append(self._placed_entry(table, key))
             else:
-                tables[index] = self._merge_fields(key, tables[index])
-                order += range(placed, index + 1)  # this local table, after the local ones that precede it
-                placed = max(placed, index + 1)
-        order += range(placed, local_count)
-        return tuple(tables[index] for index in order)
+                local[namesake] = self._merge_fields(key, local[namesake])
+                result += range(next_local, namesake + 1)  # the namesake, after the local tables that precede it
+                next_local = max(next_local, namesake + 1)
+        result += range(next_local, len(local))
+        return tuple(local[item] if isinstance(item, int) else item for item in result)
 
     def _merge_fields(self, key: str, local: Entry) -> Entry:
         """Combine a shared subnet or class with its local namesake, whose fields and options take precedence."""
@@ -312,15 +330,19 @@ class _Merge:
         }
         blamed = {}
         for problem in problems:
-            place = problem.place[:2]
-            if len(place) == 2 and place[0] == dhcp.GLOBAL_OPTIONS.key and is_option(str(place[1])):
-                place = (place[0], code_of(str(place[1])))
-            if key := self._key_by_place.get(place):
+            if key := self._key_by_place.get(_place_of_entry(problem)):
                 reason = str(problem).removeprefix(f"{key}: ")
                 is_about_ipv6_part = isinstance(problem, Ipv6Problem) and IPV6 + key in self._parts
                 key = IPV6 + key if is_about_ipv6_part else dual_stack.entry_of(key, self._parts)
                 blamed[key] = re.sub(r"\w+\[\d+\]", lambda m: labels.get(m[0], m[0]), reason)
         return blamed
+
+
+def _place_of_entry(problem: Problem) -> Place:
+    """Return the place of the table, setting or option that a problem is about. An option is given by its code."""
+    place = problem.place[:2]
+    is_global_option = len(place) == 2 and place[0] == dhcp.GLOBAL_OPTIONS.key and is_option(str(place[1]))
+    return (place[0], code_of(str(place[1]))) if is_global_option else place
 
 
 def _families(host: Entry) -> set[int]:

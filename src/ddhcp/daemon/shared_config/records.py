@@ -31,8 +31,8 @@ MAX_SIZES: Final = {"bytes": 8 << 20, "values": SHARED.values}
 # Older tombstones are dropped, so a node that has missed more removals than this brings removed entries back.
 MAX_TOMBSTONES: Final = 32_768
 MAX_RECORDS: Final = 2 * MAX_ENTRIES + MAX_TOMBSTONES
-# How far a record's version may be ahead of Unix time. The limit moves with the clock, so no record can win forever. It
-# leaves room for a node that starts in 1970, and stays below the 2^32 by which version 0.3 lets a version leap.
+# How far a record's version may be ahead of Unix time, so that no record can win forever. About 100 years: a node
+# whose clock starts in 1970 still accepts today's edits. It is less than 2^32, the largest leap that ddhcp 0.3 accepts.
 MAX_AHEAD_S: Final = 3 << 30
 MAX_ANCESTORS: Final = 8  # authors in a record's version vector
 MAX_ENCODED_BYTES: Final = 64 << 20  # uncompressed
@@ -113,6 +113,7 @@ class _Index:
         return _Index(*(getattr(self, each.name).copy() for each in fields(self)))
 
     def update(self, removed: Iterable[Record], added: Iterable[Record]) -> None:
+        """Take the ``removed`` records out of the index, then put the ``added`` ones in."""
         for record in removed:
             if record.is_edit:
                 del self.edits[bisect_left(self.edits, (record.version, record.author, record.key))]
@@ -206,7 +207,10 @@ class RecordMap:
     def latest(self) -> Record | None:
         """A record of the most recent configuration edit."""
         edits = self._index.edits
-        return max(self.records_of(*edits[-1][:2]), key=lambda record: record.precedence) if edits else None
+        if not edits:
+            return None
+        version, author, _ = edits[-1]
+        return max(self.records_of(version, author), key=lambda record: record.precedence)
 
     @property
     def version(self) -> int:
@@ -218,8 +222,9 @@ class RecordMap:
         edits = self._index.edits
         at = bisect_left(edits, (version,))
         while at < len(edits):
-            yield edits[at][:2]
-            at = self._end_of(*edits[at][:2])
+            edit_version, author, _ = edits[at]
+            yield edit_version, author
+            at = self._end_of(edit_version, author)
 
     def records_of(self, version: int, author: str) -> list[Record]:
         """Return the records of entries and labels that an edit set or removed, unless a later edit changed them."""
@@ -229,16 +234,19 @@ class RecordMap:
 
     def _end_of(self, version: int, author: str) -> int:
         """Return the position in the sorted ``edits`` just after the keys of one edit."""
-        return bisect_left(self._index.edits, (version, author + "\0"))
+        return bisect_left(self._index.edits, (version, author + "\0"))  # the next text after ``author``
 
     @cached_property
     def conflicts(self) -> list[tuple[Record, Record]]:
         """The unresolved pairs of concurrent edits to one configuration entry, as (winner, loser)."""
-        return [
-            (winner, loser._replace(value=loser.previous))
-            for key, loser in self._index.losers.items()
-            if (winner := self.records.get(key.removeprefix(CONFLICT))) and winner.version == loser.version
-        ]
+        pairs = []
+        for key, loser in self._index.losers.items():
+            # See ``_conflict_record``: the record has the winner's version, and the lost value in ``previous``. A later
+            # edit of the entry has another version, and so resolves the conflict.
+            winner = self.records.get(key.removeprefix(CONFLICT))
+            if winner and winner.version == loser.version:
+                pairs.append((winner, loser._replace(value=loser.previous)))
+        return pairs
 
     def changed_since(self, digests: Sequence[int]) -> set[str] | None:
         """Return the keys whose records have changed since this map had ``digests``; None if that is not known."""
@@ -284,37 +292,55 @@ class RecordMap:
         """Merge configuration records, keeping the latest edit of each key. Returns ``self`` if nothing changes."""
         records = dict(self.records)
         digests = list(self.digests)
-        pending = [record for record in incoming if record.version > 0]
-        before: dict[str, Record | None] = {}  # the replaced record of each changed key
-        while pending:
-            record = pending.pop()
-            old = records.get(record.key)
-            if old is not None:
-                if record.precedence <= old.precedence:
-                    continue
-                digests[_bucket(old.key)] ^= _digest(old)
-                if _is_conflict(record, old):
-                    pending.append(_conflict_record(record, old))
-            elif len(records) >= MAX_RECORDS:
-                continue
-            before.setdefault(record.key, old)
-            records[record.key] = record
-            digests[_bucket(record.key)] ^= _digest(record)
+        replaced = _put_winners(records, digests, incoming)
         index = self._index.copy()
-        index.update(filter(None, before.values()), [records[key] for key in before])
-        dropped = [records.pop(key) for _, key in index.tombstones[:-MAX_TOMBSTONES]]
-        index.update(dropped, ())
-        for record in dropped:
-            digests[_bucket(record.key)] ^= _digest(record)
+        index.update(removed=filter(None, replaced.values()), added=[records[key] for key in replaced])
+        dropped_keys = _drop_old_tombstones(records, digests, index)
         if tuple(digests) == self.digests:
             return self
-        if any(records[key].previous for key in before if key in records):
+        has_new_previous_values = any(records[key].previous for key in replaced if key in records)
+        if has_new_previous_values:
             _forget_old_values(records, index)
-        step = self.digests, (*before, *(record.key for record in dropped))
+        step = self.digests, (*replaced, *dropped_keys)
         return RecordMap(records, tuple(digests), _latest_steps((step, *self.steps)), index)
 
 
 EMPTY: Final = RecordMap({})
+
+
+def _put_winners(
+    records: dict[str, Record], digests: list[int], incoming: Iterable[Record]
+) -> dict[str, Record | None]:
+    """Put each incoming record that wins into ``records``, and update ``digests``.
+
+    Returns the changed keys, each with the record that it had before, or None if the key is new.
+    """
+    pending = [record for record in incoming if record.version > 0]
+    replaced: dict[str, Record | None] = {}
+    while pending:
+        record = pending.pop()
+        old = records.get(record.key)
+        if old is not None:
+            if record.precedence <= old.precedence:
+                continue
+            digests[_bucket(old.key)] ^= _digest(old)  # XOR takes a record out of a digest as it puts one in
+            if _is_conflict(record, old):
+                pending.append(_conflict_record(record, old))
+        elif len(records) >= MAX_RECORDS:
+            continue
+        replaced.setdefault(record.key, old)
+        records[record.key] = record
+        digests[_bucket(record.key)] ^= _digest(record)
+    return replaced
+
+
+def _drop_old_tombstones(records: dict[str, Record], digests: list[int], index: _Index) -> list[str]:
+    """Remove all but the newest ``MAX_TOMBSTONES`` tombstones from all three arguments, and return their keys."""
+    dropped = [records.pop(key) for _, key in index.tombstones[:-MAX_TOMBSTONES]]
+    index.update(removed=dropped, added=())
+    for record in dropped:
+        digests[_bucket(record.key)] ^= _digest(record)
+    return [record.key for record in dropped]
 
 
 def _latest_steps(steps: tuple[_Step, ...]) -> tuple[_Step, ...]:
@@ -328,9 +354,11 @@ def _forget_old_values(records: dict[str, Record], index: _Index) -> None:
 
     These values are in no digest, so nodes need not agree about them.
     """
-    excess = sum(map(len, filter(None, map(attrgetter("previous"), records.values())))) - MAX_PREVIOUS_BYTES
+    previous_values = filter(None, map(attrgetter("previous"), records.values()))
+    excess = sum(map(len, previous_values)) - MAX_PREVIOUS_BYTES
     for version, _, key in index.edits:
-        if excess <= 0 or version == index.edits[-1][0]:
+        is_latest_edit = version == index.edits[-1][0]
+        if excess <= 0 or is_latest_edit:
             return
         record = records[key]
         if record.previous and is_entry(key):
@@ -350,7 +378,11 @@ def _version_vector(record: Record) -> tuple[tuple[str, int], ...]:
 
 
 def _is_conflict(winner: Record, loser: Record) -> bool:
-    """Whether the winning configuration edit replaces a different value that its author had not seen."""
+    """Whether the winning configuration edit replaces a different value that its author had not seen.
+
+    Example: A edits a subnet in version 100. B edits it in version 105. If B had A's edit, B's ``ancestors`` include
+    (A, 100), and there is no conflict. If the two were out of contact, they do not.
+    """
     if not is_entry(winner.key) or winner.key.startswith(ORDER) or winner.value == loser.value:
         return False
     # Records of ddhcp 0.2 have no version vector, and a full vector may have lost the loser's author.
