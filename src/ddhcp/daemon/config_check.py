@@ -33,7 +33,7 @@ from .process.open_directories import open_directory_warnings
 from .process.privileges import find_identity
 from .process.service_user import Service, acting_as, service_of
 from .shared_config.manager import build_strictly, is_sharing_enabled
-from .shared_config.overlay import standing_alone
+from .shared_config.overlay import Effective, standing_alone
 from .shared_config.records import EMPTY, RecordMap
 from .shared_config.storage import ConfigFile
 
@@ -47,23 +47,34 @@ def check(local: Settings) -> list[str]:
     shared, warnings = _stored_shared(local, service)
     build_effective = cache(partial(build_strictly, local, shared, _build))
     errors = _errors_of([build_effective, *_startup_steps(local)])
-    # This first attempt also imports the modules that the steps need, which the service's user may be unable to read.
-    access_errors = _errors_of(_access_steps(local))
-    if service is not None and service.identity is not None:
-        with acting_as(service.identity):
-            access_errors = _errors_of([partial(load, Path(local.file)), *_access_steps(local)])
-        access_errors = [f"as user {service.identity.user}: {line}" for line in access_errors]
+    access_errors = _access_errors(local, service)
     if errors or access_errors:
         raise SettingsError([*access_errors, *errors, *map(str, warnings)])
-    effective = build_effective()
+    effective = build_effective()  # the cached result of the step above
+    return locate_problems(effective.settings, [*warnings, *_warnings(local, effective)])
+
+
+def _access_errors(local: Settings, service: Service | None) -> list[str]:
+    """Return why the secrets cannot be read: by the service's user if there is one, or else by the current user."""
+    # This attempt always runs: it imports the steps' modules, which the service's user may be unable to read.
+    errors = _errors_of(_access_steps(local))
+    if service is None or service.identity is None:
+        return errors
+    with acting_as(service.identity):
+        errors = _errors_of([partial(load, Path(local.file)), *_access_steps(local)])
+    return [f"as user {service.identity.user}: {line}" for line in errors]
+
+
+def _warnings(local: Settings, effective: Effective) -> list[Problem]:
+    """Return the warnings about a configuration with which the daemon could start."""
     settings = effective.settings
     inactive = sorted({**effective.rejected, **effective.overridden}.items())
-    warnings += [Problem(f"the shared {key} would not be in force: {why}") for key, why in inactive]
+    warnings = [Problem(f"the shared {key} would not be in force: {why}") for key, why in inactive]
     clients, about_interfaces = _check_interfaces(settings)
     warnings += [*about_interfaces, *by_name(settings, review(settings, effective.config, site_of(settings, clients)))]
     warnings += [*_http_access_warnings(settings), *_unwritable_paths(settings)]
     warnings += map(Problem, open_directory_warnings(local))
-    return locate_problems(settings, warnings)
+    return warnings
 
 
 def require_startable(local: Settings, shared: RecordMap) -> None:
@@ -176,26 +187,32 @@ def _check_interfaces(settings: Settings) -> tuple[list[Interface], list[Problem
     """Return the client interfaces that are ready for DHCPv4, and a warning for each that should be but is not."""
     ready = []
     warnings = []
-    has_ipv6 = bool(networks6(settings))
     for name in settings[schema.CLIENT_INTERFACES]:
         interface = _find_interface(name)
         if interface is None:
             reason = "is not on this machine; it is served once it is ready"
-        elif is_ipv6_only(settings, name, interface.ipv4 is not None):
-            continue
-        elif interface.ipv4 is not None:
-            ready.append(interface)
-            continue
-        elif as_served(settings, interface) is not interface:  # it borrows the server identifier as its address
-            continue
-        elif awaits_ipv6_subnet(settings, interface):
-            reason = "has no IPv4 address, so it gets DHCPv6 only, once the shared configuration has its subnet"
-        elif has_ipv6:
-            reason = "has no IPv4 address, so it gets DHCPv6 only; if that is intended, list it in ipv6-only-interfaces"
+        elif is_ipv6_only(settings, name, has_ipv4=interface.ipv4 is not None):
+            reason = ""
+        elif interface.ipv4 is None:
+            reason = _about_missing_ipv4(settings, interface)
         else:
-            reason = "has no IPv4 address; it is served once it is ready"
-        warnings.append(Problem(f"{name} {reason}", schema.CLIENT_INTERFACES.place))
+            reason = ""
+            ready.append(interface)
+        if reason:
+            warnings.append(Problem(f"{name} {reason}", schema.CLIENT_INTERFACES.place))
     return ready, warnings
+
+
+def _about_missing_ipv4(settings: Settings, interface: Interface) -> str:
+    """Say what follows for a client interface that has no IPv4 address; "" if it needs none."""
+    borrows_server_identifier = as_served(settings, interface) is not interface
+    if borrows_server_identifier:
+        return ""
+    if awaits_ipv6_subnet(settings, interface):
+        return "has no IPv4 address, so it gets DHCPv6 only, once the shared configuration has its subnet"
+    if networks6(settings):
+        return "has no IPv4 address, so it gets DHCPv6 only; if that is intended, list it in ipv6-only-interfaces"
+    return "has no IPv4 address; it is served once it is ready"
 
 
 def _http_access_warnings(settings: Settings) -> Iterable[Problem]:

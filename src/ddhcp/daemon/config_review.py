@@ -12,7 +12,7 @@ import random
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from ipaddress import ip_address, ip_network
-from typing import Final
+from typing import Final, NamedTuple
 
 from ..core import Node, NodeConfig
 from ..core.address_set import AddressSet
@@ -57,21 +57,25 @@ class Site:
 
 def site_of(settings: Settings, clients: Sequence[Interface]) -> Site:
     """Describe this machine's interfaces, with the router and DNS servers that it would give to clients by default."""
+    listed = {*settings[schema.CLIENT_INTERFACES], *settings[schema.IPV6_ONLY_INTERFACES]}
     served = list(clients)
     if settings[schema.AUTO_INTERFACES]:
-        subnets = AddressSet([(int(each[0]), int(each[-1])) for each in networks4(settings)])
         with contextlib.suppress(OSError):  # netlink is unavailable
-            in_subnets = {name for name, own in host_addresses() if own.version == 4 and int(own.ip) in subnets}
-            listed = {*settings[schema.CLIENT_INTERFACES], *settings[schema.IPV6_ONLY_INTERFACES]}
-            served += [each for each in interfaces_with_ipv4(sorted(in_subnets - listed)) if any(each.mac)]
-    detect = detect_network_defaults if settings.file else lambda interface: None
+            served += _ethernets_in_subnets(settings, except_for=listed)
     # Default routers and DNS servers are detected only with a configuration file, as in the daemon.
+    detect = detect_network_defaults if settings.file else lambda interface: None
     links = [replace(client_link(each), surroundings=detect(each)) for each in served]
     with contextlib.suppress(OSError):
         # DHCPv6 is also served on the listed interfaces that have no IPv4 address.
-        others = {*settings[schema.CLIENT_INTERFACES], *settings[schema.IPV6_ONLY_INTERFACES]}
-        served += filter(None, map(get_interface, sorted(others - {each.name for each in served})))
+        served += filter(None, map(get_interface, sorted(listed - {each.name for each in served})))
     return Site(clients, links, [ClientLink6(each.name, each.mac or bytes(6), 0, each.ipv6) for each in served])
+
+
+def _ethernets_in_subnets(settings: Settings, *, except_for: set[str]) -> list[Interface]:
+    """Return the Ethernet interfaces that have an address in a configured IPv4 subnet. Raises OSError."""
+    subnets = AddressSet([(int(network[0]), int(network[-1])) for network in networks4(settings)])
+    names = {name for name, address in host_addresses() if address.version == 4 and int(address.ip) in subnets}
+    return [interface for interface in interfaces_with_ipv4(sorted(names - except_for)) if any(interface.mac)]
 
 
 def trial_node(config: NodeConfig, site: Site) -> Node:
@@ -110,7 +114,7 @@ def _about_subnets(settings: Settings, config: NodeConfig, site: Site) -> Iterat
     node = trial_node(config, site)
     yield from map(Problem, prefix_pool_faults(node.config.policy))
     reach = node.subnets.reach
-    tables = {str(each.get(dhcp.SUBNET_NETWORK)): each for each in settings.all_of(dhcp.SUBNET)}
+    configured = {str(each.get(dhcp.SUBNET_NETWORK)): each for each in settings.all_of(dhcp.SUBNET)}
     addresses = {
         name: AddressSet([(address, address) for address in _ip_addresses(texts)])
         for name, texts in site.servers.items()
@@ -118,13 +122,14 @@ def _about_subnets(settings: Settings, config: NodeConfig, site: Site) -> Iterat
     subnets = reach.subnets()
     yield from _about_new_devices(settings, subnets, site)
     for subnet in subnets:
-        links_of_family = site.links6 if subnet.is_ipv6 else site.links
-        if subnet.key is None or not links_of_family:
+        has_addresses_to_lease = subnet.key is not None
+        knows_links = site.links6 if subnet.is_ipv6 else site.links
+        if not has_addresses_to_lease or not knows_links:
             continue
         if subnet.is_served:
             yield from _about_options(subnet, reach.told(subnet), site.servers)
-        if site.servers and subnet.network in tables:
-            yield from _about_servers(settings, tables[subnet.network], addresses)
+        if site.servers and subnet.network in configured:
+            yield from _about_servers(settings, configured[subnet.network], addresses)
 
 
 def _about_new_devices(settings: Settings, subnets: Sequence[SubnetReach], site: Site) -> Iterator[Problem]:
@@ -164,9 +169,10 @@ def _about_servers(settings: Settings, subnet: Entry, servers: Mapping[str, Addr
     if has_relays or subnet.has(dhcp.SUBNET_INTERFACE) or subnet.has(dhcp.SUBNET_INTERFACE_ID):
         return
     outside = [name for name, each in servers.items() if not each.overlaps(int(network[0]), int(network[-1]))]
+    has_one_inside = len(servers) - len(outside) == 1
     if len(outside) == len(servers):
         yield Problem("no server has an address in this subnet; give them one, or set relays", subnet.place)
-    elif outside and len(servers) - len(outside) == 1 and network not in settings[dhcp.SINGLE_SERVER_SUBNETS]:
+    elif outside and has_one_inside and network not in settings[dhcp.SINGLE_SERVER_SUBNETS]:
         reason = f"only one server has an address in this subnet; for redundancy, give one to {' or '.join(outside)}"
         yield Problem(reason, subnet.place)
 
@@ -180,38 +186,45 @@ def _ip_addresses(texts: Iterable[str]) -> Iterator[int]:
 # --- what a change makes worse ----------------------------------------------------------------------
 
 
+class _Version(NamedTuple):
+    """The configuration before or after a change, and those of its reservations that are reviewed."""
+
+    effective: Effective
+    hosts: Sequence[Entry]
+
+
 def edit_warnings(before: Effective, after: Effective, keys: Iterable[str], servers: Servers) -> list[str]:
     """Return the warnings that an edit of the shared entries ``keys`` adds. Safe in a thread.
 
     Other reservations are not looked at, so that an edit beside thousands of them stays quick.
     """
     changed = {key.removeprefix(IPV6) for key in keys if is_entry(key) and not key.startswith(DENY)}
-    hosts = sorted(key for key in changed if key.startswith(RESERVATION))
-
-    def hosts_in(effective: Effective) -> list[Entry]:
-        tables = [whole(key, effective.shared.values) or {} for key in hosts]
-        return [Entry(each, ()) for each in tables if not _REVIEWED_IN_HOSTS.isdisjoint(each)]
-
-    changes_only_reservations = len(hosts) == len(changed)
-    if changes_only_reservations and not hosts_in(after):
+    host_keys = sorted(key for key in changed if key.startswith(RESERVATION))
+    new = _Version(after, _hosts_to_review(after, host_keys))
+    changes_only_reservations = len(host_keys) == len(changed)
+    if changes_only_reservations and not new.hosts:
         return []
-    return _added_warnings((before, hosts_in(before)), (after, hosts_in(after)), servers)
+    return _added_warnings(_Version(before, _hosts_to_review(before, host_keys)), new, servers)
+
+
+def _hosts_to_review(effective: Effective, keys: Sequence[str]) -> list[Entry]:
+    """Return those of the shared reservations ``keys`` that exist, and have a field that can cause a warning."""
+    tables = [whole(key, effective.shared.values) or {} for key in keys]  # with their IPv4 and IPv6 parts joined
+    return [Entry(fields, place=()) for fields in tables if not _REVIEWED_IN_HOSTS.isdisjoint(fields)]
 
 
 def reload_warnings(before: Effective, after: Effective) -> list[str]:
     """Return the warnings that a new version of the server's own file adds. Safe in a thread."""
-    old_hosts = before.local.all_of(dhcp.RESERVATION)
-    new_hosts = after.local.all_of(dhcp.RESERVATION)
-    return _added_warnings((before, old_hosts), (after, new_hosts), servers={})
+    old = _Version(before, before.local.all_of(dhcp.RESERVATION))
+    new = _Version(after, after.local.all_of(dhcp.RESERVATION))
+    return _added_warnings(old, new, servers={})
 
 
-def _added_warnings(
-    before: tuple[Effective, Sequence[Entry]], after: tuple[Effective, Sequence[Entry]], servers: Servers
-) -> list[str]:
-    """Return the warnings that only ``after`` has. Each configuration comes with the reservations to review."""
-    new_lines = _warning_lines(*after, servers)
-    old_lines = set(_warning_lines(*before, servers)) if new_lines else set()
-    opened = _opened_subnets(before[0].config.policy, after[0].config.policy)
+def _added_warnings(before: _Version, after: _Version, servers: Servers) -> list[str]:
+    """Return the warnings that only ``after`` has."""
+    new_lines = _warning_lines(after, servers)
+    old_lines = set(_warning_lines(before, servers)) if new_lines else set()
+    opened = _opened_subnets(before.effective.config.policy, after.effective.config.policy)
     return [*opened, *(line for line in new_lines if line not in old_lines)]
 
 
@@ -224,18 +237,20 @@ def _opened_subnets(before: Policy, after: Policy) -> Iterator[str]:
             yield f"subnet {subnet.network}: all its addresses will be leased, also those of static hosts; set ranges"
 
 
-def _warning_lines(effective: Effective, hosts: Sequence[Entry], servers: Servers) -> list[str]:
+def _warning_lines(version: _Version, servers: Servers) -> list[str]:
     """Return a configuration's warnings as text. Entries are cited by name, since an edit shifts their positions."""
-    placed = (Entry(each.values, (dhcp.RESERVATION.name, at)) for at, each in enumerate(hosts))
-    settings = effective.settings.with_entries(dhcp.RESERVATION, placed)
-    config = effective.config
+    effective = version.effective
+    # To save time, the settings keep only the reservations to review, numbered anew, and the temporary node gets none.
+    hosts = (Entry(host.values, (dhcp.RESERVATION.name, number)) for number, host in enumerate(version.hosts))
+    settings = effective.settings.with_entries(dhcp.RESERVATION, hosts)
+    config = replace(effective.config, policy=replace(effective.config.policy, reservations=()))
     try:
-        ready = interfaces_with_ipv4(schema.ipv4_interfaces(settings))
-        site = replace(site_of(settings, [x for x in ready if not lacks_policy(effective, x)]), servers=servers)
+        with_ipv4 = interfaces_with_ipv4(schema.ipv4_interfaces(settings))
+        clients = [each for each in with_ipv4 if not lacks_policy(effective, each)]  # the others wait for their subnet
+        site = replace(site_of(settings, clients), servers=servers)
     except OSError:  # netlink is unavailable, or an interface has just gone
-        site = Site((), ())
-    problems = review(settings, replace(config, policy=replace(config.policy, reservations=())), site)
-    named = _with_entry_names(settings, problems, lambda entry: True)
+        site = Site(clients=(), links=())
+    named = _with_entry_names(settings, review(settings, config, site), wanted=lambda entry: True)
     return [f"{name_of(each.place)}: {each}" if each.place else str(each) for each in named]
 
 

@@ -73,9 +73,11 @@ def pool_network(settings: Settings, clients: Sequence[Interface]) -> ipaddress.
         return network
     for candidate in _link_networks(clients):
         if MIN_PREFIX_LEN <= candidate.prefixlen < UNNUMBERED:
+            # A network that is smaller than a block is widened to one.
             return candidate.supernet(new_prefix=min(candidate.prefixlen, 32 - settings[schema.BLOCK_BITS]))
-    if schema.expects_ipv4(settings) and not networks4(settings) and clients and clients[0].ipv4 is not None:
-        return ipaddress.IPv4Network(clients[0].ipv4, strict=False)  # make_pool explains why it cannot be served
+    depends_on_interface = schema.expects_ipv4(settings) and not networks4(settings)  # no [[subnet]] has addresses
+    if depends_on_interface and clients and clients[0].ipv4 is not None:
+        return ipaddress.IPv4Network(clients[0].ipv4, strict=False)  # unfit, for which make_pool gives the reason
     return ipaddress.IPv4Network((defaults.DEFAULT_PREFIX, defaults.DEFAULT_PREFIX_LEN))
 
 
@@ -99,18 +101,21 @@ def _with_implied_networks(
         return policy
     prefix = Network(Address(int(home.network_address)), home.prefixlen)
     networks = [subnet.network for subnet in policy.subnets]
-    are_in_home = [network.prefix in prefix and network.last in prefix for network in networks]
-    if clients is None or not settings[schema.CLIENT_INTERFACES]:
-        return replace(policy, serves_prefix=all(are_in_home))
+    in_home = [network for network in networks if network.prefix in prefix and network.last in prefix]
+    are_all_in_home = len(in_home) == len(networks)  # also if there is no subnet
+    if clients is None or not settings[schema.CLIENT_INTERFACES]:  # there is no interface to go by
+        return replace(policy, serves_prefix=are_all_in_home)
     is_in_wider_subnet = any(prefix.prefix in network and network.prefix_len < home.prefixlen for network in networks)
     home_interface = next((each for each in clients if home in _link_networks([each])), None)
-    if home_interface is None or is_in_wider_subnet:
+    if home_interface is None or is_in_wider_subnet:  # the prefix is no interface's network, or a [[subnet]] covers it
         serves_prefix = False
-    else:
-        serves_prefix = any(are_in_home) or not _has_subnet(home_interface, policy)
+    elif in_home:  # these subnets are parts of the interface's network, and the rest is leased too
+        serves_prefix = True
+    else:  # a [[subnet]] for the same interface takes the place of the prefix
+        serves_prefix = not _has_subnet(home_interface, policy)
     # Version 0.2 accepted relays for one prefix, and listened for them on other interfaces without leasing there.
     # Such a configuration must not begin to lease the networks of those interfaces.
-    is_one_relayed_prefix = _has_relays(policy) and serves_prefix and all(are_in_home)
+    is_one_relayed_prefix = _has_relays(policy) and serves_prefix and are_all_in_home
     return replace(policy, serves_prefix=serves_prefix, serves_links=not is_one_relayed_prefix)
 
 
@@ -142,7 +147,7 @@ def network_warnings(settings: Settings, config: NodeConfig, clients: Sequence[I
     if not are_all_ready:  # any router but a subnet's own may be in the network of a missing interface
         warnings = [problem for problem in warnings if problem.place[0] == dhcp.SUBNET.name]
     if settings[schema.NETWORK_SETTING] is not None and not (clients and are_all_ready):
-        # These are only warnings, because an interface that comes up later may resolve them.
+        # With all interfaces, ``node_config`` raises these as errors. Here an interface may yet come and resolve them.
         warnings += pool_problems(settings, policy, config.pool, _link_networks(clients))
     if policy.serves_links and _has_relays(policy) and not policy.ranges:
         warnings += _about_links_beside_relays(policy, clients)
@@ -181,11 +186,33 @@ def _has_only_ipv6(settings: Settings, config: NodeConfig) -> bool:
 def _client_networks(
     settings: Settings, pool: ipaddress.IPv4Network, clients: Sequence[Interface]
 ) -> list[ipaddress.IPv4Network]:
-    """Return all client networks: interface networks, subnets, and the pool if relays serve all of it."""
+    """Return all client networks: those of the interfaces and subnets, and perhaps the home prefix ``pool``.
+
+    The prefix counts if clients may be in it although no interface is: behind a relay agent, or on an interface that is
+    missing or unnumbered.
+    """
     networks = _link_networks(clients) + networks4(settings)
     has_relays = any(relay.version == 4 for relay in settings[dhcp.RELAYS])
     is_numbered = all(network.prefixlen < UNNUMBERED for network in networks)
     return [*networks, pool] if has_relays or not clients or not is_numbered else networks
+
+
+def _served_links(
+    settings: Settings, policy: Policy, home: ipaddress.IPv4Network, clients: Sequence[Interface] | None
+) -> list[ipaddress.IPv4Network] | None:
+    """Return the interface networks in which a reservation or range may lie, although they have no [[subnet]].
+
+    None means that some of them are unknown, so that any address may be in one.
+    """
+    if clients is None:  # by the settings alone, only a global range shows that there is such a network
+        return None if policy.ranges else []
+    if not clients or not _are_all_ready(settings, clients):
+        return None
+    links = _link_networks(clients)
+    if policy.serves_links:
+        return links
+    range_starts = [ipaddress.IPv4Address(span.first) for span in policy.ranges]
+    return [link for link in links if link.overlaps(home) or any(start in link for start in range_starts)]
 
 
 def node_config(
@@ -201,14 +228,7 @@ def node_config(
         policy = _with_implied_networks(make_policy(settings), settings, network, clients)
     except ConfigError as error:
         raise StartError(str(error)) from None
-    # Reservations and ranges are checked against the networks of the client interfaces. None: some are unknown.
-    links = _link_networks(clients) if clients and _are_all_ready(settings, clients) else None
-    if clients is None and not policy.ranges:
-        links = []
-    elif links is not None and not policy.serves_links:  # keep only the networks in which something is leased
-        ranges = [ipaddress.IPv4Address(each.first) for each in policy.ranges]
-        links = [each for each in links if each.overlaps(network) or any(first in each for first in ranges)]
-    raise_problems(settings, pool_problems(settings, policy, pool, links))
+    raise_problems(settings, pool_problems(settings, policy, pool, _served_links(settings, policy, network, clients)))
     try:
         return NodeConfig(
             pool=pool.including(policy.spans(pool.spans)),
@@ -255,15 +275,20 @@ class NetworkMismatch:
 
 
 def network_mismatches(config: NodeConfig, clients: Sequence[Interface], interface_count: int) -> list[NetworkMismatch]:
-    """Return the client interfaces whose clients would get no address from the interface's own network."""
+    """Return the client interfaces whose clients would get no address from the interface's own network.
+
+    ``interface_count``: how many client interfaces the server has, also those that are not among ``clients``.
+    """
     policy = config.policy
     mismatches = []
     pool = ipaddress.IPv4Network((config.pool.prefix, config.pool.prefix_len))
     for interface in clients:
-        if interface.ipv4 is None or interface.is_borrowed or policy.serves_links or _has_subnet(interface, policy):
+        if interface.ipv4 is None or interface.is_borrowed:  # it has no network of its own
+            continue
+        if policy.serves_links or _has_subnet(interface, policy):  # its own network is leased
             continue
         networks = _link_networks([interface])
-        network = next(filter(pool.overlaps, networks), networks[0])
+        network = next(filter(pool.overlaps, networks), networks[0])  # the one in the pool, or else the first
         fields: dict[str, object] = {"interface": interface.name, "network": str(network)}
         is_small = network.prefixlen < UNNUMBERED and network.num_addresses < config.pool.block_size
         range_starts = [ipaddress.IPv4Address(span.first) for span in policy.ranges]

@@ -167,7 +167,7 @@ class Loop:
         has_backlog = self._links.has_backlog
         ready = self._select(has_backlog)
         if self._optional.request_queue is not None:
-            self._optional.request_queue.is_loop_idle = len(ready) == 1
+            self._optional.request_queue.is_loop_idle = len(ready) == 1  # if the queue runs, nothing else is ready
         self._guard.run(self._detect_clock_jump, boot_time())
         for position, (key, _) in enumerate(ready):
             # An earlier callback may have closed the descriptor, and its number may have been reused.

@@ -75,7 +75,7 @@ def start(arguments: Sequence[str]) -> int:
         identity = find_identity(settings[schema.USER], settings[schema.GROUP])
         if settings[schema.ROUTE_PREFIXES]:
             require_net_admin()
-        clients = _ready_client_interfaces(settings)
+        clients = _clients_with_ipv4(settings)
         _require_addresses(settings, clients)
         server = get_interface(_server_interface(settings)) if not settings[schema.REGISTRY_ENDPOINTS] else None
         home = _home_prefix(settings, clients)
@@ -117,21 +117,26 @@ def _run(
     invocation: Invocation,
     identity: Identity | None,
 ) -> int:
-    """Build the daemon and serve until it stops. ``local_only``: the configuration without the shared entries."""
+    """Build the daemon and serve until it stops. This runs after the fork, if there is one.
+
+    ``local_only``: the configuration without the shared entries. ``server``: the server interface; None if it does not
+    exist, or with etcd. ``clients``: the client interfaces that have an IPv4 address.
+    """
     settings = local_only.local
     config = local_only.config
     raise_open_file_limit()
     gc.disable()  # loading the stored leases creates no garbage
+
+    # Read what only root may be able to read.
     log = EventLog(_log_handler(settings), level_number(settings))
     service = ServiceManager()
-    open_names = _names(settings)
-    open_http = _http(settings)
-    # Default paths follow the invoking user, even with --user.
-    control = _control_path(settings)
+    open_names = _prepare_names(settings)
+    open_http = _prepare_http(settings)
+    control = _control_path(settings)  # default paths follow the invoking user, even with --user
     store = _store_path(settings, config.pool)
     shared_file = ConfigFile(store)
     shared = ConfigManager(settings, shared_file, _config_builder(local_only.settings, config))
-    config = replace(shared.effective.config, keys=config.keys)
+    config = replace(shared.effective.config, keys=config.keys)  # from here on with the shared entries
     registry = _registry(settings, config.pool, store)
     with contextlib.ExitStack() as stack:
         if identity is not None:  # before the PID file creates one of these directories as root
@@ -141,6 +146,8 @@ def _run(
         if identity is not None:
             _preload_modules(settings, identity)
             drop_privileges(identity, changes_routes=settings[schema.ROUTE_PREFIXES])  # before there are threads
+
+        # Open the store and build the parts.
         reloader = _reloader(invocation, settings, shared)
         parts = _make_parts(shared, config, store, hook, log, service, reloader, registry)
         loop = Loop(parts)
@@ -150,6 +157,8 @@ def _run(
             link_legacy_store(store, store_name(settings))
         parts.warn_about_networks(shared.effective.settings)
         parts.report_option_sources(shared.effective.settings)
+
+        # Open the sockets.
         parts.open_control(control)
         open_http(parts.optional)
         open_names(parts.optional, store)
@@ -159,29 +168,26 @@ def _run(
             _warn_of_missing_server_interface(settings, log, on_terminal=daemonizer is not None)
         parts.peers.open_port()
         if daemonizer is not None:
-            for name in _missed_client_interfaces(shared.effective.settings, clients):
-                hint = _existing_interfaces_hint()
-                print(f"ddhcp: warning: client interface {name!r} is not ready yet; {hint}", file=sys.stderr)
-        for interface in clients:
-            parts.links.adopt_client(open_at_start(interface))
-        parts.links.open_dhcp6()
-        if settings[schema.ROUTE_PREFIXES]:
-            parts.optional.route_prefixes()
+            _warn_of_unusable_client_interfaces(shared.effective.settings, clients)
+        _open_client_sockets(parts, settings, clients)
+
+        # Serve.
         loop.install_signal_handlers()
         report_start(settings, control, store, log)
-        log.write(
-            logging.INFO,
-            "started",
-            {
-                "version": __version__,
-                "pool": _pool_text(shared.effective.settings, config, clients),
-                "block_size": config.pool.block_size,
-            },
-        )
+        pool = _pool_text(shared.effective.settings, config, clients)
+        log.write(logging.INFO, "started", {"version": __version__, "pool": pool, "block_size": config.pool.block_size})
         is_clean_exit = loop.run(lambda: _on_ready(daemonizer, service))
     if parts.stop_reason == "drain" and settings[schema.STAY_DRAINED]:
         wait_for_termination()
     return 0 if is_clean_exit else 1
+
+
+def _open_client_sockets(parts: Parts, settings: Settings, clients: list[Interface]) -> None:
+    for interface in clients:
+        parts.links.adopt_client(open_at_start(interface))
+    parts.links.open_dhcp6()
+    if settings[schema.ROUTE_PREFIXES]:
+        parts.optional.route_prefixes()
 
 
 def _warn_of_missing_server_interface(settings: Settings, log: EventLog, *, on_terminal: bool) -> None:
@@ -224,7 +230,7 @@ def _on_ready(daemonizer: Daemonizer | None, service: ServiceManager) -> None:
     settle_heap()
 
 
-def _http(settings: Settings) -> Callable[[OptionalParts], None]:
+def _prepare_http(settings: Settings) -> Callable[[OptionalParts], None]:
     """Read the HTTP tokens before dropping privileges, and return a function that starts the server."""
     listen = settings[schema.HTTP_LISTEN]
     if listen is None:
@@ -236,14 +242,14 @@ def _http(settings: Settings) -> Callable[[OptionalParts], None]:
     return lambda parts: parts.open_http(parse_listen(listen), settings[schema.HTTP_NAMES], access)
 
 
-def _names(settings: Settings) -> Callable[[OptionalParts, Path | None], None]:
+def _prepare_names(settings: Settings) -> Callable[[OptionalParts, Path | None], None]:
     """Return a function that opens the host name publisher.
 
     Its modules and TSIG key are loaded now, with full privileges.
     """
     if not publishes_names(settings) and settings[DDNS_KEY_FILE] is None:
         return lambda parts, store: parts.open_names(None, store)
-    from .names import config, service  # noqa: F401
+    from .names import config, service  # noqa: F401 - ``service`` is only preloaded
 
     names = config.names_config(settings)
     return lambda parts, store: parts.open_names(names, store)
@@ -253,7 +259,7 @@ def _log_handler(settings: Settings) -> logging.Handler:
     file = settings[schema.LOG_FILE]
     syslog = settings[schema.SYSLOG]
     if not settings.is_given(schema.SYSLOG) and settings[schema.DAEMONIZE] and file is None:
-        syslog = True
+        syslog = True  # a daemon in the background has no console
     try:
         return make_handler(file=file, syslog=syslog, as_json=settings[schema.LOG_FORMAT] == "json")
     except OSError as error:
@@ -279,7 +285,7 @@ def _config_builder(settings: Settings, config: NodeConfig) -> Build:
     def make_config(new: Settings) -> NodeConfig:
         if new is settings:
             return config
-        clients = _ready_client_interfaces(new)
+        clients = _clients_with_ipv4(new)
         return _config(new, new[schema.NETWORK_SETTING] or home_at_start or pool_network(new, clients), clients)
 
     return make_config
@@ -364,26 +370,31 @@ def _registry(settings: Settings, pool: Pool, store: Path | None) -> RegistryCli
     return open_registry(settings, pool, store)
 
 
-def _ready_client_interfaces(settings: Settings) -> list[Interface]:
+def _clients_with_ipv4(settings: Settings) -> list[Interface]:
     return interfaces_with_ipv4(schema.ipv4_interfaces(settings))
 
 
-def _unready_client_interfaces(settings: Settings, clients: list[Interface]) -> list[str]:
+def _names_without_ipv4(settings: Settings, clients: list[Interface]) -> list[str]:
+    """Return the names of the interfaces meant for DHCPv4 that are not among ``clients``, which have an address."""
     ready = {interface.name for interface in clients}
     return [name for name in schema.ipv4_interfaces(settings) if name not in ready]
 
 
-def _missed_client_interfaces(settings: Settings, clients: list[Interface]) -> list[str]:
-    """Return the client interfaces that do not exist, or lack an IPv4 address that they need."""
+def _warn_of_unusable_client_interfaces(settings: Settings, clients: list[Interface]) -> None:
+    """Print a warning for each client interface that does not exist, or lacks an IPv4 address that it needs."""
+    lacking = [name for name in _names_without_ipv4(settings, clients) if _needs_own_ipv4(settings, name)]
+    for name in settings[schema.CLIENT_INTERFACES]:
+        if name in lacking or get_interface(name) is None:
+            hint = _existing_interfaces_hint()
+            print(f"ddhcp: warning: client interface {name!r} is not ready yet; {hint}", file=sys.stderr)
 
-    def needs_ipv4(name: str) -> bool:
-        if is_ipv6_only(settings, name, has_ipv4=False) or awaits_ipv6_subnet(settings, get_interface(name)):
-            return False
-        served = as_served(settings, get_interface(name))
-        return served is None or not served.is_borrowed  # it may borrow the server identifier as its address
 
-    unready = list(filter(needs_ipv4, _unready_client_interfaces(settings, clients)))
-    return [name for name in settings[schema.CLIENT_INTERFACES] if name in unready or get_interface(name) is None]
+def _needs_own_ipv4(settings: Settings, name: str) -> bool:
+    """Return whether it is a fault that a client interface has no IPv4 address."""
+    if is_ipv6_only(settings, name, has_ipv4=False) or awaits_ipv6_subnet(settings, get_interface(name)):
+        return False
+    served = as_served(settings, get_interface(name))
+    return served is None or not served.is_borrowed  # it may borrow the server identifier as its address
 
 
 def _require_addresses(settings: Settings, clients: list[Interface]) -> None:
@@ -394,7 +405,8 @@ def _require_addresses(settings: Settings, clients: list[Interface]) -> None:
         return
     if any(awaits_ipv6_subnet(settings, get_interface(name)) for name in names):
         return
-    if get_interface(names[0]) is None and not settings.is_given(schema.CLIENT_INTERFACES):
+    is_default_name = not settings.is_given(schema.CLIENT_INTERFACES)
+    if is_default_name and get_interface(names[0]) is None:
         raise StartError(
             f"there is no interface {names[0]!r}; set up a server with `ddhcp init`, or name an interface with -c; "
             f"{_existing_interfaces_hint()}"
@@ -414,7 +426,7 @@ def _home_prefix(settings: Settings, clients: list[Interface]) -> ipaddress.IPv4
     Without the setting ``network``, it comes from the first client interface. While that interface is not ready, the
     prefix of the previous run is used, which the store records.
     """
-    late = _unready_client_interfaces(settings, clients)
+    late = _names_without_ipv4(settings, clients)
     is_first_late = bool(late) and late[0] == schema.ipv4_interfaces(settings)[0]
     if settings[schema.NETWORK_SETTING] is None and is_first_late:
         store = _store_path(settings, None)

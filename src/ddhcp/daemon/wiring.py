@@ -146,7 +146,8 @@ class Parts:
         self.selector = selectors.DefaultSelector()
         self.timed = TimedParts(self.guard)
         self._warned: set[str] = set()  # the configuration warnings that have been logged
-        # The runner sends through the links, which in turn feed it events, and so do not exist yet.
+
+        # The packet path. The runner sends through the links, which in turn feed it events, and so do not exist yet.
         self.effect_runner = EffectRunner(
             self.guarded, store, self.committer, log, hooks, self._counters,
             lambda effect, now: self.links.send(effect, now), self.guard.report,
@@ -169,6 +170,8 @@ class Parts:
             as_served=lambda interface: as_served(config.effective.settings, interface),
         )  # fmt: skip
         self.effect_runner.transmit = self.links.send  # replaces the lambda above, to save a call for each datagram
+
+        # The management side: reloads, API, messages to peers, history and health.
         self.reloads = ReloadRunner(
             reloader, log, self.service, watch=self.watch, unwatch=self.unwatch, apply=self._apply_change
         )
@@ -186,17 +189,21 @@ class Parts:
         self.cluster.evidence.addresses = self._addresses.of_machine
         self.cluster.evidence.examine = lambda wanted: tasks.run(partial(_examine, wanted))
         self.watch(self._addresses.fileno(), lambda now: self._addresses.refresh())
+
+        # The shared configuration, and the messages about host names.
         config.start(Runtime(node, tasks.run, self._activate_shared, log.write, self._on_shared_active))
         leases = LocalLeases(node, lambda lease: self.api.host_names().configured(lease), boot_time)
         self.name_exchange = NameExchange(
             node,
             leases,
             self.feed_event,
-            lambda: self.cluster.shares_leases,
-            lambda: self.links.client_names,
+            shares_leases=lambda: self.cluster.shares_leases,
+            client_interfaces=lambda: self.links.client_names,
         )
         self._configure_interfaces(config.effective.settings)
         self.effect_runner.on_memo = self._on_memo
+
+        # The parts that ``start.py`` opens later, and the timers.
         self._control: ControlSocket | None = None
         self.optional = OptionalParts(
             node, log, store, config, self.api, guarded=self.guarded, committer=self.committer,
