@@ -30,11 +30,13 @@ from .other_servers import THIS_MACHINE, Probe, find_dhcp_servers
 ASK_AGAIN_S: Final = 20.0  # so that service begins soon after the other server is switched off
 PROBATION_S: Final = 60.0  # spanning tree blocks a new port for 30 s, and at worst for 50 s
 PROBATION_ASK_S: Final = 6.0
+CARRIER_POLL_S: Final = 1.0
 PEER_REPLY_S: Final = 1.0
 PEER_ASKS: Final = 5  # before a server counts as foreign; enough for a round trip of 2 s and two lost messages
+_SEARCH_ENDED: Final = math.inf  # as the time of the next search
 _UNNUMBERED: Final = {4: 31, 6: 127}  # prefixes of this length or longer have no room for clients
 
-Subnets = dict[int, set[int]]  # by IP version: positions in the policy's list
+Subnets = dict[int, set[int]]  # for the IP versions 4 and 6: the positions of subnets in the policy's lists
 
 
 class PeerAddresses(Protocol):
@@ -53,13 +55,16 @@ class _Candidate:
 
     Silence may only mean that the switch does not forward yet, so the search continues during a probation period. After
     the probation or the first lease, ``is_clear`` stays true, so that a rogue server cannot stop the service.
+
+    Example: the carrier comes at 0 s. Nobody answers, so the interface is clear and is served. At 30 s the switch port
+    forwards, and a foreign server answers. Unless there is a lease by then, the interface is held back.
     """
 
     is_clear: bool = False
-    ask_at: float = 0.0  # when to search next; infinite once the search has ended for good
+    ask_at: float = 0.0  # when to search next, or ``_SEARCH_ENDED``
     probation_until: float = math.inf  # infinite while the interface has no carrier
     answered: list[IPv4Address] | None = None  # the servers that answered the latest search
-    evaluate_at: float = math.inf  # when to decide which of them are foreign
+    evaluate_at: float = math.inf  # when to decide which of them are foreign; infinite once that is decided
     peer_asks: int = 1  # requests for the peers' addresses since the last decision
     foreign: list[str] = field(default_factory=list)  # the foreign servers, as of that decision
 
@@ -91,7 +96,10 @@ class AutoInterfaces:
         return min(times, default=math.inf)
 
     def follow(self, listed: Sequence[str], now: float) -> dict[str, bool]:
-        """Return the interfaces to serve besides the ``listed`` ones, and whether each gets DHCPv4. Raises OSError."""
+        """Advance the searches, and return the interfaces to serve besides the ``listed`` ones. Raises OSError.
+
+        Each comes with whether it gets DHCPv4. DHCPv6 needs no search.
+        """
         policy = self._node.config.policy
         before = self._candidates
         self._candidates = {}
@@ -105,31 +113,36 @@ class AutoInterfaces:
                 candidate = self._candidates[name] = before.get(name) or _Candidate()
                 self._evaluate_answers(name, candidate, [networks[each] for each in subnets[4]], now)
                 is_clear = candidate.is_clear
-                if self._is_due(candidate, interface, now):
+                if self._schedule_search(candidate, interface, now):
                     to_ask.append(interface)
             if is_clear or subnets[6]:
                 to_serve[name] = is_clear
         if to_ask:
-            self._is_asking = True
-            # ddhcp servers ignore a SEARCH probe, so only a plain DISCOVER finds those of another swarm. But it makes
-            # each partner set an address aside, so it is sent only while the interface is not clear.
-            thorough = Probe.SEARCH | Probe.DISCOVER
-            probes = {each.name: Probe.SEARCH if to_serve.get(each.name) else thorough for each in to_ask}
-            self._run_in_thread(lambda: find_dhcp_servers(to_ask, probes.__getitem__)).then(self._on_answers)
+            self._start_search(to_ask)
         return to_serve
 
-    def _is_due(self, candidate: _Candidate, interface: Interface, now: float) -> bool:
-        """Return whether to ask on an interface now, and schedule the next time."""
-        if not interface.is_up:  # the cable may be moved to another network
-            candidate.ask_at = now + PEER_REPLY_S
+    def _start_search(self, interfaces: list[Interface]) -> None:
+        """Ask for DHCP servers on these interfaces, in a thread."""
+        self._is_asking = True
+        # ddhcp servers ignore a SEARCH probe, so only a plain DISCOVER finds those of another swarm. But it makes each
+        # partner set an address aside, so it is sent only while the interface is not clear.
+        thorough = Probe.SEARCH | Probe.DISCOVER
+        probes = {each.name: Probe.SEARCH if self._candidates[each.name].is_clear else thorough for each in interfaces}
+        self._run_in_thread(lambda: find_dhcp_servers(interfaces, probes.__getitem__)).then(self._on_answers)
+
+    def _schedule_search(self, candidate: _Candidate, interface: Interface, now: float) -> bool:
+        """Set the time of an interface's next search, and return whether one is due now."""
+        if not interface.is_up:  # the cable may be moved to another network, so the probation begins anew
+            candidate.ask_at = now + CARRIER_POLL_S
             candidate.probation_until = math.inf
             return False
-        candidate.probation_until = min(candidate.probation_until, now + PROBATION_S)
+        if candidate.probation_until == math.inf:  # the carrier has just come
+            candidate.probation_until = now + PROBATION_S
         if candidate.ask_at > now or self._is_asking:
             return False
         is_on_probation = now < candidate.probation_until and not candidate.foreign
         if candidate.is_clear and not is_on_probation:
-            candidate.ask_at = math.inf
+            candidate.ask_at = _SEARCH_ENDED
             return False
         candidate.ask_at = now + (PROBATION_ASK_S if is_on_probation else ASK_AGAIN_S)
         return True
@@ -148,19 +161,18 @@ class AutoInterfaces:
 
     def _evaluate_answers(self, name: str, candidate: _Candidate, networks: Sequence[Network], now: float) -> None:
         """Decide whether an interface is clear, once the peers have had time to report their addresses."""
-        if candidate.ask_at == math.inf:  # the search has ended
+        if candidate.ask_at == _SEARCH_ENDED:
             candidate.evaluate_at = math.inf
             return
         if any(map(self._has_leases, networks)):  # the clients there already rely on this swarm
             candidate.is_clear = True
             candidate.foreign = []
-            candidate.ask_at = candidate.evaluate_at = math.inf
+            candidate.ask_at = _SEARCH_ENDED
+            candidate.evaluate_at = math.inf
             return
         if candidate.evaluate_at > now:
             return
-        ours = {*self._peers.peer_addresses(), *(address.ip for _, address in host_addresses())}
-        ours.discard(IPv4Address(THIS_MACHINE))  # that address stands for another program on this machine
-        foreign = [_server_name(server) for server in candidate.answered or () if server not in ours]
+        foreign = self._foreign_among(candidate.answered or [])
         candidate.is_clear = not foreign
         if foreign and foreign != candidate.foreign:
             # A new server may be a peer whose reply was lost, so the peers are asked several times.
@@ -173,6 +185,12 @@ class AutoInterfaces:
         candidate.foreign = foreign
         candidate.peer_asks = 1
         candidate.evaluate_at = math.inf
+
+    def _foreign_among(self, servers: list[IPv4Address]) -> list[str]:
+        """Name the servers that are neither this daemon nor a peer."""
+        ours = {*self._peers.peer_addresses(), *(address.ip for _, address in host_addresses())}
+        ours.discard(IPv4Address(THIS_MACHINE))  # that address stands for another program on this machine
+        return [_server_name(server) for server in servers if server not in ours]
 
     def _has_leases(self, network: Network) -> bool:
         """Return whether this node has a lease in a network: its own, or its copy of a partner's."""

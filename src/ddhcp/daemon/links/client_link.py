@@ -32,16 +32,18 @@ _MSG_TRUNC: Final = int(socket.MSG_TRUNC)  # an int, because enum operations are
 _AF_INET: Final = socket.htons(socket.AF_INET)  # only the family of a sockaddr is in host byte order
 _SOCKADDR: Final = struct.Struct("!HHI8x")  # struct sockaddr_in: family, port, address
 _SOURCE: Final = struct.Struct("!4xI8x")  # just the address of a sockaddr_in
-_SENT_CONTROL_BYTES: Final = socket.CMSG_SPACE(12)
-# The header and in_pktinfo: interface, source for a reply, destination of a request
+# The ancillary data of a sent datagram is a cmsghdr and a struct in_pktinfo, whose 12 bytes are the interface's index,
+# the source address of a reply, and the destination address of a request. Padding may follow.
 _PACKET_INFO: Final = struct.Struct(f"@{HEADER.size}si4s4s")
 _PACKET_INFO_HEADER: Final = HEADER.pack(_PACKET_INFO.size, _IPPROTO_IP, _IP_PKTINFO)
-# Received ancillary data: the timestamp, then the packet info. Headers are compared as raw bytes, which is faster than
-# unpacking them.
+_SENT_CONTROL_BYTES: Final = socket.CMSG_SPACE(12)
+_PADDING: Final = _SENT_CONTROL_BYTES - _PACKET_INFO.size
+# A received datagram has a timestamp before that.
 _CONTROL_BYTES: Final = STAMP.size + _SENT_CONTROL_BYTES
-_RECEIVED_INFO: Final = struct.Struct(f"@{STAMP.size}x{HEADER.size}s8x4s{_SENT_CONTROL_BYTES - _PACKET_INFO.size}x")
-_RECEIVED_BYTES: Final = _CONTROL_BYTES - (_SENT_CONTROL_BYTES - _PACKET_INFO.size)
-_ETHERNET: Final = b"\x01\x06"  # type and size of a client's hardware address
+_RECEIVED_BYTES: Final = _CONTROL_BYTES - _PADDING  # with less, the packet info is missing
+# Picks out the packet info's header and the destination. Comparing the header as raw bytes is faster than unpacking it.
+_RECEIVED_INFO: Final = struct.Struct(f"@{STAMP.size}x{HEADER.size}s8x4s{_PADDING}x")
+_ETHERNET: Final = b"\x01\x06"  # htype and hlen, bytes 1 and 2 of a DHCP message
 _BROADCAST: Final = b"\xff\xff\xff\xff"
 _NO_MAC: Final = bytes(6)
 _FRESH_S: Final = 0.05  # shorter queueing delays are ignored
@@ -54,6 +56,7 @@ class ClientSockets:
     """The UDP and raw sockets of one client interface. Raises OSError if they cannot be opened.
 
     ``oversized`` counts the datagrams that were longer than ``MAX_DHCP_BYTES``. ``descriptors``: the sockets to watch.
+    ``shares_port``: another program has port 67 too.
     """
 
     def __init__(self, interface: Interface) -> None:
@@ -161,7 +164,7 @@ class ClientSockets:
             mac = effect.payload[28:34] if effect.payload[1:3] == _ETHERNET else constants.BROADCAST_MAC
             self._send_frame(effect.payload, mac, effect.source, effect.address, effect.port)
             return
-        if effect.source != self._source:
+        if effect.source != self._source:  # the queue has one source address for all its datagrams
             source = effect.source.to_bytes(4, "big")
             self._replies.set_control(_PACKET_INFO.pack(_PACKET_INFO_HEADER, 0, source, bytes(4)))
             self._source = effect.source

@@ -58,18 +58,26 @@ class Slots:
         self.payload = memoryview(self._memory)
         self.names = bytearray(count * name_size)
         self.control = bytearray(count * control_size)
-        self._headers = bytearray(count * mmsg.MESSAGE_SIZE)
-        self._parts = bytearray(count * mmsg.IOVEC_SIZE)
+        self._headers = bytearray(count * mmsg.MESSAGE_SIZE)  # a struct mmsghdr for each message
+        self._parts = bytearray(count * mmsg.IOVEC_SIZE)  # a struct iovec for each, which points to its payload
         # The headers give the kernel raw addresses. Python cannot move a buffer while a view of it exists, so the pins
-        # are kept. Each pin is (view, address).
-        payload = mmsg.pin(self.payload)
-        names, control, headers, parts = map(mmsg.pin, (self.names, self.control, self._headers, self._parts))
-        self._pins = (payload, names, control, headers, parts)
-        self._address = headers[1]  # of the first header
+        # (such views) are kept.
+        payload_pin, payload_address = mmsg.pin(self.payload)
+        names_pin, names_address = mmsg.pin(self.names)
+        control_pin, control_address = mmsg.pin(self.control)
+        headers_pin, headers_address = mmsg.pin(self._headers)
+        parts_pin, _ = mmsg.pin(self._parts)
+        self._pins = (payload_pin, names_pin, control_pin, headers_pin, parts_pin)
+        self._headers_address = headers_address
+        self._payload_address = payload_address
         mmsg.init_headers(
-            self._headers, self._parts, count, (payload[1], size), (names[1], name_size), (control[1], control_size)
+            self._headers,
+            self._parts,
+            count,
+            payload=(payload_address, size),
+            name=(names_address, name_size),
+            control=(control_address, control_size),
         )
-        self._payload_address = payload[1]
         # A copy of the initial headers, from which ``read`` restores the fields that the kernel overwrites.
         self._pristine = bytes(self._headers)
         self._used = 0  # how many bytes of the headers the latest batch has used
@@ -90,7 +98,7 @@ class Slots:
         if self._used:  # the kernel has overwritten the sizes of names and control data
             self._headers[: self._used] = self._pristine[: self._used]
             self._used = 0
-        count = mmsg.receive(descriptor, self._address, self.count)
+        count = mmsg.receive(descriptor, self._headers_address, self.count)
         self._used = count * _MESSAGE_SIZE
         return count
 
@@ -144,7 +152,7 @@ class Slots:
 
         Raises OSError if the first fails.
         """
-        return mmsg.send(descriptor, self._address + first * _MESSAGE_SIZE, end - first)
+        return mmsg.send(descriptor, self._headers_address + first * _MESSAGE_SIZE, end - first)
 
 
 class SendQueue:

@@ -51,7 +51,7 @@ class _Survey:
     """
 
     def __init__(self) -> None:
-        self._known: dict[object, Any] | None = None
+        self._known: dict[object, Any] | None = None  # None outside ``lasting``
 
     @contextlib.contextmanager
     def lasting(self) -> Iterator[None]:
@@ -63,6 +63,7 @@ class _Survey:
             self._known = None
 
     def read(self, query: Callable[[Any], T], argument: Hashable) -> T:
+        """Return ``query(argument)``, from the cache while :meth:`lasting` runs."""
         known = {} if self._known is None else self._known
         if (query, argument) not in known:
             known[query, argument] = query(argument)
@@ -77,7 +78,7 @@ def detect_network_defaults(interface: Interface) -> Surroundings:
     addresses = [address for address, _ in ((interface.ipv4,) if interface.ipv4 else ()) + interface.more_ipv4]
     forwards = _text(Path(FORWARDING.format(interface.name))).strip() == "1"
     gateway = default_gateway(interface.index)
-    is_router = forwards and not gateway
+    is_router = forwards and not gateway  # with a gateway on their own link, clients need not go through this host
     return Surroundings(
         forwards=forwards,
         gateway=gateway,
@@ -94,17 +95,22 @@ def _is_usable(server: int, interface: Interface, *, is_router: bool) -> bool:
     """
     address = ipaddress.IPv4Address(server)
     route = route_to(server)
-    if SURVEY.read(interface_with_address, address.packed) is not None:  # the server is this host
+    is_this_host = SURVEY.read(interface_with_address, address.packed) is not None
+    if is_this_host:
         return is_name_server(server)
-    if address.is_global or route is None:
+    if address.is_global:
         return True
-    if route.hops or route.index == interface.index:  # a multipath route, or a route on the clients' own link
+    if route is None or route.hops:  # there is no single interface by which to judge
+        return True
+    if route.index == interface.index:  # on the clients' own link
         return True
     default = route_to(_ANYWHERE)
     via = get_interface(socket.if_indextoname(route.index))
     is_uplink = default is not None and default.index == route.index
-    is_lan = via is not None and any(via.mac) and via.ipv4 is not None and via.ipv4[1] < _UNNUMBERED
-    return (is_uplink or is_lan) if is_router else (is_uplink and is_lan)
+    is_lan = via is not None and any(via.mac) and via.ipv4 is not None and via.ipv4[1] < _UNNUMBERED  # so no tunnel
+    if is_router:  # this host forwards the clients' queries to its uplink and its other LANs
+        return is_uplink or is_lan
+    return is_uplink and is_lan  # with another router, only a server behind this host's main LAN interface counts
 
 
 def default_gateway(index: int) -> int:

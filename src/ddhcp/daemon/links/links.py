@@ -46,6 +46,7 @@ if TYPE_CHECKING:
 RESCAN_S = 2.0  # polling interval for missing interfaces, in addition to netlink
 DETECT_DEFAULTS_S = 60.0  # polling interval for the host's gateway and DNS servers
 _NO_RELAY: Final = bytes(4)
+# Reasons why an interface gets no DHCPv4. They are kept as its state, which the methods for the status compare.
 _NO_IPV4 = "it has no IPv4 address"
 _NO_POLICY = "the configuration has no subnet for it yet (swarm.wait-for-policy)"
 _IPV6_ONLY = "it is used only for DHCPv6"
@@ -88,7 +89,7 @@ class Links:
         as_served: Callable[[Interface | None], Interface | None] = lambda interface: interface,
     ) -> None:
         self._as_served = as_served
-        self._next_node = NextNode(selector, feed, counters)
+        self._next_node = NextNode(selector, feed, counters)  # listens on the address that all nodes of a mesh share
         self._lacks_policy = lacks_policy
         self._is_ipv6_only = is_ipv6_only
         self._policy = policy
@@ -120,13 +121,15 @@ class Links:
         self._watch(self._monitor.fileno(), self._on_change)
 
     def clients_up(self) -> list[str]:
-        """The sorted names of the active client interfaces."""
-        states = self._states.by_name
-        return sorted([*self._clients, *(name for name in self.dhcp6_status().up if states.get(name) == _IPV6_ONLY)])
+        """The sorted names of the client interfaces that get DHCPv4, or that get DHCPv6 and are meant for it alone."""
+        return sorted([*self._clients, *self._for_ipv6_only(self.dhcp6_status().up)])
+
+    def _for_ipv6_only(self, names: Iterable[str]) -> list[str]:
+        return [name for name in names if self._states.by_name.get(name) == _IPV6_ONLY]
 
     def clients_missing(self) -> list[str]:
         """The names of the unusable client interfaces, except those whose only fault :meth:`dhcp6_status` explains."""
-        explained = [name for name in self.dhcp6_status().down if self._states.by_name.get(name) == _IPV6_ONLY]
+        explained = self._for_ipv6_only(self.dhcp6_status().down)
         others = {*self.clients_up(), *self.clients_without_policy(), *explained}
         return [name for name in self.client_names if name not in others]
 
@@ -184,9 +187,7 @@ class Links:
         self.client_names = (*self._listed, *self._auto_found)
         for name in sorted(set(before).difference(self.client_names)):
             self._states.by_name.pop(name, None)
-            if name in self._clients:
-                self._close_client(self._clients[name])
-                self._feed(e.ClientLinkDown(name), now)
+            self._stop_serving(name, now)
 
     def announce_clients(self, now: float) -> None:
         """Report the open client interfaces to a new core. The next :meth:`rescan` reports the server link."""
@@ -195,8 +196,8 @@ class Links:
         with SURVEY.lasting():
             for sockets in self._clients.values():
                 if not self._lacks_policy(sockets.interface):
-                    self._report_client(sockets)
-            self._feed_reports(now)
+                    self._queue_report(sockets)
+            self._feed_queued_reports(now)
             if self._links6 is not None:
                 self._links6.announce(now)
 
@@ -373,8 +374,7 @@ class Links:
             self._links6.on_deleted(deleted, now)
         for sockets in list(self._clients.values()):
             if deleted is None or sockets.interface.index in deleted:
-                self._close_client(sockets)
-                self._feed(e.ClientLinkDown(sockets.interface.name), now)
+                self._stop_serving(sockets.interface.name, now)
         self.rescan(now)
 
     def rescan(self, now: float) -> None:
@@ -383,9 +383,9 @@ class Links:
         are_settled = [self.peers.refresh(now)]
         self._choose_clients(now)
         interfaces = {name: get_interface(name) for name in self.client_names}
-        with SURVEY.lasting():
+        with SURVEY.lasting():  # reads the kernel's tables only once for all interfaces
             are_settled += [self._refresh_client(name, self._as_served(each), now) for name, each in interfaces.items()]
-            self._feed_reports(now)
+            self._feed_queued_reports(now)
             self._next_node.follow([sockets.interface for sockets in self._clients.values()])
             are_settled.append(self._refresh_dhcp6(interfaces, now))
         if self.prefix_routes is not None:
@@ -406,30 +406,33 @@ class Links:
 
     def _refresh_client(self, name: str, interface: Interface | None, now: float) -> bool:
         """Open, update or close the DHCPv4 sockets of one interface. Returns False if that has to be retried."""
-        sockets = self._clients.get(name)
         is_ipv6_only = self._is_ipv6_only(name, interface is not None and interface.ipv4 is not None)
-        if name in self._auto_found and not self._auto_found[name]:
-            is_ipv6_only = True
-        fault = _IPV6_ONLY if is_ipv6_only else self._fault_of(interface)
-        if interface is None or fault:
-            if sockets is not None:
-                self._close_client(sockets)
-                self._feed(e.ClientLinkDown(name), now)
-            if is_ipv6_only:
-                self._states.by_name[name] = fault  # DHCPv6 logs the state of such a link
-            else:
-                self._states.note(name, fault)
-            return is_ipv6_only
-        if sockets is not None and sockets.interface.index == interface.index:
-            if sockets.interface != interface:
-                self._unwatch_client(sockets)
-                sockets.interface = interface
-                sockets.follow_addresses()
-                self._watch_client(sockets)
-            self._report_client(sockets)
+        is_found_without_ipv4 = name in self._auto_found and not self._auto_found[name]
+        if is_ipv6_only or is_found_without_ipv4:
+            self._stop_serving(name, now)
+            self._states.by_name[name] = _IPV6_ONLY  # without a log line, since DHCPv6 logs the state of such a link
             return True
-        if sockets is not None:
+        fault = self._fault_of(interface)
+        if interface is None or fault:
+            self._stop_serving(name, now)
+            self._states.note(name, fault)
+            return False
+        sockets = self._clients.get(name)
+        if sockets is None:
+            return self._open_client(name, interface)
+        if sockets.interface.index != interface.index:  # another device has this name now
             self._close_client(sockets)
+            return self._open_client(name, interface)
+        if sockets.interface != interface:
+            self._unwatch_client(sockets)
+            sockets.interface = interface
+            sockets.follow_addresses()
+            self._watch_client(sockets)
+        self._queue_report(sockets)
+        return True
+
+    def _open_client(self, name: str, interface: Interface) -> bool:
+        """Open the DHCPv4 sockets of an interface, and return whether that has worked."""
         try:
             sockets = ClientSockets(interface)
         except OSError as error:
@@ -437,8 +440,15 @@ class Links:
             return False
         self.adopt_client(sockets)
         self._states.note(name, UP)
-        self._report_client(sockets)
+        self._queue_report(sockets)
         return True
+
+    def _stop_serving(self, name: str, now: float) -> None:
+        """Close the DHCPv4 sockets of an interface, if they are open, and report that to the core."""
+        sockets = self._clients.get(name)
+        if sockets is not None:
+            self._close_client(sockets)
+            self._feed(e.ClientLinkDown(name), now)
 
     def _fault_of(self, interface: Interface | None) -> str:
         """Return why DHCPv4 cannot be served on an interface, or ""."""
@@ -448,8 +458,8 @@ class Links:
             return _NO_POLICY
         return "" if interface.ipv4 else _NO_IPV4
 
-    def _report_client(self, sockets: ClientSockets) -> None:
-        """Prepare a link-up event for the core if a client interface's addresses or default options changed."""
+    def _queue_report(self, sockets: ClientSockets) -> None:
+        """If an interface's addresses or default options have changed, queue a report of that for the core."""
         link = sockets.link()
         if self._detect_defaults is not None:
             link = replace(link, surroundings=self._detect_defaults(sockets.interface))
@@ -460,7 +470,7 @@ class Links:
                 self._on_network(sockets.interface)
             self._changed[link.name] = link
 
-    def _feed_reports(self, now: float) -> None:
+    def _feed_queued_reports(self, now: float) -> None:
         """Report all changed interfaces to the core in one event."""
         links = list(self._changed.values())
         self._changed = {}

@@ -93,7 +93,7 @@ class PeerLinks:
         self.name = interface
         self.stored: StoredNode | None = None
         self._states = LinkStates("server", log, counters)
-        self._link: ServerLink | None = None
+        self._link: ServerLink | None = None  # the sockets of the server interface, or with a registry the routed ones
         self._reported: e.ServerLinkUp | None = None  # the state reported to the core; None while the link is down
         self._port_number = routed_port
         self._port: RoutedPort | None = None
@@ -157,14 +157,15 @@ class PeerLinks:
         """Send a datagram. Unicasts on the server interface are queued until :meth:`flush`."""
         is_sent = False
         try:
-            if isinstance(effect, f.SendUnicast) and self._is_for_port(effect.destination):
+            if isinstance(effect, f.SendUnicast) and self._is_routed(effect.destination):
                 self._send_routed(effect, now)
             elif self._link is not None:
                 self._link.send(effect)
                 is_sent = True
         except OSError as error:
             self._states.send_failed(error)
-        # Routed peers get each multicast by unicast, so for them nothing was lost.
+        # The core must learn of a lost multicast, which may be a claim. Routed peers get a copy of each by unicast, so
+        # for them nothing was lost.
         if not is_sent and isinstance(effect, f.SendMulticast) and not self._has_routed_peers:
             self._feed(e.SendFailed(), now)
 
@@ -189,7 +190,7 @@ class PeerLinks:
             for error in self._link.flush():
                 self._states.send_failed(error)
 
-    def _is_for_port(self, destination: bytes) -> bool:
+    def _is_routed(self, destination: bytes) -> bool:
         return self._registry is None and not destination.startswith(LINK_LOCAL)
 
     @property
@@ -254,12 +255,30 @@ class PeerLinks:
     def on_deleted(self, indices: set[int] | None, now: float) -> None:
         """Close the server interface if it is among the deleted links. None: any link may be."""
         if self._link is not None and (indices is None or self._link.interface.index in indices):
-            self._lose_link(now)
+            self._close_link_and_report(now)
 
     def refresh(self, now: float) -> bool:
         """Match the sockets to the interfaces, and report changes. Returns False if something is still missing."""
         self._refresh_at = math.inf
         self._refresh_port()
+        self._refresh_named_peers(now)
+        if self._awaits_names(now):
+            self._refresh_at = self._named.awaited_until()
+            return True
+        interface, fault = self._find_interface()
+        if interface is not None:
+            self._detect_mesh(interface, now)
+        if interface is not None and not fault:
+            fault = self._open_link(interface, now)
+        if fault:
+            self._close_link_and_report(now)
+            if self._has_routed_peers and not self.is_up:  # the routed port alone brings the link up
+                self._report_up(self._made_up_identity(interface), now)
+        self._states.note(self.name, UP if self.is_up else fault)
+        return not fault and not self.port_error
+
+    def _refresh_named_peers(self, now: float) -> None:
+        """Start the due lookups of the hosts in ``swarm.peers``, and report changed addresses to the core."""
         self._named.run(now)
         peers = self._named.addresses()
         if self._port is not None:
@@ -267,23 +286,19 @@ class PeerLinks:
         if peers != self._reported_peers:
             self._reported_peers = peers
             self._feed(e.PeersNamed(peers), now)
-        is_new = self.stored is None or not self.stored.has_partner
-        if is_new and not self.is_up and now < self._named.awaited_until():
-            # The peers' names are still being resolved. With the link up, the node would claim as if it were alone.
-            self._refresh_at = self._named.awaited_until()
-            return True
-        interface, fault = self._find_interface()
-        if interface is not None and self._registry is None and not self.is_mesh and is_on_batman(interface.index):
+
+    def _awaits_names(self, now: float) -> bool:
+        """Return whether the link must stay down until the peers' names are first resolved.
+
+        With the link up, a node that has never had a partner would claim blocks as if it were alone.
+        """
+        has_had_partner = self.stored is not None and self.stored.has_partner
+        return not has_had_partner and not self.is_up and now < self._named.awaited_until()
+
+    def _detect_mesh(self, interface: Interface, now: float) -> None:
+        if self._registry is None and not self.is_mesh and is_on_batman(interface.index):
             self.is_mesh = True
             self._on_mesh(now)
-        if interface is not None and not fault:
-            fault = self._open_link(interface, now)
-        if fault:
-            self._lose_link(now)
-            if self._has_routed_peers and not self.is_up:
-                self._report(self._made_up_identity(interface), now)
-        self._states.note(self.name, UP if self.is_up else fault)
-        return not fault and not self.port_error
 
     def _refresh_port(self) -> None:
         number = self._port_number
@@ -328,13 +343,13 @@ class PeerLinks:
         state = e.ServerLinkUp(interface.mac, interface.link_local)
         if self._link is not None:
             before = self._link.interface
-            if before.index != interface.index:
-                self._lose_link(now)
-            elif before.link_local != interface.link_local:
+            if before.index != interface.index:  # another device has this name now
+                self._close_link_and_report(now)
+            elif before.link_local != interface.link_local:  # the sockets are bound to the former address
                 self._close_link()
             else:
                 if state != self._reported:
-                    self._report(state, now)
+                    self._report_up(state, now)
                 return ""
         try:
             link = self._link = ServerLink(interface) if self._registry is None else RoutedLink(interface)
@@ -342,10 +357,10 @@ class PeerLinks:
             return error.strerror or str(error)
         for sock in link.sockets:
             self._selector.register(sock.fileno(), selectors.EVENT_READ, partial(self._on_link, link, sock))
-        self._report(state, now)  # even if unchanged, since the peers on this interface were out of reach
+        self._report_up(state, now)  # even if unchanged, since the peers on this interface were out of reach
         return ""
 
-    def _report(self, state: e.ServerLinkUp, now: float) -> None:
+    def _report_up(self, state: e.ServerLinkUp, now: float) -> None:
         self._reported = state
         self._states.note(self.name, UP)
         self._feed(state, now)
@@ -360,14 +375,15 @@ class PeerLinks:
             mac = b"\x02" + os.urandom(_MAC_BYTES - 1)
         return e.ServerLinkUp(mac, eui64_address(mac))
 
-    def _lose_link(self, now: float) -> None:
-        """Close the server interface's sockets. For the core, the link stays up if there are routed peers."""
+    def _close_link_and_report(self, now: float) -> None:
+        """Close the server interface's sockets, and report the link as down unless there are routed peers."""
         self._close_link()
         if self.is_up and not self._has_routed_peers:
             self._reported = None
             self._feed(e.ServerLinkDown(), now)
 
     def _close_link(self) -> None:
+        """Close the server interface's sockets, without a report to the core."""
         if self._link is not None:
             for sock in self._link.sockets:
                 self._selector.unregister(sock.fileno())

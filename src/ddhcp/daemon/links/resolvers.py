@@ -24,7 +24,10 @@ _REFUSED = 5
 
 
 class Query:
-    """A query for the address of ``name``, on a socket that the caller closes. Raises OSError without a route."""
+    """A query for the address of ``name``, on a socket that the caller closes. Raises OSError without a route.
+
+    With the default ``timeout_s`` of 0 the socket does not block, for a caller that waits for several sockets.
+    """
 
     def __init__(self, server: IPv4Address | IPv6Address, name: bytes, timeout_s: float = 0) -> None:
         self._message = _HEADER.pack(os.urandom(2), _WANTS_RECURSION, 1) + name + _A_IN
@@ -42,7 +45,8 @@ class Query:
 
     def receive(self) -> int | None:
         """Read a datagram, and return its flags if it is the answer."""
-        query_id, flags, _ = _HEADER.unpack(self.socket.recv(_HEADER.size).ljust(_HEADER.size, b"\0"))
+        header = self.socket.recv(_HEADER.size)  # the rest of the answer does not matter
+        query_id, flags, _ = _HEADER.unpack(header.ljust(_HEADER.size, b"\0"))
         return flags if self._message.startswith(query_id) and flags & _IS_RESPONSE else None
 
 
