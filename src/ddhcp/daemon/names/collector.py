@@ -20,7 +20,7 @@ from collections.abc import Callable, Mapping
 from functools import partial
 from pathlib import Path
 from queue import Empty
-from typing import Protocol, TypeVar
+from typing import NamedTuple, Protocol, TypeVar
 
 from ...core import Node, NodeConfig
 from ...core.views import PeerView
@@ -47,10 +47,19 @@ QUERY_INTERVAL_S = 30.0  # once there is a recent result; another node's query m
 UNANSWERED_QUERIES = 8  # after this many, as with an older peer, only ``QUERY_INTERVAL_S`` applies
 FIRST_SWEEP_S = 3600.0  # by then the peers have reported their leases, and the clock is set
 SWEEP_INTERVAL_S = 86400.0  # a sweep may rewrite the file of first-use times
-_NO_QUERY_YET = (-math.inf, 0)
 ETC_HOSTS = Path("/etc/hosts")
 
 T = TypeVar("T")
+
+
+class _Asked(NamedTuple):
+    """When the last presence query for an address was sent, and how many in a row have had no answer."""
+
+    at: float
+    unanswered: int
+
+
+_NEVER_ASKED = _Asked(-math.inf, 0)
 
 
 class LoopCall(Protocol):
@@ -91,8 +100,7 @@ class NameCollector:
         self._first_use = FirstUseTimes(read_text(first_use_path) if first_use_path is not None else "")
         self._directory = Directory()
         self._table = NameTable(self._first_use)
-        # By address: when the last presence query was sent, and how many in a row have had no answer.
-        self._last_queries: dict[int, tuple[float, int]] = {}
+        self._asked: dict[int, _Asked] = {}  # by address
         self.awaits_presence = False  # some holder of a contested name has never been probed
         # The peers and the first leases for the next scan, if the event loop has read them ahead; see ``begin_scan``.
         self._prefetched: deque[tuple[list[PeerView], list[Page]]] = deque(maxlen=1)
@@ -101,14 +109,15 @@ class NameCollector:
         self._configure(node.config)
 
     def update(self, now: float) -> dict[int, Name | None]:
-        """Return the host names that changed since the last call, by address. ``now`` is on the node's clock."""
+        """Do the steps that are due, and return the names that changed, by address. ``now`` is on the node's clock."""
         wall_offset = time.time() - now
         config = self._node.config
         if config is not self._config or self.default_domain != self._applied_domain:
             self._configure(config)
         if self.peer_listings:
             self._directory.set_remote(self.peer_listings.pop(), now)
-        if self._prefetched or now + SCAN_AHEAD_S > self._scan_at:
+        has_loop_begun_scan = bool(self._prefetched)
+        if has_loop_begun_scan or now + SCAN_AHEAD_S > self._scan_at:
             self._scan(now)
         self._apply_lease_changes(now, wall_offset)
         for _ in range(len(self.peer_rankings)):
@@ -125,6 +134,7 @@ class NameCollector:
         return changes
 
     def _apply_lease_changes(self, now: float, wall_offset: float) -> None:
+        """Pass this node's changed leases to the directory, then the changes from all its sources to the table."""
         has_more = self._leases.has_changes
         while has_more:
             leases, has_more = self._on_loop(self._leases.take_changed)
@@ -192,28 +202,26 @@ class NameCollector:
         self._directory.set_reservations(policy.reservations, prefixes if is_one_link else ())
         self._reserved_labels = {host_label(host.hostname) for host in config.policy.reservations}
         self._prefetched.clear()
-        self._scan_at = 0.0
+        self._scan_at = 0.0  # scan at once, since reservations may give leases other names now
 
     def _ask_presence(self, now: float) -> None:
         """Ask whether the holders of contested names are still present, the longest overdue first."""
         queries = list(self._table.presence_queries(now))
         self.awaits_presence = any(result is None for _, result in queries)
-        self._last_queries = {
-            query.address: self._last_queries.get(query.address, _NO_QUERY_YET) for query, _ in queries
-        }
-        due: list[tuple[float, int, PresenceQuery]] = []
+        self._asked = {query.address: self._asked.get(query.address, _NEVER_ASKED) for query, _ in queries}
+        due: list[tuple[_Asked, PresenceQuery]] = []
         for query, result in queries:
-            asked_at, unanswered = self._last_queries[query.address]
-            needs_result = result is None or result.probed_at < query.since
-            if not needs_result:
-                self._last_queries[query.address] = (asked_at, 0)
-            expects_answer = needs_result and unanswered < UNANSWERED_QUERIES
+            asked = self._asked[query.address]
+            has_recent_result = result is not None and result.probed_at >= query.since
+            if has_recent_result:
+                self._asked[query.address] = asked._replace(unanswered=0)
+            expects_answer = not has_recent_result and asked.unanswered < UNANSWERED_QUERIES
             pause_s = QUERY_RETRY_S if expects_answer else QUERY_INTERVAL_S
-            if now >= asked_at + pause_s:
-                due.append((asked_at, unanswered + 1, query))
-        due.sort(key=lambda entry: entry[0])  # by the time of the last query
-        for _, unanswered, query in due[:MAX_QUERIES]:
-            self._last_queries[query.address] = (now, unanswered)
+            if now >= asked.at + pause_s:
+                due.append((asked, query))
+        due.sort(key=lambda entry: entry[0].at)
+        for asked, query in due[:MAX_QUERIES]:
+            self._asked[query.address] = _Asked(now, asked.unanswered + 1)
             self._on_loop(partial(self._exchange.ask_presence, query, self._directory.reporter(query.address), now))
 
     def begin_scan(self, now: float) -> None:
@@ -237,7 +245,7 @@ class NameCollector:
         released: list[int] = []
         for page in pages:
             for lease in page.leases:
-                leases.setdefault(lease.address, lease)
+                leases.setdefault(lease.address, lease)  # own leases come first, and win over copies
             released += page.released
         self._directory.set_local(leases, released)
         self._scan_at = now + max(SCAN_INTERVAL_S, IDLE_FACTOR * (time.monotonic() - started_at))
@@ -246,7 +254,8 @@ class NameCollector:
         """Keep clients from taking the names of nodes, reservations and entries in /etc/hosts."""
         nodes = (socket.gethostname(), self._config.name, *(peer.name for peer in peers))
         node_labels = (host_label(name.encode()) for name in nodes)
-        no_exemption = frozenset[int]()  # an entry in /etc/hosts exempts the client that has its address
+        # Each protected name comes with the addresses that may still use it. Only entries in /etc/hosts have any.
+        no_exemption = frozenset[int]()
         self._table.protect(
             {label: no_exemption for label in node_labels if label}
             | static_names(read_text(ETC_HOSTS), self.domains.all)

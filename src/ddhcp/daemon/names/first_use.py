@@ -68,16 +68,21 @@ class FirstUseTimes:
         """
         mac, client = holder
         before = self._entries.get((label, mac))
-        is_saved = (label, mac) not in self._unsaved and (label, mac) not in self._absent_since_s
+        is_saved_as_present = (label, mac) not in self._unsaved and (label, mac) not in self._absent_since_s
         first_ms = min(seen_ms, self._by_client.get((label, client), seen_ms))
         if before is not None:
             known_client, known_ms = before
             client = client or known_client
             first_ms = min(first_ms, known_ms)
             self._forget(label, mac)  # so that the entry becomes the most recent one
-        self._entries[label, mac] = (client, first_ms)
-        if before != (client, first_ms) or not is_saved:
+        if before != (client, first_ms) or not is_saved_as_present:
             self._unsaved[label, mac] = None
+        self._add(label, mac, client, first_ms)
+        return first_ms
+
+    def _add(self, label: str, mac: str, client: str, first_ms: int) -> None:
+        """Add an entry as the most recent one, and evict the least recent beyond the limits."""
+        self._entries[label, mac] = (client, first_ms)
         if client:
             self._by_client[label, client] = first_ms
         labels = self._labels_of.setdefault(mac, {})
@@ -86,7 +91,6 @@ class FirstUseTimes:
             self._forget(next(iter(labels)), mac)
         if len(self._entries) > MAX_HOLDERS:
             self._forget(*next(iter(self._entries)))
-        return first_ms
 
     def forget_departed(self, present: Container[_Key], now_s: int) -> None:
         """Mark the entries that are not in ``present`` as absent, and forget them after ``KEEP_ABSENT_S``.
@@ -108,7 +112,8 @@ class FirstUseTimes:
     def save(self, path: Path) -> None:
         """Bring the file up to date, by appending if possible. Raises OSError."""
         lines = self._lines_in_file + len(self._unsaved)
-        if self._needs_rewrite or lines > len(self) + len(self) // 2 + SPARE_LINES:
+        has_too_many_obsolete = lines - len(self) > len(self) // 2 + SPARE_LINES
+        if self._needs_rewrite or has_too_many_obsolete:
             with replacing(path, is_durable=stored_files.NAMES.is_durable) as file:
                 file.write(self.dump().encode())
             lines = len(self)

@@ -146,8 +146,8 @@ class LocalLeases:
         changes: dict[int, NamedLease | None] = {}
         for text in list(islice(self._changed, PAGE_SIZE)):
             del self._changed[text]
-            # The hook also runs for roaming clients, whose lease is not in this node's blocks.
             address = int(ip_address(text))
+            # The hook also runs for roaming clients. Their leases are not in this node's blocks, and are skipped.
             if (lease := self._node.inspect.lease(table_number(address))) is not None:
                 named = self._as_named(lease)
                 changes[address] = named if named is not None and named.address == address else None
@@ -161,23 +161,30 @@ class LocalLeases:
         A page has leases of one address family.
         """
         inspect = self._node.inspect
-        part = cursor & REPLICAS  # 0 while own leases are read
+        reads_replicas = bool(cursor & REPLICAS)
         first = cursor % REPLICAS
+        reads_ipv6 = first >= FIRST_SLOT
 
         def is_wanted(lease: StoredLease) -> bool:
             if lease.state != "leased" and lease.state not in _ENDED_EARLY:
                 return False
-            return not part or inspect.copied_from(lease.address) not in skip_owners
+            return not reads_replicas or inspect.copied_from(lease.address) not in skip_owners
 
-        leases, following = inspect.leases(first, limit, is_wanted, copies=bool(part), ipv6=first >= FIRST_SLOT)
-        if following is None and first < FIRST_SLOT and with_ipv6 and self._has_slots(copies=bool(part)):
-            following = FIRST_SLOT  # the IPv4 leases are done; go on with IPv6
-        next_part = 0 if part else REPLICAS  # the replicas follow the own leases, and end the scan
+        leases, following = inspect.leases(first, limit, is_wanted, copies=reads_replicas, ipv6=reads_ipv6)
+        offset = REPLICAS if reads_replicas else 0
+        if following is not None:  # this part has more leases
+            next_cursor = offset + following
+        elif with_ipv6 and not reads_ipv6 and self._has_slots(copies=reads_replicas):  # IPv6 follows IPv4
+            next_cursor = offset + FIRST_SLOT
+        elif not reads_replicas:  # the replicas follow the own leases
+            next_cursor = REPLICAS
+        else:
+            next_cursor = 0
         ended = (_address_of(lease) for lease in leases if lease.state in _ENDED_EARLY)
         return Page(
             leases=list(filter(None, map(self._as_named, leases))),
             released=[address for address in ended if address],
-            cursor=part + following if following is not None else next_part,
+            cursor=next_cursor,
         )
 
     def pages(self, cursor: int) -> list[Page]:
@@ -206,7 +213,8 @@ class LocalLeases:
         client_id = keys.distinct_client_id(lease.identity)
         if address >= FIRST_SLOT:
             binding = lease.binding6
-            if binding.is_prefix or binding.address < FIRST_IPV6 or self._node.subnets.ipv6.is_stranded(lease):
+            has_host_address = not binding.is_prefix and binding.address >= FIRST_IPV6  # 0 if the record does not say
+            if not has_host_address or self._node.subnets.ipv6.is_stranded(lease):
                 return None
             address = binding.address
             mac = _mac_of(binding)

@@ -4,7 +4,12 @@ There are up to three threads. "names" collects the names and writes the hosts f
 and "dns" answers queries. Only the event loop may touch the node, so the threads pass such work to it with
 ``_on_loop``. Each such call costs several wake-ups, so the loop itself polls the peers for their names.
 
-After a start, nothing is published until the stored leases are known to be current.
+After a start, the names thread goes through these steps:
+
+1. It waits until the stored leases are known to be current. Only then does the loop begin to poll the peers.
+2. It waits up to ``FIRST_PROBES_S`` for the probes that decide who gets a name that several clients want.
+3. It publishes all names, and from then on the changes.
+4. Once the peers have had ``DISCOVERY_S`` to appear and have been polled, dynamic DNS may remove the missing names.
 """
 
 from __future__ import annotations
@@ -142,7 +147,8 @@ class NameService:
 
     def start(self) -> None:
         """Start the threads that the current settings need, unless they run already."""
-        if self._threads["names"].ident is None:
+        is_first_start = self._threads["names"].ident is None  # a thread has no ID until it is started
+        if is_first_start:
             shorten_switch_interval()
             self._discovery_ends_at = self._clock() + DISCOVERY_S
         for name, thread in self._threads.items():
@@ -156,12 +162,13 @@ class NameService:
         self._wake_names.set()
         if self._answers is not None:
             self._answers.server.wake()
-        if self._has_ended("names"):  # the other threads hold nothing that is not yet persisted
+        if self._join("names"):  # the other threads hold nothing that is not yet persisted
             self._collector.save()
-        if self._answers is not None and self._has_ended("dns"):
+        if self._answers is not None and self._join("dns"):
             self._answers.server.close()
 
-    def _has_ended(self, name: str) -> bool:
+    def _join(self, name: str) -> bool:
+        """Wait a limited time for a thread to end, and return whether it has."""
         if self._threads[name].is_alive():
             self._threads[name].join(STOP_TIMEOUT_S)
         return not self._threads[name].is_alive()
@@ -170,36 +177,44 @@ class NameService:
         """Publish the names, then wait for a change. Returns the rest of the pause before the next call."""
         self._wake_names.clear()
         resume_at = self.publish() + time.monotonic()
-        if self._applied is not None and self.error is None and not self._stopping.is_set():
+        must_retry = not self._has_published or self.error is not None
+        if not must_retry and not self._stopping.is_set():
             self._wake_names.wait(self._collector.idle_s(self._clock()) + ROUND_GRACE_S)
         return max(0.0, resume_at - time.monotonic())
 
     def publish(self) -> float:
         """Pass changed host names to the outputs. Returns the pause before the next call."""
         started_at = time.thread_time()
-        polled_at = self._polled_at
+        polled_at = self._polled_at  # read before the update, which then includes the names of that round
         config = self._config
         now = self._clock()
-        if not (config.has_output or self._reconciler):
+        if not (config.has_output or self._reconciler):  # a reconciler that is no longer wanted is removed below
             return INTERVAL_S
-        if self._first_publication_by == math.inf:
+        awaits_current_leases = self._first_publication_by == math.inf
+        if awaits_current_leases:
             if not self._on_loop(self._check_leases):
                 return STARTUP_INTERVAL_S
             self._first_publication_by = now + FIRST_PROBES_S
         changes: Mapping[int, Name | None] = self._collector.update(now)
-        if self._applied is None:  # the first publication
+        if not self._has_published:
             # Probe results are not persisted: without them, a name would briefly return to a holder that has left.
             if self._collector.awaits_presence and now < self._first_publication_by:
                 return STARTUP_INTERVAL_S
             changes = self._collector.names
+        has_polled_once = polled_at > -math.inf
+        has_polled_all_peers = polled_at >= self._discovery_ends_at
         self._publish_file(config, changes)
-        self._publish_updates(config, changes, is_complete=polled_at >= self._discovery_ends_at)
+        self._publish_updates(config, changes, is_complete=has_polled_all_peers)
         self._applied = config
         for refusal in self._collector.take_refusals():
             self._log_refusal(refusal)
         if self._answers is not None:
-            self._answers.publish(changes, self._collector.domains, now, is_complete=polled_at > -math.inf)
+            self._answers.publish(changes, self._collector.domains, now, is_complete=has_polled_once)
         return _pause_after(started_at)
+
+    @property
+    def _has_published(self) -> bool:
+        return self._applied is not None
 
     def _publish_file(self, config: NamesConfig, changes: Mapping[int, Name | None]) -> None:
         if config.file is None:
@@ -249,7 +264,7 @@ class NameService:
         if not (self._are_leases_current and self._config.has_output):
             return math.inf
         if self._collector.is_outdated and not self._wake_names.is_set():
-            return 0.0
+            return 0.0  # at once, to wake the names thread
         survey_at = self._answers.survey_at if self._answers is not None else math.inf
         return min(self._poller.deadline(), self._poller.next_round_at(), survey_at)
 

@@ -30,6 +30,7 @@ MAX_NAMES = 100_000  # leases with a name chosen by the client
 SETTLE_S = 10.0  # after an ACK, in which a client checks its new address and does not answer for it (RFC 5227)
 PRESENT_FOR_S = 30.0  # until a holder that answered is probed again
 ABSENT_FOR_S = 300.0  # likewise for one that did not; most clients renew when they return
+_NO_FQDN_FLAGS = -1  # as if the client had sent no option 81
 _DUID_AT = 5  # in a client identifier of type 255 (RFC 4361 6.1)
 
 
@@ -44,7 +45,7 @@ class Name:
     domain: str
     mac: bytes
     client_id: bytes = b""
-    fqdn_flags: int = -1
+    fqdn_flags: int = _NO_FQDN_FLAGS
     owns_label: bool = True
 
     @property
@@ -67,9 +68,10 @@ class _Candidate:
     is_refusal_reported: bool = False
 
     def is_sibling(self, other: _Candidate) -> bool:
-        """Return whether another lease is the same host's, for another kind of address (IPv4, global or unique local).
+        """Return whether another lease with this name is the same host's, for another kind of address.
 
-        If a MAC address is unknown, having the same name is enough.
+        The same identifier or MAC address shows that. The name alone is enough if both leases have it from
+        reservations, or if a DHCPv6 client's MAC address is unknown, so that it cannot be compared with a DHCPv4 one.
         """
         ours = self.lease
         theirs = other.lease
@@ -79,7 +81,7 @@ class _Candidate:
         has_same_mac = (ours.holder_mac or ours.mac) == (theirs.holder_mac or theirs.mac)
         if has_same_id or has_same_mac:
             return True
-        if ours.is_configured or theirs.is_configured:
+        if ours.is_configured or theirs.is_configured:  # a name that a client chose proves no link to a reservation
             return ours.is_configured and theirs.is_configured
         return ours.is_ipv6 != theirs.is_ipv6 and (is_stand_in(ours.mac) or is_stand_in(theirs.mac))
 
@@ -143,29 +145,42 @@ class NameTable:
         before = self._candidates.get(lease.address)
         if before is None and len(self._candidates) >= MAX_NAMES and not lease.is_configured:
             return
-        renewed_at_s = observed_at_s = int(max(0, lease.renewed_at + wall_offset))
-        is_renewal = before is not None and (before.lease.label, before.lease.mac) == (lease.label, lease.mac)
-        if before is not None and is_renewal:
-            renewed_at_s = max(renewed_at_s, before.renewed_at_s)
-        # The renewal time orders clients that arrived between two updates of this table. The time is rounded up, since
-        # all nodes permanently adopt the earliest time that any node reports.
-        is_new_with_known_time = bool(renewed_at_s) and not is_renewal
-        seen_at = min(lease.renewed_at + lease.rounding_s, now) if is_new_with_known_time else now
-        first_seen_ms = self._first_use.record(lease.label, _client_key(lease), int((seen_at + wall_offset) * 1000))
+        if before is not None and (before.lease.label, before.lease.mac) == (lease.label, lease.mac):
+            candidate = self._renewed_candidate(before, lease, domain, now, wall_offset)
+        else:
+            candidate = self._new_candidate(lease, domain, now, wall_offset)
         self.remove(lease.address)
-        candidate = _Candidate(lease, domain, first_seen_ms, renewed_at_s, observed_at_s, now)
-        if before is not None and is_renewal:
-            candidate = replace(
-                before,
-                lease=lease,
-                domain=domain,
-                first_seen_ms=first_seen_ms,
-                renewed_at_s=renewed_at_s,
-                observed_at_s=observed_at_s,
-            )
         self._candidates[lease.address] = candidate
         self._by_label.setdefault(lease.label, {})[lease.address] = candidate
         self._dirty_labels.add(lease.label)
+
+    def _new_candidate(self, lease: NamedLease, domain: str, now: float, wall_offset: float) -> _Candidate:
+        observed_at_s = _renewal_time_s(lease, wall_offset)
+        # The renewal time, if it is known, orders clients that arrived between two updates of this table. The time is
+        # rounded up, since all nodes permanently adopt the earliest time that any node reports.
+        seen_at = min(lease.renewed_at + lease.rounding_s, now) if observed_at_s else now
+        first_seen_ms = self._record_use(lease, seen_at + wall_offset)
+        return _Candidate(
+            lease, domain, first_seen_ms, renewed_at_s=observed_at_s, observed_at_s=observed_at_s, arrived_at=now
+        )
+
+    def _renewed_candidate(
+        self, before: _Candidate, lease: NamedLease, domain: str, now: float, wall_offset: float
+    ) -> _Candidate:
+        """Update the candidate of a client that already had this address and name. Its probe result stays."""
+        observed_at_s = _renewal_time_s(lease, wall_offset)
+        return replace(
+            before,
+            lease=lease,
+            domain=domain,
+            first_seen_ms=self._record_use(lease, now + wall_offset),
+            renewed_at_s=max(observed_at_s, before.renewed_at_s),
+            observed_at_s=observed_at_s,
+        )
+
+    def _record_use(self, lease: NamedLease, unix_time: float) -> int:
+        """Record that a client has used its name, and return the time of its first use in milliseconds."""
+        return self._first_use.record(lease.label, _client_key(lease), int(unix_time * 1000))
 
     def remove(self, address: int) -> None:
         """Remove the lease of ``address`` from the host name table, if any."""
@@ -216,7 +231,8 @@ class NameTable:
                 settled_at = candidate.lease.renewed_at + SETTLE_S
                 # An older result does not count. The holder must also have answered since the newest contender came.
                 since = now - ABSENT_FOR_S if candidate.is_absent else max(now - PRESENT_FOR_S, last_arrival)
-                if not lease.is_configured and not lease.is_ipv6 and now >= settled_at:
+                is_probed = not lease.is_configured and not lease.is_ipv6  # a reserved name stays while its host is off
+                if is_probed and now >= settled_at:
                     query = PresenceQuery(Address(lease.address), lease.mac, max(since, settled_at))
                     yield query, candidate.presence
                 if not candidate.is_absent:  # this is the holder; those behind it do not matter
@@ -239,7 +255,7 @@ class NameTable:
         """Update the published host ``names`` and return the differences; None means that an address lost its name."""
         results: dict[int, Name | None] = dict.fromkeys(self._removed)
         for label in self._dirty_labels:
-            results.update(dict.fromkeys(self._by_label.get(label, ())))
+            results.update(dict.fromkeys(self._by_label.get(label, ())))  # None for all, then names for the winners
             results.update(self._assign(label))
         self._dirty_labels.clear()
         self._removed.clear()
@@ -251,8 +267,11 @@ class NameTable:
                 self.names[address] = name
         return changes
 
-    def _candidates_by_domain(self, label: str) -> dict[str, list[_Candidate]]:
-        """Return the leases that may have the host name ``label``, by domain and in order of precedence."""
+    def _align_and_sort(self, label: str) -> dict[str, list[_Candidate]]:
+        """Align the times and probe results of each client's leases with the name ``label``, then sort those leases.
+
+        Returns the leases that may have the name, by domain and in order of precedence.
+        """
         asking = self._by_label.get(label, {}).values()
         reserved = [each for each in asking if each.lease.is_configured]
         # A reserved name is protected from other clients, but not from the reserved host's other leases.
@@ -268,33 +287,39 @@ class NameTable:
 
     def _assign(self, label: str) -> dict[int, Name]:
         """Pick the client that gets the host name ``label`` in each domain."""
-        by_domain = self._candidates_by_domain(label)
+        by_domain = self._align_and_sort(label)
         winners = {domain: _winners(ordered) for domain, ordered in by_domain.items()}
-        self._rankings.pop(label, None)
-        self._contenders.pop(label, None)
-        contenders = [
-            _contenders(ordered) for domain, ordered in by_domain.items() if len(ordered) > len(winners[domain])
-        ]
-        if contenders or len(winners) > 1:
-            self._contenders[label] = contenders
-            crc = zlib.crc32(label.encode())
-            self._rankings[label] = [
-                Ranking(each.lease.address, each.lease.mac, crc, each.first_seen_ms, each.renewed_at_s)
-                for siblings in winners.values()
-                for each in siblings
-            ]
+        self._note_contest(label, by_domain, winners)
         names: dict[int, Name] = {}
         for domain, siblings in winners.items():
             owns_label = not names  # the domains are in the order of their winners, and the first gets the bare label
             for lease in (each.lease for each in siblings):
-                flags = -1 if lease.is_configured else lease.fqdn_flags
+                flags = _NO_FQDN_FLAGS if lease.is_configured else lease.fqdn_flags
                 names[lease.address] = Name(label, domain, lease.mac, lease.client_id, flags, owns_label)
             others = [each for each in by_domain[domain] if each.lease.address not in names]
             holder = max(siblings, key=lambda each: each.heard_at)
-            self._refuse(names[siblings[0].lease.address].fqdn, holder, others)
+            self._record_refusals(names[siblings[0].lease.address].fqdn, holder, others)
         return names
 
-    def _refuse(self, name: str, holder: _Candidate, others: list[_Candidate]) -> None:
+    def _note_contest(
+        self, label: str, by_domain: dict[str, list[_Candidate]], winners: dict[str, list[_Candidate]]
+    ) -> None:
+        """If ``label`` is contested, record whom to probe and which winners to send to the peers."""
+        self._rankings.pop(label, None)
+        self._contenders.pop(label, None)
+        with_losers = [ordered for domain, ordered in by_domain.items() if len(ordered) > len(winners[domain])]
+        is_in_several_domains = len(winners) > 1  # their winners compete for the label without a domain
+        if not with_losers and not is_in_several_domains:
+            return
+        self._contenders[label] = [_contenders(ordered) for ordered in with_losers]
+        crc = zlib.crc32(label.encode())
+        self._rankings[label] = [
+            Ranking(each.lease.address, each.lease.mac, crc, each.first_seen_ms, each.renewed_at_s)
+            for siblings in winners.values()
+            for each in siblings
+        ]
+
+    def _record_refusals(self, name: str, holder: _Candidate, others: list[_Candidate]) -> None:
         """Record a refusal for each of the ``others`` that asked for ``name`` before its holder was last heard."""
         for other in others:
             # An equal time of first use means another lease of the same client, which is no refusal.
@@ -308,6 +333,11 @@ class NameTable:
             return True
         exempt = self._protected.get(lease.label)
         return lease.label not in FORBIDDEN_NAMES and (exempt is None or lease.address in exempt)
+
+
+def _renewal_time_s(lease: NamedLease, wall_offset: float) -> int:
+    """Return the Unix time of a lease's last renewal; 0 if it is unknown."""
+    return int(max(0, lease.renewed_at + wall_offset))
 
 
 def _winners(ordered: list[_Candidate]) -> list[_Candidate]:
@@ -329,7 +359,8 @@ def _contenders(candidates: list[_Candidate]) -> list[_Candidate]:
 def _order_renewals(candidates: list[_Candidate]) -> None:
     """Move the renewal times of a client's leases at least a second apart.
 
-    Peers exchange whole seconds, and would otherwise disagree about which lease was renewed last.
+    Peers exchange whole seconds, and would otherwise disagree about which lease was renewed last. Example: renewals at
+    100.2 s and 100.7 s get the times 100 and 101.
     """
     # By MAC address and reach: the previous lease's exact renewal time, and the whole second that it was given.
     previous: dict[tuple[bytes, int], tuple[float, int]] = {}
