@@ -34,6 +34,7 @@ RECENT_S: Final = 600.0  # after a change, during which every check compares, as
 RETURNED_SHARE: Final = 4  # if one in this many peers reappears, this node was itself cut off
 MAX_MERGED: Final = 64  # digests of states that were merged already, and so need no download
 MAX_PENDING: Final = 16  # peers waiting for a download
+_OPTED_OUT: Final = None  # in place of a peer's digests: it does not use the shared configuration
 
 
 class ConfigSync:
@@ -54,15 +55,15 @@ class ConfigSync:
         self._server = SnapshotServer(manager, send)
         self._client = SnapshotClient(manager, send, round_trips)
         self.legacy = LegacyReservations(manager, send, rng)
-        # A hash of the digests that each peer last reported; None if the peer has opted out of the configuration.
+        # A hash of the digests that each peer last reported, or ``_OPTED_OUT``.
         self._reported: dict[NodeIdentity, int | None] = {}
         self._merged_states = deque([manager.shared.digests], maxlen=MAX_MERGED)
         self._to_fetch: dict[NodeIdentity, Digests] = {}
         self._known_peers = frozenset[bytes]()  # those that were reachable at the last check
         self._has_changed = False
-        self._started_at = math.inf
+        self._started_at = math.inf  # becomes the time of the first check
         self._check_at = 0.0
-        self._changed_at = self._compare_at = -math.inf
+        self._changed_at = self._random_comparison_at = -math.inf
         manager.on_change = self._on_change
 
     def summary(self, *, wants_reply: bool = False) -> ConfigSummary:
@@ -98,11 +99,12 @@ class ConfigSync:
     def _handle_summary(self, source: NodeIdentity, summary: ConfigSummary, now: float) -> None:
         takes_part = summary.state is not ConfigState.OPTED_OUT
         self.legacy.peers.discard(source)  # a node of version 0.2 sends no summary
+        # An older peer may drop the change log and labels. If nothing else differs, it counts as equal: it is told the
+        # digests without those records, and is noted as having this node's full digests.
         ours = self._manager.matching_digests(summary.digests)
         is_equal = ours == summary.digests
-        # Digests that differ only in records which the peer drops count as equal; see ``matching_digests``.
         theirs = self._manager.shared.digests if is_equal else summary.digests
-        self._reported[source] = hash(theirs) if takes_part else None
+        self._reported[source] = hash(theirs) if takes_part else _OPTED_OUT
         if summary.wants_reply:
             self._send(source, replace(self.summary(), digests=ours))
         if takes_part and not is_equal and self._manager.is_enabled and len(self._to_fetch) < MAX_PENDING:
@@ -148,8 +150,8 @@ class ConfigSync:
 
     def _outdated_peers(self, peers: Sequence[NodeIdentity]) -> list[NodeIdentity]:
         """Return the peers that have reported other digests than this node's, or none yet."""
-        current = (hash(self._manager.shared.digests), None)
-        return [peer for peer in peers if self._reported.get(peer, 0) not in current]
+        own = hash(self._manager.shared.digests)
+        return [peer for peer in peers if peer not in self._reported or self._reported[peer] not in (own, _OPTED_OUT)]
 
     def _likely_to_differ(
         self, peers: Sequence[NodeIdentity], returned: list[NodeIdentity], *, is_urgent: bool
@@ -161,8 +163,10 @@ class ConfigSync:
         """
         behind = self._outdated_peers(peers)
         if len(peers) <= SMALL_SWARM:
-            return [peer for peer in behind if is_urgent or peer in returned or peer in self._reported]
-        if is_urgent or RETURNED_SHARE * len(returned) >= len(peers):
+            # A peer that has reported other digests is asked at every check; one that is silent, only on an occasion.
+            return [peer for peer in behind if peer in self._reported or is_urgent or peer in returned]
+        was_cut_off = RETURNED_SHARE * len(returned) >= len(peers)
+        if is_urgent or was_cut_off:
             return [self._rng.choice(returned or behind or peers)]
         return []
 
@@ -174,7 +178,7 @@ class ConfigSync:
         self._reported = {peer: state for peer, state in self._reported.items() if peer in self._known_peers}
         self.legacy.peers &= self._known_peers
         self._started_at = min(self._started_at, now)
-        has_compared = bool(self.legacy.peers) or any(state is not None for state in self._reported.values())
+        has_compared = bool(self.legacy.peers) or any(state is not _OPTED_OUT for state in self._reported.values())
         is_starting = not has_compared and now < self._started_at + STARTUP_S
         usual_interval_s = SMALL_INTERVAL_S if len(peers) <= SMALL_SWARM else LARGE_INTERVAL_S
         interval_s = STARTUP_INTERVAL_S if is_starting else usual_interval_s
@@ -192,7 +196,7 @@ class ConfigSync:
         targets = self._likely_to_differ(peers, returned, is_urgent=is_urgent)
         if is_starting and len(targets) > STARTUP_PEERS:
             targets = self._rng.sample(targets, STARTUP_PEERS)
-        if targets or now >= self._compare_at:
-            self._compare_at = now + IDLE_INTERVAL_S * self._rng.uniform(0.5, 1.5)
+        if targets or now >= self._random_comparison_at:
+            self._random_comparison_at = now + IDLE_INTERVAL_S * self._rng.uniform(0.5, 1.5)
             for peer in targets or [self._rng.choice(peers)]:
                 self.compare(peer)

@@ -99,10 +99,11 @@ class ClusterDispatcher:
         self._now = now
         if not self._admit(message, now):
             return
-        if effect.is_trusted and (self.shares_leases or not isinstance(message, m.ClientsRequest)):
-            self._dispatch(effect.source, message, now)
-        elif isinstance(message, m.ClientsRequest):
+        may_list_leases = effect.is_trusted and self.shares_leases
+        if isinstance(message, m.ClientsRequest) and not may_list_leases:
             self._send(effect.source, m.ClientsReply(message.number, is_private=True))
+        elif effect.is_trusted:
+            self._dispatch(effect.source, message, now)
 
     def _admit(self, message: m.Message, now: float) -> bool:
         """Rate-limit the management requests of all peers with one token bucket."""
@@ -261,12 +262,13 @@ class ClusterDispatcher:
         """Answer a peer's request for one lease, and release that lease if the request names its MAC address."""
         if not self.shares_leases:
             return m.LeaseReply(request.number, is_private=True)
-        client = self._responder.active(self._node.inspect.slots.widened(request.address), now)
+        address = self._node.inspect.slots.widened(request.address)  # an older peer sends only 32 bits; see ``_send``
+        client = self._responder.active(address, now)
         if client is not None and request.release:
-            if client.mac == request.release and self._config.is_enabled:
-                self._feed(e.EndLease(client.address))
-            else:
-                client = None
+            accepts_remote_changes = self._config.is_enabled  # it has not opted out of the shared configuration
+            if client.mac != request.release or not accepts_remote_changes:
+                return m.LeaseReply(request.number)  # without a lease: nothing was released
+            self._feed(e.EndLease(client.address))
         return m.LeaseReply(request.number, (client,) if client else ())
 
     # --- history --------------------------------------------------------------------------------

@@ -88,8 +88,10 @@ class _Sending:
         The request may be a repeated or delayed copy while the peer is fetching further pages. The pages of a new
         report would not fit the pages that the peer already has.
         """
-        behind = (self.number - request.number) & 0xFFFFFFFF
-        return behind < _LATE_NUMBERS and now < self.at + REPLAY_S and len(self.data) > m.CHUNK_BYTES
+        behind = (self.number - request.number) & 0xFFFFFFFF  # request numbers have 32 bits, and wrap around
+        is_copy_or_older = behind < _LATE_NUMBERS and now < self.at + REPLAY_S
+        has_several_pages = len(self.data) > m.CHUNK_BYTES
+        return is_copy_or_older and has_several_pages
 
 
 class _RequestedTrial(NamedTuple):
@@ -104,9 +106,19 @@ def _dated(report: Report, at: float) -> Dated:
     return Dated(report, at, {each.network: each for each in report.subnets})
 
 
+def _milliseconds(seconds: float) -> int:
+    """Convert a duration for a report. Infinity becomes ``NEVER``."""
+    return age(0.0, seconds)
+
+
 def _waits_end_at(dated: Dated) -> dict[str, float]:
     """Return, by network, until when a report's sender withholds addresses after the loss of a server."""
     return {each.network: dated.at + each.withheld_ms / 1000 for each in dated.report.subnets if each.withheld_ms}
+
+
+def _is_settling(reports: Iterable[Dated]) -> bool:
+    """Return whether some server has only recently become unready in a subnet, so that this may soon pass."""
+    return any(subnet.unready_age < 1000 * SETTLE_S for dated in reports for subnet in dated.report.subnets)
 
 
 class Evidence:
@@ -188,19 +200,23 @@ class Evidence:
             is_newest = now >= self.reports.get(NO_PEER, own).at
             was_cut_short = now < self._collected_at and len(fetched) < len(peers)
             if is_newest and not was_cut_short:
-                self.reports = reports
-                for peer in fetched:
-                    remember(self.latest, peer, reports[peer], MAX_SERVERS)
-                    self.on_device_news(peer, reports[peer].report.device_news)
-                self._node.inspect.waits.note_told({peer: _waits_end_at(reports[peer]) for peer in fetched})
+                self._adopt(reports)
             for identity, absentee in self.absentees().items():
                 self._node.inspect.introduce(identity, absentee.name)
-            subnets = (subnet for dated in reports.values() for subnet in dated.report.subnets)
-            if any(subnet.unready_age < 1000 * SETTLE_S for subnet in subnets):
+            if _is_settling(reports.values()):
                 self._due_at = min(self._due_at, now + max(ASK_SOON_S, len(own.subnets) / SUBNETS_PER_S))
             return reports
 
         return self._fetch(Report, self._report_requests, peers, now).map(on_fetched)
+
+    def _adopt(self, reports: dict[NodeIdentity, Dated]) -> None:
+        """Make a round's reports the current ones, and pass on what the peers say about new devices and their waits."""
+        self.reports = reports
+        of_peers = {peer: dated for peer, dated in reports.items() if peer != NO_PEER}
+        for peer, dated in of_peers.items():
+            remember(self.latest, peer, dated, MAX_SERVERS)
+            self.on_device_news(peer, dated.report.device_news)
+        self._node.inspect.waits.note_told({peer: _waits_end_at(dated) for peer, dated in of_peers.items()})
 
     def absentees(self) -> dict[NodeIdentity, Absentee]:
         """Return the servers that peers report as missing, by identity. This node may have joined after they left."""
@@ -261,38 +277,45 @@ class Evidence:
 
     def handle_request(self, source: NodeIdentity, request: m.ReportRequest, now: float) -> None:
         """Send a peer a page of this node's report, or of its trial once that is over."""
-        key = (source, request.is_trial)
-        end = request.offset + m.CHUNK_BYTES
-
-        def reply(record: Report | Trial | Exception | None) -> None:
-            """Send the requested page of a new ``record`` or, for None, of the one that the peer is fetching."""
-            if isinstance(record, Report | Trial):
-                remember(self._sending, key, _Sending(pack(record), request.number, now), MAX_SERVERS)
-            if not isinstance(record, Exception):
-                data = self._sending[key].data if key in self._sending else b""
-                has_more = end < len(data)
-                page = data[request.offset : end]
-                self._send(source, m.ReportReply(request.number, request.is_trial, has_more, page))
-
-        if request.offset or (key in self._sending and self._sending[key].must_stay(request, now)):
-            reply(None)
-        elif not request.is_trial:
-            # This request shows that the peer's check has finished its trials. This node fetches new reports before it
-            # replies, so that it too has the outcome when the check ends.
+        sending = self._sending.get((source, request.is_trial))
+        is_further_page = request.offset > 0
+        if is_further_page or (sending is not None and sending.must_stay(request, now)):
+            self._send_page(source, request)
+        elif request.is_trial:
+            self._trial_for(source, request, now).then(lambda trial: self._begin_sending(source, request, trial, now))
+        else:
+            # A peer that runs a check asks for a trial, and for a report once all trials are over. This node then
+            # fetches new reports as well, so that its own status has the outcome when the check ends.
             if source in self._awaiting_report:
                 self._awaiting_report.remove(source)
                 self._ask_partners(now)
-            reply(self._report(now)._replace(device_news=self._device_news_for(source, now)))
-        else:
-            self._trial_for(source, request, now).then(reply)
+            report = self._report(now)._replace(device_news=self._device_news_for(source, now))
+            self._begin_sending(source, request, report, now)
+
+    def _begin_sending(
+        self, peer: NodeIdentity, request: m.ReportRequest, record: Report | Trial | Exception, now: float
+    ) -> None:
+        """Keep a new report or trial for the peer to fetch, and send its first page. A failed trial gets no reply."""
+        if not isinstance(record, Exception):
+            remember(self._sending, (peer, request.is_trial), _Sending(pack(record), request.number, now), MAX_SERVERS)
+            self._send_page(peer, request)
+
+    def _send_page(self, peer: NodeIdentity, request: m.ReportRequest) -> None:
+        sending = self._sending.get((peer, request.is_trial))
+        data = b"" if sending is None else sending.data
+        end = request.offset + m.CHUNK_BYTES
+        has_more = end < len(data)
+        self._send(peer, m.ReportReply(request.number, request.is_trial, has_more, data[request.offset : end]))
 
     def _trial_for(self, peer: NodeIdentity, request: m.ReportRequest, now: float) -> Deferred[Trial]:
         """Start a trial at a peer's request. A repeated request gets the trial of the first."""
         before = self._trials_by_peer.get(peer)
-        if before is None or before.number != request.number or now > before.at + TRIAL_REPLAY_S:
+        is_repeated = before is not None and before.number == request.number and now <= before.at + TRIAL_REPLAY_S
+        if not is_repeated:
             trial = _RequestedTrial(request.number, now, self._run_trial(now))
             remember(self._trials_by_peer, peer, trial, MAX_SERVERS)
-            self._awaiting_report = self._trials_by_peer.keys() & {peer, *self._awaiting_report}
+            self._awaiting_report.add(peer)
+            self._awaiting_report.intersection_update(self._trials_by_peer)  # which bounds its size
         return self._trials_by_peer[peer].result
 
     def _device_news_for(self, peer: NodeIdentity, now: float) -> DeviceNews:
@@ -319,7 +342,7 @@ class Evidence:
         return served
 
     def _report(self, now: float) -> Report:
-        """Make this node's report."""
+        """Make this node's report, and note since when each subnet has been served, or unready."""
         reach = self._node.subnets.reach
         served = self._served_subnets()
         self._served_since = {key: self._served_since.get(key, now) for key in served}
@@ -371,8 +394,8 @@ class Evidence:
             answers=[answer for _, answers in trials for answer in answers],
             unready_age=age(self._unready_since.get(subnet.network, -math.inf), now),
             hears_router=not self._with_router.isdisjoint(subnet.links),
-            withheld_ms=age(now, waits_end_at),  # ``age`` also converts other durations to milliseconds
-            pool_waits=[PoolWait(pool, age(0.0, wait_s)) for pool, wait_s in pool_waits.items()],
+            withheld_ms=_milliseconds(waits_end_at - now),
+            pool_waits=[PoolWait(pool, _milliseconds(wait_s)) for pool, wait_s in pool_waits.items()],
         )
 
     def _run_trial(self, now: float) -> Deferred[Trial]:

@@ -2,6 +2,10 @@
 
 One *round* asks each peer for its leases, page by page and rate-limited. Rounds are run only while someone asks, with a
 pause between them. The result stays valid until the next round ends, and is discarded when it is no longer requested.
+
+A node that is probably down, or was silent in the last round, is not *expected*: it is asked, but the result is
+published without waiting for it. If it replies after all, the result is published again.
+
 ``Address`` is a peer's identity here, and ``Client`` is a lease as a peer reports it.
 """
 
@@ -112,10 +116,14 @@ class LeaseQuery:
         self._requested_at = now
         is_quick = self.result is None or len(self.result.clients) <= QUICK_CLIENTS
         may_skip_pause = is_quick and version != self._version
-        if self._open or (now < self._paused_until and not may_skip_pause):
+        is_pausing = now < self._paused_until and not may_skip_pause
+        if self._open or is_pausing:
             return
-        self._began_at = now
         self._version = version
+        self._begin_round(now)
+
+    def _begin_round(self, now: float) -> None:
+        self._began_at = now
         self._clients = {}
         self._missing = {}
         self._is_truncated = False
@@ -126,13 +134,13 @@ class LeaseQuery:
             self._open[target.address] = not target.was_unreachable and target.address not in self._silent
         self._silent = set()
         self.nodes = len(self._open)
-        self._has_progressed = True
+        self._has_progressed = True  # so that a round without any node has a result too
         for address, is_expected in list(self._open.items()):
             send = partial(self._request, address)
             accept = partial(self._accept, address)
             outcome = self._requests.fetch(address, send, accept, now, is_doubtful=not is_expected)
             outcome.then(partial(self._finish, address))
-        self._end_if_done(now)
+        self._publish_if_ready(now)
 
     def forget(self, address: int) -> None:
         """Remove an ended lease from the result at once. The next round of queries would take seconds."""
@@ -144,14 +152,14 @@ class LeaseQuery:
     def handle_reply(self, source: Address, reply: ClientsReply, now: float) -> None:
         """Store a page of a peer's leases. Unsolicited and out-of-order pages are dropped."""
         self._requests.handle_reply(source, reply.number, reply, now)
-        self._end_if_done(now)
+        self._publish_if_ready(now)
 
     def run(self, now: float) -> None:
         """Retry overdue lease queries and give up on unreachable nodes."""
         if now >= self._requested_at + RESULT_TTL_S:
             self.result = None
         self._requests.run(now)
-        self._end_if_done(now)
+        self._publish_if_ready(now)
 
     def _request(self, address: Address, number: int, first: int) -> None:
         start_of_family = FIRST_SLOT if self._ipv6 else 0
@@ -159,12 +167,7 @@ class LeaseQuery:
 
     def _accept(self, source: Address, reply: ClientsReply, first: int, now: float) -> int | None:
         """Store a page that was requested from ``first`` on. Returns the next cursor, END, or None for a bad page."""
-        # The addresses must ascend. Version 0.4 orders DHCPv6 leases differently, so for them only the cursor is
-        # checked.
-        addresses = [] if self._ipv6 else [client.address for client in reply.clients]
-        if addresses != sorted(set(addresses)) or (addresses and addresses[0] < first):
-            return None
-        if reply.following and reply.following <= max(first, addresses[-1] if addresses else 0):
+        if not self._is_in_order(reply, first):
             return None
         if reply.is_private:
             self._missing[source] = "private"
@@ -172,9 +175,17 @@ class LeaseQuery:
         for client in filter(self._is_wanted, reply.clients[:room]):
             self._add_lease(ReportedLease(source, now, client))
         self._is_truncated = self._is_truncated or len(reply.clients) > room
-        self._open[source] = True
-        leaves_family = (reply.following >= FIRST_SLOT) != self._ipv6
-        return END if self._is_truncated or leaves_family else reply.following
+        self._open[source] = True  # a node that has replied is expected to finish
+        continues_in_other_family = (reply.following >= FIRST_SLOT) != self._ipv6
+        return END if self._is_truncated or continues_in_other_family else reply.following
+
+    def _is_in_order(self, reply: ClientsReply, first: int) -> bool:
+        """Return whether a page's addresses ascend from ``first``, and the next cursor, if any, lies beyond them."""
+        # Version 0.4 orders DHCPv6 leases differently, so for them only the cursor is checked.
+        addresses = [] if self._ipv6 else [client.address for client in reply.clients]
+        if addresses != sorted(set(addresses)) or (addresses and addresses[0] < first):
+            return False
+        return reply.following == END or reply.following > max([first, *addresses])
 
     def _is_wanted(self, client: Client) -> bool:
         """Return whether a lease is of the queried address family.
@@ -191,8 +202,8 @@ class LeaseQuery:
         elif outcome is Outcome.ENDLESS:
             self._missing[address] = "endless"
 
-    def _end_if_done(self, now: float) -> None:
-        """Publish the result once all expected nodes have finished. A doubtful node may still add to it later."""
+    def _publish_if_ready(self, now: float) -> None:
+        """Publish the result once all expected nodes have finished. The round ends when the others have too."""
         if not self._has_progressed or self.waiting:
             return
         self.result = self._build_result()

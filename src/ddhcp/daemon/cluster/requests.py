@@ -36,7 +36,8 @@ MAX_PAGES: Final = 8192  # per transfer
 MAX_POLLS: Final = 64  # concurrent
 REPLAY_S: Final = 30.0  # for which a reply is remembered; well beyond the last retransmission
 MAX_REPLAYS: Final = 8192  # more than peers may request in that time
-END: Final = 0  # the cursor of the first page; as a next cursor, it means that no page follows
+FIRST_PAGE: Final = 0  # the cursor with which a transfer begins
+END: Final = 0  # as the next cursor: no page follows
 _ROUNDING: Final = 0.001  # the fraction of a token that may be missing, because of rounding errors
 
 R = TypeVar("R")
@@ -96,7 +97,7 @@ class _Transfer(Generic[R]):
     accept: Callable[[R, int, float], int | None]
     attempts: int  # at the current page
     number: int = 0  # of the current page's request, the same in each attempt, so that a late reply counts
-    cursor: int = END
+    cursor: int = FIRST_PAGE
     pages: int = 0
     done: Deferred[Outcome] = field(default_factory=Deferred)
 

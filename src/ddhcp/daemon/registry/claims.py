@@ -65,7 +65,7 @@ class BlockClaims:
                 owner_id, owner_address = _owner(newest)
                 if owner_address != previous_owner:
                     return owner_id, owner_address
-            if newest is None and block.mismatched:
+            if newest is None and block.mismatched:  # only a new claim is refused for that
                 node = block.mismatched[0]
                 raise block_size_error(node.key.rpartition("/")[2], node.value, self._size)
             if self._etcd.commit(block.guards, block.revision, dict.fromkeys(block.keys, self._value), lease):
@@ -81,7 +81,10 @@ class BlockClaims:
             self._etcd.commit(map(KeyRange, ours), block.revision, deletions, lease=0)
 
     def held(self, lease: int) -> tuple[set[Address], set[Address]]:
-        """Return the blocks attached to an etcd lease, and those that a version 0.2 node has taken over from it."""
+        """Return the blocks attached to an etcd lease, and those that a version 0.2 node has taken over from it.
+
+        Such a node rewrites only the legacy key, which thereby leaves the lease, while the block's own key stays.
+        """
         attached = set(self._etcd.keys_of(lease))
         blocks = {Address(keys.parse_block_key(key).start) for key in attached if key.startswith(keys.BLOCKS)}
         home = self._home
@@ -89,7 +92,12 @@ class BlockClaims:
         return blocks - taken, taken
 
     def _read(self, first: Address) -> _Snapshot:
-        """Read a block's own key, its neighbours, and its legacy key in every pool that could contain it."""
+        """Read a block's own key, its neighbours, and its legacy key in every pool that could contain it.
+
+        A node of version 0.2 names a block by its index in that node's pool, whose size may be any. Example: the block
+        10.0.1.0/27 is block 0 of 10.0.1.0/24, block 8 of 10.0.0.0/23, and so on. One registered node of each such pool
+        shows whether the pool is in use, and with which block size.
+        """
         own_key = keys.block_key(first, self._size)
         around = keys.blocks_around(first)
         pools = keys.legacy_pools(first, self._size)
@@ -97,7 +105,7 @@ class BlockClaims:
         any_node = {pool: KeyRange.below(keys.legacy_nodes_prefix(pool), limit=1) for pool in pools}
         guards = [around, *legacy.values()]
         found, revision = self._etcd.read([*guards, *any_node.values()])
-        block = _Snapshot(revision, guards, {own_key}, [], [], [])
+        block = _Snapshot(revision, guards, keys={own_key}, entries=[], overlapping=[], mismatched=[])
         for entry in found[around]:
             other = keys.parse_block_key(entry.key)
             if entry.key == own_key:
@@ -107,7 +115,8 @@ class BlockClaims:
         for pool in pools:
             nodes = found[any_node[pool]]
             entries = found[legacy[pool]]
-            if nodes and nodes[0].value != str(self._size):
+            has_other_block_size = bool(nodes) and nodes[0].value != str(self._size)
+            if has_other_block_size:
                 block.mismatched.extend(nodes)
             elif nodes or entries or pool == self._home:  # the legacy key is needed only in a pool that is in use
                 block.keys.add(legacy[pool].start)
@@ -123,4 +132,5 @@ def block_size_error(node: str, theirs: str, ours: int) -> EtcdError:
 def _owner(entry: Entry) -> tuple[bytes, NodeIdentity]:
     """Return the node id and the IP address in a block's entry."""
     address, _, mac = entry.value.partition(" ")
-    return bytes.fromhex(mac) + bytes(2), NodeIdentity(parse_address(address))
+    node_id = bytes.fromhex(mac) + bytes(2)  # the entry has only the first six of its eight bytes
+    return node_id, NodeIdentity(parse_address(address))

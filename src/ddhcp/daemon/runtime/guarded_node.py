@@ -152,10 +152,12 @@ class GuardedNode:
             self._log.write(logging.WARNING, "sender-muted", {"sender": sender_of(event), "seconds": int(seconds)})
 
     def _remember_command(self, event: e.Event) -> None:
+        """Keep the latest command about each option and address, and a stop, for :meth:`reset` to return."""
         commands = self._commands
         if isinstance(event, (e.SetOption, e.RemoveOption)):
             commands["option", event.code] = event
         elif isinstance(event, e.Reconfigure) and event.config.options != self._node.config.options:
+            # Changed options in the configuration replace those that were set by command.
             self._commands = {key: command for key, command in commands.items() if key[0] != "option"}
         elif isinstance(event, e.HoldAddress):
             commands.pop(("hold", event.address), None)
