@@ -11,6 +11,9 @@ because it acknowledges any client.
 * FOUND answers either, with yes or no.
 * REDIRECT names another node to ask.
 
+Example: a client with address X from node A sends a DISCOVER without option 50 to node B. B sends a LOCATE to the
+registrar R, which knows X and answers with a REDIRECT to A. B sends A a LOOKUP for X, and offers X after A's FOUND.
+
 A *partner* is a peer that serves the same clients, for failover. A *scope* is a subnet, or a class's ranges in it.
 """
 
@@ -53,8 +56,10 @@ MULTICAST_BURST: Final = 20.0
 class _Query:
     """A DISCOVER that waits for the result of a lease lookup at peers.
 
-    ``queried``: the peers whose replies are accepted.
-    ``address``: the candidate that the first of them is to confirm; None while the directory is queried.
+    A query has one of two phases. While ``address`` is None, it sends LOCATE to find a candidate. Then it sends LOOKUP
+    to have the candidate ``address`` confirmed.
+
+    ``queried``: the peers whose replies are accepted. For a LOOKUP, the first is the owner, and any others replicas.
     ``was_redirected``: a registrar has named the node that probably serves the client.
     ``was_multicast``: any peer may report the lease, and the others stay silent.
     ``retried_until``: the query is repeated until then, because a partner may be probing the candidate for conflicts.
@@ -138,15 +143,16 @@ class Lookup(Component):
             return False
         query.address = address
         query.queried = (peer.address,)
-        if is_partner and self._leases.binding(address) is None:
+        if is_partner and self._leases.binding(address) is None:  # the partner may probe a free address first
             query.retried_until = now + self._context.config.policy.conflicts.probe_timeout_s + sum(DELAYS_S)
         self.pending.put((query.request.xid, query.request.chaddr), query, now)
         return True
 
     def _query_registrars(self, query: _Query, now: float) -> bool:
-        """Query the distributed directory of client addresses, locally if possible.
+        """Ask the client directory for a candidate address. Returns whether a request was sent.
 
-        Returns whether a request was sent.
+        If this node is one of the client's registrars, it first consults its own part of the directory. While the
+        directory may be incomplete, the question is also multicast.
         """
         if self.pending.is_full or not self._directory.is_needed():
             return False
@@ -161,7 +167,7 @@ class Lookup(Component):
             server = self._peers.get(self._directory.served_by(query.scope, chaddr, own_address))
         query.was_redirected = server is not None
         peers = [server] if server is not None else self._directory.to_query(registrars, now)
-        older_peers = self._peers.older
+        older_peers = self._peers.older  # those of earlier releases, whose leases the directory may lack
         is_starting = now < self._context.link_up_at + MAX_SPREAD_S  # the registrars may not be identified yet
         if (is_starting or older_peers.need_multicast_lookups(now)) and self._multicast_rate.allows(b"", now):
             query.was_multicast = True
@@ -185,7 +191,7 @@ class Lookup(Component):
         is_first = attempt == 1
         query.sent_at = now
         if address is not None:
-            if len(query.queried) == 1:
+            if len(query.queried) == 1:  # only the owner has been asked so far
                 query.queried += self._likely_replicas(address, query.queried[0], now, is_first=is_first)
             message: Locate | LookupMessage = LookupMessage(address, request.xid, request.chaddr, query.request.key)
         else:
@@ -222,7 +228,7 @@ class Lookup(Component):
         key = (query.request.xid, query.request.chaddr)
         answered_by = query.sent_at + SLOW_ROUND_TRIP_S
         if now < query.retried_until:
-            self.pending.put(key, query, now, len(DELAYS_S))
+            self.pending.put(key, query, now, attempt=len(DELAYS_S))  # repeat the last attempt
         elif now < answered_by and any(node not in self._peers.partners for node in query.queried):
             # A distant peer may be slow. A partner is not worth waiting for: it would have replicated the lease here.
             self.pending.wait_until(key, query, answered_by)
@@ -237,7 +243,10 @@ class Lookup(Component):
         query = self.pending.get((message.xid, message.chaddr))
         if query is None:
             self._borrowing.on_found(message, peer, now)
-        elif not (peer.address in query.queried or query.was_multicast) or query.address not in (None, message.address):
+            return
+        was_asked = peer.address in query.queried or query.was_multicast
+        is_about_other_address = query.address not in (None, message.address)
+        if not was_asked or is_about_other_address:
             self._context.count("swarm.drop.unasked-answer")
         elif message.holds_it:  # a positive reply
             if self._leases.plan.scope_at(message.address) == query.scope:
@@ -252,19 +261,24 @@ class Lookup(Component):
             self._resolve(query, None)
 
     def on_redirect(self, message: Redirect, peer: Peer, now: float) -> bool:
-        """Continue a lease lookup at the node that a peer's REDIRECT names. Returns False if no lookup matches."""
+        """Continue a lease lookup at the node that a peer's REDIRECT names. Returns False if no lookup matches.
+
+        A registrar that knows the client's address names that address. One that does not may still name a node: the
+        first that asked about the client, and so probably serves it. Such a hint is followed only once.
+        """
         key = (message.xid, message.chaddr)
         query = self.pending.get(key)
         if query is None or peer.address not in query.queried or query.address not in (None, message.address):
             return False
-        if not message.address and query.was_redirected and message.owner in query.queried:
-            return True  # the reply to a retransmission
-        if not message.address and not query.was_redirected and self._peers.get(message.owner) is not None:
-            # The registrar knows no address, but names the node that probably serves the client.
-            query.was_redirected = True
-            query.queried = (message.owner,)
-            self.pending.put(key, query, now)
-        elif query.address is None:  # the registrar names an address, which its owner must confirm
+        if not message.address:
+            if query.was_redirected and message.owner in query.queried:
+                return True  # the same hint again, in reply to a retransmission
+            if not query.was_redirected and self._peers.get(message.owner) is not None:
+                query.was_redirected = True
+                query.queried = (message.owner,)
+                self.pending.put(key, query, now)
+                return True
+        if query.address is None:  # the reply to a LOCATE: the owner of the named address must confirm it
             self.pending.take(key)
             if not self._query_owner(query, message.address, now):
                 self._resolve(query, None)
@@ -289,7 +303,7 @@ class Lookup(Component):
             self._relayed.answer_for(address, xid, chaddr, peer, now)
 
     def _confirm(self, message: LookupMessage, peer: Peer, now: float) -> None:
-        """Tell a peer whether it may offer an address of this node to its client."""
+        """Tell a peer whether it may offer an address of this node to its client, and set a free address aside."""
         address = message.address
         chaddr = message.chaddr
         client = self._eligibility.at_peer(peer, message.identity, chaddr, address)
@@ -297,7 +311,7 @@ class Lookup(Component):
         if refusal is Refusal.UNPROBED:
             self._probes.probe(address, client.scope, now, partial(self._confirm, message, peer), peer.address + chaddr)
         if refusal is Refusal.UNPROBED or refusal is Refusal.PROBING:
-            return
+            return  # no reply until the probe has ended
         if refusal is None and self._leases.is_free(address):
             self._granting.lend(address, client.key, chaddr, now)
         lease = self._leases.at(address)
@@ -319,7 +333,9 @@ class Lookup(Component):
             if message.wants_any:
                 applicant = Applicant(client.identity, client.chaddr, scope, None, SHORTEST_GRANT_S, peer)
                 answer = partial(self._send_found, peer, client, left_s=OFFER_LIFETIME_S)
-                retry = partial(self.on_locate, Locate((client,), True, message.near), peer, is_multicast=False)
+                retry = partial(
+                    self.on_locate, Locate((client,), wants_any=True, near=message.near), peer, is_multicast=False
+                )
                 self._borrowing.lend(applicant, now, answer, retry)
             elif not self._redirect(client, scope, peer):
                 self._send_found(peer, client, None, 0.0)
@@ -333,6 +349,7 @@ class Lookup(Component):
 
     def _send_found(self, peer: Peer, client: WantedClient, address: Address | None, left_s: float) -> None:
         """Answer a peer's lease lookup with the client's address and time left; negative if ``address`` is None."""
+        # Even a negative reply must name an address of the pool, or on_found() would drop it.
         found = Found(False, self._context.pool.prefix, client.xid, client.chaddr, 0)
         if address is not None:
             found = Found(True, address, client.xid, client.chaddr, max(0, min(MAX_UINT32, math.ceil(left_s))))

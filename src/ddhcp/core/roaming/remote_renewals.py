@@ -79,15 +79,13 @@ class RemoteRenewals(Component):
         """Answer a forwarded renewal, or redirect its sender to the node that decides about the address."""
         key = keys.for_chaddr(message.chaddr)
         lease = self._leases.at(address)
-        # The message has no client identifier, so it is taken from a lease with the same hardware address. That does
-        # not apply to the record of a conflict, nor to an ended lease of a client without a hardware address.
-        if (
-            lease is not None
-            and has_hardware(lease, message.chaddr)
-            and not is_used_by(lease, message.chaddr)
-            and (any(message.chaddr) or lease.state in ASSIGNED)
-        ):
-            key = lease.identity
+        # The message has no client identifier, so that is taken from a lease with the same hardware address.
+        if lease is not None and has_hardware(lease, message.chaddr):
+            is_conflict_record = is_used_by(lease, message.chaddr)  # of a device that answered a probe, not a client
+            # All clients without a hardware address look alike, so an ended lease may be that of any of them.
+            is_ambiguous = not any(message.chaddr) and lease.state not in ASSIGNED
+            if not is_conflict_record and not is_ambiguous:
+                key = lease.identity
         client = self._eligibility.at_peer(peer, key, message.chaddr, address)
         refusal = self._eligibility.refusal(client, address, FORWARDED, now)
         if refusal is None:
@@ -103,19 +101,23 @@ class RemoteRenewals(Component):
             self._refuse(message, address, refusal.value, peer, now)
 
     def _pass_on(self, message: LeaseMessage, address: Address, peer: Peer, now: float) -> None:
-        """Handle a renewal about which this node does not decide: redirect the peer, or refuse if no node does."""
+        """Handle a renewal about which this node does not decide, in one of three ways:
+
+        1. If this node serves the block, and a third node decides about the address, redirect the peer to that node.
+        2. If the block has no owner, and the peer would not ask elsewhere, refuse the renewal.
+        3. Otherwise neither accept nor refuse, but tell the peer what this node knows of the block's owner.
+        """
         index = self._context.pool.index_of(address)
         node = self._authority.node_for(address, now)
-        if (
-            node is not None
-            and node != peer.address
-            and self._authority.state(index, now).is_serving
-            and follows_redirects(peer)
-        ):
-            self._context.send_extension(peer.address, Redirect(address, message.xid, message.chaddr, node))
-            return
-        # After a restart this node may have lost a block, and has not identified its peers yet.
-        may_retry = retries_elsewhere(peer, is_starting=now < self._context.previous_claims_until)
+        if node is not None and node != peer.address:
+            serves_block = self._authority.state(index, now).is_serving
+            if serves_block and follows_redirects(peer):
+                self._context.send_extension(peer.address, Redirect(address, message.xid, message.chaddr, node))
+                return
+        # Until its claims from before a restart have expired, this node is asked about blocks that it may have lost,
+        # by peers that it may not have identified yet.
+        is_starting = now < self._context.previous_claims_until
+        may_retry = retries_elsewhere(peer, is_starting=is_starting)
         has_no_owner = self._table.state(index) in (BlockState.FREE, BlockState.BLOCKED)
         if has_no_owner and not may_retry and not self._ownership.is_syncing:
             self._refuse(message, address, "no-owner", peer, now)  # as classic nodes do

@@ -120,7 +120,12 @@ class Forwarding(Component):
         self._context.unicast(data, to, NAMES[command])
 
     def _send(self, forward: Forward, attempt: int, now: float) -> None:
-        """Send one attempt to the owner and, if the owner is silent or unknown, to its likely replicas."""
+        """Send one attempt of a forwarded REQUEST.
+
+        A known owner is asked in every attempt, and its likely replicas too from ``REPLICAS_FROM_ATTEMPT`` on. Without
+        an owner, the likely replicas are asked in the first ``UNKNOWN_OWNER_ATTEMPTS``. The attempt after those reports
+        that no owner was found.
+        """
         request = forward.request
         address = forward.address
         is_owner_silent = attempt >= REPLICAS_FROM_ATTEMPT
@@ -130,9 +135,9 @@ class Forwarding(Component):
         if forward.owner:
             self._send_lease_message(RENEWLEASE, forward.owner, request, address, forward.lease_s, attempt)
         owner = self._peers.get(forward.owner)
-        is_replicated = not forward.owner or (owner is not None and may_have_replicas(owner))
+        may_be_replicated = not forward.owner or (owner is not None and may_have_replicas(owner))
         tries_replicas = is_owner_silent if forward.owner else attempt <= UNKNOWN_OWNER_ATTEMPTS
-        if tries_replicas and is_replicated and self._context.is_replicated:
+        if tries_replicas and may_be_replicated and self._context.is_replicated:
             # The actual replicas may lie further along the ring, so each attempt asks more nodes.
             count = len(forward.likely_replicas) + REPLICAS_QUERIED
             forward.likely_replicas = self._placement.likely_replicas(index, forward.owner, now, count)
@@ -144,6 +149,7 @@ class Forwarding(Component):
     # --- replies ----------------------------------------------------------------------------------
 
     def _report(self, forward: Forward, lease_s: int | None) -> None:
+        """Resume the client's request. ``lease_s``: the time granted, 0 for a refusal, None if no owner was found."""
         self._context.internal_events.append(RenewalAnswered(forward.request, forward.address, lease_s))
 
     def _answered(self, forward: Forward, lease_s: int) -> None:
