@@ -123,8 +123,8 @@ class Reservation:
         """Return whether this reservation may be that of a client with this identity and chaddr.
 
         ``identity`` is as from :func:`ddhcp.dhcp.identity`. A host name or relay port cannot be checked from these two
-        values. A reservation that relies on either matches any client here, since the node that saw the request has
-        checked it.
+        values. So a reservation that has a relay port, or only host names, matches any client here: the node that saw
+        the request has checked it.
         """
         has_identifiers = bool(self.hardware_addresses or self.client_ids or self.duids)
         return self.lists(identity, chaddr) or not has_identifiers or bool(self.circuit_ids or self.remote_ids)

@@ -34,6 +34,7 @@ from .reservation import Reservation
 from .subnet import Subnet6
 
 NO_SUBNET: Final = -1
+NO_POOL: Final = 0  # the pool of the slots outside all others, such as reserved prefixes; it has no dynamic slots
 # RFC 5453: subnet-router anycast, the block of IANA's Ethernet addresses, and subnet anycast.
 _RESERVED_IDS: Final = ((0, 0), (0x02005EFFFE000000, 0x02005EFFFEFFFFFF), (0xFDFFFFFFFFFFFF80, 0xFDFFFFFFFFFFFFFF))
 
@@ -102,7 +103,7 @@ class SlotPlan:
         self._subnet_firsts = [self.subnets[number].network.first for number in self._order]
         # The *relative* prefix pools, which move with the provider's prefix, each with its subnet.
         self._relative = [(pool.prefix, subnet) for subnet in subnets for pool in subnet.relative_pools]
-        self.pools = [Pool6(NO_SUBNET, 0)]
+        self.pools = [Pool6(NO_SUBNET, 0)]  # the first is NO_POOL
         self.pools_of: list[list[int]] = [[] for _ in self.subnets]
         self.reserved: dict[Address, Reservation] = {}
         self._runs: list[Run] = []
@@ -146,9 +147,9 @@ class SlotPlan:
         return self._runs[at] if at >= 0 and slot <= self._runs[at].last else None
 
     def pool_at(self, slot: Address) -> int:
-        """Return the pool of a slot; 0, which serves no client dynamically, if it is in none."""
+        """Return the pool of a slot; ``NO_POOL`` if it is in none."""
         run = self.run_at(slot)
-        return 0 if run is None else run.pool
+        return NO_POOL if run is None else run.pool
 
     def leased_at(self, slot: Address) -> tuple[int, int]:
         """Return the address and length that a slot stands for; the unspecified address if it is in no pool."""
@@ -179,6 +180,7 @@ class SlotPlan:
                 runs += [run for each in ranges for run in _address_runs(self.subnets[number], each, pool)]
         for number, subnet in enumerate(self.subnets):
             pool = self._add_pool(Pool6(number, BITS, subnet.only))
+            # Without ranges, the whole subnet is one range.
             whole = (Range6(subnet.network.first, subnet.network.last),) if subnet.is_dynamic else ()
             runs += [run for each in subnet.ranges or whole for run in _address_runs(subnet, each, pool)]
         return runs + self._prefix_runs(hosts)
@@ -216,7 +218,7 @@ class SlotPlan:
                 pool = next(each for each in self.pools_of[number] if not self.pools[each].is_class_range)
                 wanted.append((host.address6, BITS, pool))
             if host.prefix6 is not None:
-                wanted.append((host.prefix6.first, host.prefix6.length, 0))
+                wanted.append((host.prefix6.first, host.prefix6.length, NO_POOL))
             for address, length, pool in wanted:
                 slot = slot_of(address, length)
                 self.reserved.setdefault(slot, host)
@@ -229,6 +231,7 @@ class SlotPlan:
         runs = self._runs
         firsts = self._firsts
         for run in wanted:
+            # The runs that can overlap this one: the last that begins before it, and those that begin inside it.
             near = runs[max(0, bisect_right(firsts, run.first) - 1) : bisect_right(firsts, run.last)]
             self.collisions += [(old, run) for old in near if old.last >= run.first and not old.agrees_with(run)]
             taken = AddressSet([(old.first, old.last) for old in near])
@@ -248,7 +251,9 @@ def _address_runs(subnet: Subnet6, addresses: Range6, pool: int) -> list[Run]:
     A range that contains all scattered addresses of its /64 uses those. Any other uses its lowest addresses.
     """
     network = addresses.first >> 64 << 64
-    if network + SCATTERED_FROM in addresses and network + 2 * SCATTERED_FROM - 1 in addresses:
+    lowest_scattered = network + SCATTERED_FROM
+    highest_scattered = network + 2 * SCATTERED_FROM - 1
+    if lowest_scattered in addresses and highest_scattered in addresses:
         pages = [(page, scattered_page_slot(network >> 64, page)) for page in range(SCATTERED // PAGE_SIZE)]
         return [
             Run(slot, slot + PAGE_SIZE - 1, pool, network + page * PAGE_SIZE, BITS, is_scattered=True)

@@ -26,8 +26,9 @@ PAGE_SIZE: Final = 1 << PAGE_BITS  # the addresses or prefixes of one page have 
 SCATTERED: Final = 1 << 18  # addresses of a /64 that serve as its dynamic ones if it has no ranges
 MAX_RANGE: Final = SCATTERED  # a larger range uses only this many addresses, from its start
 MAX_PREFIXES: Final = 1 << 20  # likewise for a prefix pool
-# A slot has a low half of 32 bits, which was the whole slot in version 0.4, and a high half. _PLACES is the number of
-# values that the low half of a page's first slot can have. The high half takes _HIGH_BITS of the page's hash.
+# A slot has a high half, which takes _HIGH_BITS of the page's hash, and a low half of 32 bits. Version 0.4 knows only
+# the low half, so that half by itself must lie above all IPv4 host addresses (from FIRST_SLOT on) for the whole page.
+# _PLACES is the number of values that this leaves for the low half of a page's first slot.
 _PLACES: Final = (1 << 32) - FIRST_SLOT - PAGE_SIZE
 _HIGH_BITS: Final = 29
 
@@ -39,6 +40,7 @@ _INVERSE: Final = pow(_FACTOR, -1, SCATTERED_FROM)
 _HALF: Final = 31  # half of the 62 scrambled bits; a shift and XOR by this much is its own inverse
 # The hash takes a prefix length as its "kind". These values are no length of a lease, and keep other uses apart.
 _SCATTERED_KIND: Final = 0
+_KEY_KIND: Final = BITS + 1
 _TAG_KIND: Final = 255
 
 
@@ -50,7 +52,7 @@ def _hash(kind: int, number: int) -> int:
 def page_slot(length: int, page: int) -> int:
     """Return the first slot of a page of the prefixes of one length."""
     value = _hash(length, page)
-    high_half = (value >> (64 - _HIGH_BITS)) + 1
+    high_half = (value >> (64 - _HIGH_BITS)) + 1  # never 0, which would be a slot of version 0.4
     low_half = FIRST_SLOT + value % _PLACES
     return high_half << 32 | low_half
 
@@ -63,7 +65,7 @@ def scattered_page_slot(network: int, page: int) -> int:
 @lru_cache(maxsize=4096)
 def _key(network: int) -> int:
     """Return the key with which the addresses of a /64 are scrambled, so that each /64 has different ones."""
-    return _hash(BITS + 1, network) & _MASK
+    return _hash(_KEY_KIND, network) & _MASK
 
 
 def scattered_address(network: int, number: int) -> int:
@@ -79,7 +81,8 @@ def scattered_address(network: int, number: int) -> int:
 def slot_of(address: int, length: int) -> Address:
     """Return the slot of an address (``length`` 128) or a prefix."""
     if length == BITS and (address >> 62) & 3 == 1:
-        # The address may be a scattered one. Undo the steps of scattered_address() to find its number.
+        # The interface identifier begins with 01, so the address may be a scattered one. Undo the steps of
+        # scattered_address() to find its number. Any other address almost always yields a number that is too large.
         network = address >> 64
         value = address * _INVERSE & _MASK
         number = ((value ^ value >> _HALF) * _INVERSE & _MASK) ^ _key(network)

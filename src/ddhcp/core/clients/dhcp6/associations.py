@@ -6,10 +6,18 @@ DHCPv4 client does an address. One DHCPv6 message can take several steps: where 
 over, the old address is *withdrawn* with a lifetime of 0, and a new one comes in the same Reply.
 
 * A ``Transaction`` is one client message, and an ``Association`` is one of its IAs with the outcome so far.
+* A slot is *assigned* to an IA from the offer on, and *held* from the grant on (the states ``ASSIGNED`` and ``HELD``).
+  A held lease is ``LEASED`` while it runs, and then ``KEPT`` until the other nodes that store it agree to end it.
 * An IA *names* the addresses or prefixes that the client has put into it.
 * A *pool* is a set of addresses or prefixes that serve the same clients.
 * A subnet ``::/64`` *follows* the prefixes of its interface. Such a prefix is *retired* once it is deprecated or gone.
 * A *partner* is a node that serves the same clients, for failover.
+
+A withdrawal takes three steps, since the Reply may be lost and the client then goes on using the address:
+
+1. ``_withdraw`` makes the entry with the lifetime of 0 for the Reply.
+2. ``_suspend_withdrawn`` stops listing the lease once the Reply is sent. The address is not free yet.
+3. ``_release_dropped`` frees the address if the client's next message no longer names it.
 """
 
 from __future__ import annotations
@@ -53,10 +61,9 @@ from .transaction import Association, Transaction
 from .transactions import Transactions, unavailable
 
 MAX_ATTEMPTS: Final = 2  # allocations for one IA of a message
-# A withdrawn slot is released only when the client shows that it has dropped the slot. This many IAs are tracked for
-# that; beyond it, the oldest IA's leases are left to expire.
-MAX_REFUSING: Final = 16384
-MAX_REFUSED: Final = 4  # withdrawn slots that are tracked for each of those IAs
+# The IAs whose withdrawn slots await their release. Beyond this number, the oldest IA's leases are left to expire.
+MAX_WITHDRAWING_IAS: Final = 16384
+MAX_WITHDRAWN_SLOTS: Final = 4  # withdrawn slots that are tracked for each of those IAs
 _XID_BITS: Final = 24
 _COPIES: Final = 2  # one transmission may arrive this many times, as through two relay agents
 
@@ -156,7 +163,8 @@ class Associations(Component):
         self._pools = pools
         self.holders = holders
         self._prefixes = prefixes
-        self._refused: OrderedDict[bytes, tuple[Address, ...]] = OrderedDict()  # by IA: slots that it may still use
+        # By IA: the slots that a Reply has withdrawn, but that the client may still use.
+        self._withdrawn_slots: OrderedDict[bytes, tuple[Address, ...]] = OrderedDict()
         self._clones = Clones(state)
         self.transactions = transactions
         transactions.on_reply = self._on_reply
@@ -169,7 +177,7 @@ class Associations(Component):
         return self._leases.plan.slots
 
     def note(self, transaction: Transaction, now: float) -> None:
-        """Remember whose IAs these are, since the decision log knows only their digests."""
+        """Remember whose IAs these are, since the decision log knows only their digests. Also watch for clones."""
         for association in transaction.associations:
             before = self.recent.get(association.chaddr)
             # ``before`` is the IA's identity and its previous location.
@@ -186,21 +194,28 @@ class Associations(Component):
         """Return how long the link's prefix of a slot stays valid; infinity unless the subnet follows a prefix."""
         run = self._slots.run_at(slot) if self._context.config.policy.followed6 else None
         lifetimes_s = self._prefixes.lifetimes_s(run.address_at(slot), now) if run is not None else None
-        # (preferred, valid)
-        return math.inf if lifetimes_s is None else max(1, lifetimes_s[1])
+        if lifetimes_s is None:
+            return math.inf
+        _, valid_s = lifetimes_s
+        return max(1, valid_s)
 
     # --- steps ------------------------------------------------------------------------------------
 
     def begin(self, transaction: Transaction, association: Association, now: float) -> None:
-        """Start to decide an IA of a Solicit, Request, Renew or Rebind."""
+        """Start to decide an IA of a Solicit, Request, Renew or Rebind.
+
+        A Request for an address of another link is refused. A Solicit asks the pipeline for an offer, and so does a
+        Request that names nothing which is configured here. Any other message asks for the grant of a slot.
+        """
         kind = transaction.request.kind
-        if self._refused:
+        if self._withdrawn_slots:
             self._release_dropped(transaction, association, now)
-        if kind in (c.RENEW, c.REBIND) and not association.part and self._context.config.policy.followed6:
-            self._name_retired(association, now)
+        is_first_part = not association.part  # an IA that gets several leases has an association for each
+        if kind in (c.RENEW, c.REBIND) and is_first_part and self._context.config.policy.followed6:
+            self._add_omitted_retired(association, now)
         named = _named(association.ia)
         if kind == c.REQUEST and association.ia.kind == c.OPT_IA_NA and not self.are_on_link(transaction, named, now):
-            self._refuse(transaction, association, c.STATUS_NOT_ON_LINK, now)
+            self._finish_with_status(transaction, association, c.STATUS_NOT_ON_LINK, now)
             return
         chosen = self._choose_named(association, named)
         if kind in (c.SOLICIT, c.REQUEST):
@@ -215,20 +230,17 @@ class Associations(Component):
                 self._request(transaction, association, lease.address, now, is_selecting=False)
             else:
                 self._replace(transaction, association, now)
-        else:
+        else:  # a renewal goes to the pipeline even if its slot is not configured, so that a NAK can withdraw it
             self._request(transaction, association, slot_of(chosen.address, chosen.length), now, is_selecting=False)
 
     def _release_dropped(self, transaction: Transaction, association: Association, now: float) -> None:
-        """Release the slots that an IA was refused, once the client no longer names them.
-
-        Until then, the client may not have received the refusal.
-        """
+        """Release the slots that were withdrawn from an IA, and that the client no longer names."""
         named = [slot_of(each.address, each.length) for ia in transaction.request.ias for each in _named(ia)]
-        for slot in self._refused.pop(association.identity, ()):
-            if slot not in named and self._holds(association, slot):
+        for slot in self._withdrawn_slots.pop(association.identity, ()):
+            if slot not in named and self._is_assigned(association, slot):
                 self._termination.release(slot, now)
 
-    def _name_retired(self, association: Association, now: float) -> None:
+    def _add_omitted_retired(self, association: Association, now: float) -> None:
         """If an IA has a lease in a retired prefix but omits it, add the lease to the request, so it is withdrawn.
 
         After one Reply has left an address out, dhcpcd goes on using the address, but no longer names it. The lease
@@ -256,7 +268,7 @@ class Associations(Component):
             if self._slots.subnets[number].is_retired:
                 lifetimes_s = self._prefixes.lifetimes_s(lease.address, now)
                 if lifetimes_s is None or lifetimes_s[1] <= 0:
-                    return False
+                    return False  # the prefix's valid lifetime is over
                 retired += 1
         return not retired or retired < len(leases)
 
@@ -271,16 +283,17 @@ class Associations(Component):
         return is_unknown and any(peer.serves(slot) for peer in running)
 
     def _choose_named(self, association: Association, named: list[IaLease]) -> IaLease | None:
-        """Choose which of its named addresses or prefixes an IA keeps: a valid one, preferably one that it holds."""
+        """Choose which of its named addresses or prefixes an IA keeps: a configured one, preferably its own."""
         if len(named) < 2:
             return named[0] if named else None
         valid = [lease for lease in named if self._slots.slot_of(lease.address, lease.length) is not None]
         for lease in valid:
-            if self._holds(association, slot_of(lease.address, lease.length)):
+            if self._is_assigned(association, slot_of(lease.address, lease.length)):
                 return lease
         return (valid or named)[0]
 
-    def _holds(self, association: Association, slot: Address) -> bool:
+    def _is_assigned(self, association: Association, slot: Address) -> bool:
+        """Return whether a slot is offered to an IA, or held by it."""
         lease = self._leases.at(slot)
         return lease is not None and lease.state in ASSIGNED and has_hardware(lease, association.chaddr)
 
@@ -294,13 +307,13 @@ class Associations(Component):
         """Ask the pipeline for an offer, as a DISCOVER does. ``hint``: the slot that the client would like, or 0."""
         reserved = self._pools.reserved(transaction, association)
         pool = self._pools.for_new(transaction, association, hint, reserved)
-        # The client has pools, but they are left to a partner that delegates prefixes of other lengths.
         if pool is None and transaction.client.pools[association.group]:
+            # The client has pools, but they are left to a partner that delegates prefixes of other lengths.
             self._decisions.note(association.chaddr, now, "DISCOVER", "asking", "other-node")
         elif pool is None:
             self._note_exclusion(transaction, association, now)
         if pool is None or self._is_over_limit(transaction, association, now):
-            self._refuse(transaction, association, unavailable(association), now)
+            self._finish_with_status(transaction, association, unavailable(association), now)
             return
         association.pool = pool
         association.attempts = max(1, association.attempts)
@@ -339,8 +352,9 @@ class Associations(Component):
             return
         lease = self._leases.at(slot)
         is_held = lease is not None and lease.state in HELD and has_hardware(lease, association.chaddr)
+        # The limits never take away a lease that has been granted. A slot that is only offered is not exempt.
         if not is_held and self._is_over_limit(transaction, association, now):
-            self._refuse(transaction, association, unavailable(association), now)
+            self._finish_with_status(transaction, association, unavailable(association), now)
             return
         reserved = self._pools.reserved(transaction, association)
         association.pool = self._pools.for_slot(transaction, association, slot, reserved)
@@ -365,7 +379,7 @@ class Associations(Component):
             return
         association.attempts += 1
         if association.attempts > MAX_ATTEMPTS:
-            self._refuse(transaction, association, unavailable(association), now)
+            self._finish_with_status(transaction, association, unavailable(association), now)
         elif transaction.request.kind == c.REBIND and (
             not transaction.is_preferred or self._peers.has_differing_partner
         ):
@@ -377,31 +391,38 @@ class Associations(Component):
         else:
             self._allocate(transaction, association, NO_ADDRESS, now)
 
-    def _refuse(self, transaction: Transaction, association: Association, status: int | None, now: float) -> None:
+    def _finish_with_status(
+        self, transaction: Transaction, association: Association, status: int | None, now: float
+    ) -> None:
+        """Decide that an IA gets nothing, and which error status the answer gives for it."""
         association.status = status
         self.transactions.finish(transaction, association, now)
 
-    def _withdrawn(self, association: Association, named: IaLease, now: float) -> IaLease:
-        """Return the Reply's entry that takes an address or prefix away from the client.
+    def _withdraw(self, association: Association, named: IaLease, now: float) -> IaLease:
+        """Note in ``association`` that it loses an address or prefix, and return the Reply's entry that says so.
 
         Both lifetimes are 0, except for a running lease in a deprecated prefix, which keeps its remaining valid
         lifetime.
         """
+        # A partner with another configuration may still extend the lease; _end_replaced() then leaves it alone.
         association.is_disputed |= self._peers.has_differing_partner or self.is_partners_alone(named)
-        lifetimes_s = self._prefixes.lifetimes_s(named.address, now)
+        prefix_lifetimes_s = self._prefixes.lifetimes_s(named.address, now)  # None unless the prefix is followed
         lease = self._leases.at(slot_of(named.address, named.length))
-        is_held = lease is not None and lease.state is LEASED and has_hardware(lease, association.chaddr)
-        if lease is None or not is_held or lifetimes_s is None or lifetimes_s[0]:  # the prefix's (preferred, valid)
-            association.loses_lease |= lease is not None and self._holds(association, lease.address)
-            return IaLease(named.address, named.length)
-        return IaLease(named.address, named.length, 0, max(0, int(min(lifetimes_s[1], lease.expires_at - now))))
+        if lease is not None and prefix_lifetimes_s is not None:
+            preferred_s, valid_s = prefix_lifetimes_s
+            is_running = lease.state is LEASED and has_hardware(lease, association.chaddr)
+            if is_running and not preferred_s:
+                return IaLease(named.address, named.length, 0, max(0, int(min(valid_s, lease.expires_at - now))))
+        # The Reply then gets a short T1, so that the client soon shows that it has dropped the address.
+        association.loses_lease |= lease is not None and self._is_assigned(association, lease.address)
+        return IaLease(named.address, named.length)
 
     def _on_reply(self, transaction: Transaction, now: float) -> None:
-        """After a message has been answered, end the leases or withdraw the offers that the answer has made useless."""
+        """After a message has been answered, end the leases or free the offers that the answer has made useless."""
         if transaction.commits:
             self._end_replaced(transaction, now)
         elif any(each.status is not None for each in transaction.associations) and self._is_retransmitted(transaction):
-            self._withdraw_partial_offers(transaction)
+            self._free_partial_offers(transaction)
 
     def _is_retransmitted(self, transaction: Transaction) -> bool:
         """Return whether a Solicit has been answered before. Some clients leave the elapsed time at 0."""
@@ -409,8 +430,8 @@ class Associations(Component):
         is_repeated = any(entry is not None and entry.times > _COPIES for entry in latest)
         return is_repeated or any(transaction.request.options.get(c.OPT_ELAPSED_TIME, b""))
 
-    def _withdraw_partial_offers(self, transaction: Transaction) -> None:
-        """Withdraw the offers to a client that keeps soliciting because one of its IAs gets nothing.
+    def _free_partial_offers(self, transaction: Transaction) -> None:
+        """Free the offers to a client that keeps soliciting because one of its IAs gets nothing.
 
         Many routers behave like that, and would tie up the offered addresses.
         """
@@ -420,25 +441,35 @@ class Associations(Component):
                 self._granting.withdraw_offer(offer)
 
     def _end_replaced(self, transaction: Transaction, now: float) -> None:
-        """End the leases that a Reply has replaced or withdrawn.
+        """After a Reply, end the leases that it has replaced, and suspend those that it has withdrawn.
 
-        A withdrawn lease is not released yet, since the Reply may be lost; see :meth:`_release_dropped`.
+        Example: an IA has address A, and its Request names only B, which is granted. The Reply does not mention A, the
+        IA's ``former`` slot (noted by :meth:`_request`), so that binding ends here. Had a Renew named both, A would
+        be among the ``withdrawn`` entries instead.
         """
         for association in transaction.associations:
             if not association.withdrawn and not association.former:
                 continue
             if transaction.request.kind == c.REBIND and association.is_disputed:
                 continue  # a partner may have extended the lease, and the client may act on its Reply
-            refused = {slot_of(entry.address, entry.length): entry.valid_s for entry in association.withdrawn}
-            has_former = association.is_granted and association.former not in (NO_ADDRESS, association.slot)
-            if has_former and association.former not in refused:
+            valid_s_by_slot = {slot_of(entry.address, entry.length): entry.valid_s for entry in association.withdrawn}
+            has_moved = association.is_granted and association.former not in (NO_ADDRESS, association.slot)
+            if has_moved and association.former not in valid_s_by_slot:
                 self._granting.leave_former(association.former, association.slot, association.identity, now)
-            for slot, valid_s in refused.items():
-                lease = self._leases.at(slot)
-                if lease is not None and not valid_s and slot != association.slot and self._holds(association, slot):
-                    self._termination.withdraw(lease)
-                    earlier = self._refused.get(association.identity, ())
-                    remember(self._refused, association.identity, (slot, *earlier[: MAX_REFUSED - 1]), MAX_REFUSING)
+            for slot, valid_s in valid_s_by_slot.items():
+                # A deprecated lease, which has valid lifetime left, runs out by itself. A slot that the Reply also
+                # grants stays the client's.
+                if not valid_s and slot != association.slot:
+                    self._suspend_withdrawn(association, slot)
+
+    def _suspend_withdrawn(self, association: Association, slot: Address) -> None:
+        """Stop listing an IA's lease that a Reply has withdrawn, and remember it for :meth:`_release_dropped`."""
+        lease = self._leases.at(slot)
+        if lease is not None and self._is_assigned(association, slot):
+            self._termination.withdraw(lease)
+            earlier = self._withdrawn_slots.get(association.identity, ())
+            slots = (slot, *earlier[: MAX_WITHDRAWN_SLOTS - 1])
+            remember(self._withdrawn_slots, association.identity, slots, MAX_WITHDRAWING_IAS)
 
     # --- the pipeline's answers; a further step is queued, to run after the pipeline has returned ----
 
@@ -453,7 +484,7 @@ class Associations(Component):
             self._context.internal_events.append(Continuation(step))
             return
         if was_waiting and self._is_over_limit(transaction, association, now):
-            self._refuse(transaction, association, unavailable(association), now)
+            self._finish_with_status(transaction, association, unavailable(association), now)
             return
         association.slot = slot
         association.lease_s = lease_s
@@ -470,14 +501,14 @@ class Associations(Component):
         if transaction.request.kind in (c.RENEW, c.REBIND):
             address, length = self._slots.leased_at(slot)
             others = [named for named in _named(association.ia) if named.address != address or named.length != length]
-            association.withdrawn = [self._withdrawn(association, each, now) for each in others]
+            association.withdrawn = [self._withdraw(association, each, now) for each in others]
         self.holders.count(transaction, association, slot)
         self.transactions.finish(transaction, association, now)
 
     def on_nak(self, transaction: Transaction, association: Association, now: float) -> None:
         """Withdraw what a renewing IA names, and look for something else."""
         if transaction.request.kind in (c.RENEW, c.REBIND):
-            association.withdrawn = [self._withdrawn(association, each, now) for each in _named(association.ia)]
+            association.withdrawn = [self._withdraw(association, each, now) for each in _named(association.ia)]
         self._context.internal_events.append(Continuation(partial(self._replace, transaction, association)))
 
     def on_waiting(self, exchange: IaExchange) -> None:
@@ -495,7 +526,7 @@ class Associations(Component):
     # --- messages that end bindings -----------------------------------------------------------------
 
     def on_other_server_chosen(self, transaction: Transaction, now: float) -> None:
-        """When a client's Request names another server, withdraw this node's offers.
+        """When a client's Request names another server, free what this node has offered.
 
         What the client requests there counts towards its limits here.
         """
@@ -520,8 +551,10 @@ class Associations(Component):
         index = pool.index_of(slot)
         # If only another node stores the slot's lease, that node must check whose lease it is.
         is_elsewhere = not self._leases.has_block(index) and self._authority.owner_address(index) is not None
-        if not is_elsewhere and not (self._holds(association, slot) and self._leases.binding(slot) is not None):
-            return False
+        if not is_elsewhere:
+            is_bound_to_ia = self._is_assigned(association, slot) and self._leases.binding(slot) is not None
+            if not is_bound_to_ia:
+                return False
         if self._is_at_other_machine(transaction, slot):
             return False
         step = "RELEASE" if transaction.request.kind == c.RELEASE else "DECLINE"

@@ -23,7 +23,7 @@ from ....dhcp import constants as c4
 from ....dhcp6 import Message
 from ....dhcp6 import constants as c
 from ....primitives.identifiers import NO_ADDRESS, Address, ScopeNumber
-from ...definitions.slot_plan import NO_SUBNET, SlotPlan
+from ...definitions.slot_plan import NO_POOL, NO_SUBNET, SlotPlan
 from ...events import ClientLink, ClientLink6
 from ...ipv6.prefix import ANY_LINK, BITS, Prefix, is_unique_local
 from ...policy import Broadcast, ClientClass, Network, Policy, Profile, Reservation, Subnet6
@@ -33,7 +33,7 @@ from ..classification.client_classes import Classifier
 from ..classification.reservations import ELSEWHERE, ReservationIndex
 from ..subnets.client_policy import MAX_CACHED, ClientPolicy, denial, most_specific
 
-# The groups have these numbers:
+# A group's number is only a key. The numbers are chosen so that they cannot coincide:
 #   GLOBAL                        global addresses
 #   _LOCAL                        unique local addresses
 #   _FIRST_FOLLOWED + subnet      the addresses of one followed prefix
@@ -72,8 +72,12 @@ class Client:
     """What the configuration says about the clients on a link that have the same reservation and classes.
 
     ``pools``: the dynamic pools that serve these clients, by group. ``reserved``: their reserved slot, by group.
-    ``groups``: the subnets of each group that has addresses for them. ``relative``: the prefixes of each group of
-    relative pools. ``terms``: their options and times, by subnet. ``denied``: why they are not served, or "".
+    ``terms``: their options and times, by subnet. ``denied``: why they are not served, or "".
+
+    ``groups`` and ``relative`` say into which parts an IA_NA and an IA_PD are split. ``groups`` has the subnets of each
+    group that has addresses for these clients, and ``relative`` has the prefixes of each group of relative pools.
+    Example: on a link with the subnets 2001:db8::/64 and fd00::/64, ``groups`` has two entries, so an IA_NA gets a
+    global and a unique local address.
     """
 
     __slots__ = ("denied", "groups", "host", "link", "policies", "pools", "relative", "reserved", "subnets", "terms")
@@ -107,9 +111,11 @@ def _group_relative_pools(client: Client, slots: SlotPlan) -> None:
     """Also put each of a client's relative prefix pools into the group of its followed prefix."""
     for pool in client.pools[c.OPT_IA_PD]:
         subnet = slots.pools[pool].subnet
-        prefixes = [each.prefix for each in slots.subnets[subnet].prefix_pools if each.within]
-        first = slots.leased_at(Address(slots.dynamic[pool][0][0]))[0]
-        if any(first in each for each in prefixes):
+        prefixes = [each.prefix for each in slots.subnets[subnet].prefix_pools if each.within]  # the relative ones
+        # A numbered pool does not say whether it is relative, so its first delegation is looked for in those prefixes.
+        first_slot, _ = slots.dynamic[pool][0]
+        first_delegation, _ = slots.leased_at(Address(first_slot))
+        if any(first_delegation in each for each in prefixes):
             group = -_group_of(slots, subnet)
             client.pools.setdefault(group, []).append(pool)
             client.relative[group] = prefixes
@@ -168,7 +174,11 @@ class Policies6(Component):
         return client
 
     def _hosts_of(self, sent: Message4, subnets: tuple[int, ...], port: dict[int, bytes]) -> tuple[Reservation, ...]:
-        """Return a client's reservations in the subnets of its link, first those with an address there."""
+        """Return a client's reservations in the subnets of its link, first those with an address there.
+
+        The first of the result gives the client its name, classes and options. If no reservation has an address there,
+        that is the one from the last subnet, as in DHCPv4.
+        """
         with_address_here: list[Reservation] = []
         others: list[Reservation] = []
         for subnet in subnets or (_NOWHERE,):
@@ -185,34 +195,47 @@ class Policies6(Component):
         self, link: ClientLink6, subnets: tuple[int, ...], hosts: tuple[Reservation, ...], memberships: int
     ) -> Client:
         """Work out the terms, pools and reserved slots of the clients with these reservations and classes."""
-        link_subnets = [self._policy.subnets6[number] for number in subnets]
         host = hosts[0] if hosts else None
-        classes = tuple(
-            each
-            for each in self._classes.named(memberships)
-            if not (each.subnets or each.subnets6) or any(_is_among(subnet, each.subnets6) for subnet in link_subnets)
-        )
+        classes = self._classes_on_link(subnets, memberships)
         client = Client(link, subnets, host, denial(host, classes))
         slots = self._policy.slots
         if slots is None or not subnets:
             client.terms[NO_SUBNET] = self.terms(link, _ANY_SUBNET, classes, host)
             return client
+        # Retired subnets come last, since the first terms and the first pool of a group serve as defaults.
         for subnet in sorted(subnets, key=lambda each: self._policy.subnets6[each].is_retired):
             client.terms[subnet] = self.terms(link, slots.subnets[subnet], classes, host)
-            client.pools.setdefault(_group_of(slots, subnet), [])
-            for pool in slots.pools_of[subnet]:
-                only = self._classes.of(slots.pools[pool].only)
-                if slots.dynamic[pool] and (not only or only & memberships):
-                    client.pools[group_of_pool(slots, pool)].append(pool)
+            self._add_pools(client, slots, subnet, memberships)
         _group_relative_pools(client, slots)
-        for each in reversed(hosts):  # the first reservation is applied last, and so wins
-            client.reserved.update(_reserved_slots(each, subnets, slots))
-        # The groups of global addresses come before those of unique local ones.
-        for subnet in sorted(subnets, key=lambda each: is_unique_local(self._policy.subnets6[each].network.first)):
+        for reservation in reversed(hosts):  # the first reservation is applied last, and so wins
+            client.reserved.update(_reserved_slots(reservation, subnets, slots))
+        self._add_address_groups(client, slots)
+        return client
+
+    def _classes_on_link(self, subnets: tuple[int, ...], memberships: int) -> tuple[ClientClass, ...]:
+        """Return those of a client's classes that list a subnet of its link, or that list no subnets at all."""
+        link_subnets = [self._policy.subnets6[number] for number in subnets]
+        return tuple(
+            each
+            for each in self._classes.named(memberships)
+            if not (each.subnets or each.subnets6) or any(_is_among(subnet, each.subnets6) for subnet in link_subnets)
+        )
+
+    def _add_pools(self, client: Client, slots: SlotPlan, subnet: int, memberships: int) -> None:
+        """Add to ``client.pools`` the pools of a subnet that have dynamic slots, and are open to its classes."""
+        client.pools.setdefault(_group_of(slots, subnet), [])
+        for pool in slots.pools_of[subnet]:
+            required_classes = self._classes.of(slots.pools[pool].only)  # a bit mask; 0 if the pool is open to all
+            if slots.dynamic[pool] and (not required_classes or required_classes & memberships):
+                client.pools[group_of_pool(slots, pool)].append(pool)
+
+    def _add_address_groups(self, client: Client, slots: SlotPlan) -> None:
+        """Add to ``client.groups`` each group with a pool or a reserved address, global ones before unique local."""
+        subnets6 = self._policy.subnets6
+        for subnet in sorted(client.subnets, key=lambda each: is_unique_local(subnets6[each].network.first)):
             group = _group_of(slots, subnet)
             if client.pools[group] or group in client.reserved:
                 client.groups.setdefault(group, []).append(slots.subnets[subnet].network)
-        return client
 
     def terms(
         self, link: ClientLink6, subnet: Subnet6, classes: tuple[ClientClass, ...], host: Reservation | None
@@ -221,7 +244,7 @@ class Policies6(Component):
         layers: list[Profile] = [self._policy.everyone, subnet.profile, *(each.profile for each in classes)]
         layers += [host.profile] if host is not None else []
         options = {code: value for layer in layers for code, value in layer.options6.items()}
-        if c.OPT_DNS_SERVERS in options:
+        if c.OPT_DNS_SERVERS in options:  # the configured list may name this machine as ``::``
             own = _nearest(self._not_retired([address for address, _ in link.addresses]), subnet)
             options[c.OPT_DNS_SERVERS] = _with_own_address(options[c.OPT_DNS_SERVERS], own, subnet)
         else:  # by default, this machine's own name server, if it runs one
@@ -282,19 +305,23 @@ class Policies6(Component):
 
 def reservation_index(policy: Policy) -> ReservationIndex:
     """Return the reservations of DHCPv6 clients. Its scopes are positions in ``Policy.subnets6``."""
+    # The "address" of a located host is its subnet's position already, so ``ScopeNumber`` serves as the mapping.
     return ReservationIndex(policy.hosts, ScopeNumber, partial(_located, slots=policy.slots or SlotPlan((), (), ())))
 
 
 def _located(host: Reservation, slots: SlotPlan) -> Reservation:
     """Return a copy of a reservation that ``ReservationIndex``, which knows only IPv4, can index for DHCPv6.
 
-    In the copy, positions in ``Policy.subnets6`` stand in for the IPv4 address and subnets.
+    In the copy, positions in ``Policy.subnets6`` stand in for the IPv4 address and subnets. Example: a host whose IPv6
+    address lies in the subnet at position 2 gets the "IPv4 address" 2.
     """
     subnet = slots.subnet_at(host.address6) if host.address6 is not None else None
     if subnet is None and host.prefix6 is None and host.address is not None and not host.has_suffix:
         subnet = ELSEWHERE  # only an IPv4 address of this host is usable
     only = [at for at, each in enumerate(slots.subnets) if _is_among(each, host.subnets6)] if host.subnets6 else []
-    is_limited = bool(host.subnets6 or (host.subnets and host.address6 is None and host.prefix6 is None))
+    # A list of IPv4 subnets does not limit a host that has an IPv6 address or prefix.
+    has_ipv6 = host.address6 is not None or host.prefix6 is not None
+    is_limited = bool(host.subnets6 or (host.subnets and not has_ipv6))
     if is_limited and not only:
         only = [len(slots.subnets)]  # no subnet has this position, so the reservation applies nowhere
     networks = tuple(Network(Address(at)) for at in only)
@@ -317,6 +344,7 @@ def _reserved_slots(host: Reservation, subnets: tuple[int, ...], slots: SlotPlan
     is_on_hosts_link = host.address6 is None
     for number in subnets if host.address6 is not None else ():
         subnet = slots.subnets[number]
+        # A reserved suffix such as ::5 becomes an address in each followed prefix.
         completed = host.in_prefix(subnet.network) if host.has_suffix and subnet.is_followed else host
         if completed.address6 is not None and completed.address6 in subnet.network:
             is_on_hosts_link = True
@@ -325,7 +353,7 @@ def _reserved_slots(host: Reservation, subnets: tuple[int, ...], slots: SlotPlan
                 by_group[_group_of(slots, number)] = slot
     if host.prefix6 is not None and (slot := slots.slot_of(host.prefix6.first, host.prefix6.length)) is not None:
         pool = slots.pool_at(slot)
-        applies_here = slots.pools[pool].subnet in subnets if pool else is_on_hosts_link
+        applies_here = slots.pools[pool].subnet in subnets if pool != NO_POOL else is_on_hosts_link
         if applies_here and slots.reserved.get(slot) is host:
             by_group[c.OPT_IA_PD] = slot
     return by_group

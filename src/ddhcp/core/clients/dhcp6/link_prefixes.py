@@ -36,6 +36,22 @@ class _OfLink:
         # For each prefix that the link has now: until when it is preferred, and until when it is valid.
         self.ends: dict[Prefix, tuple[float, float]] = {}
 
+    def use(self, preferred: list[Prefix]) -> None:
+        """Put the ``preferred`` prefixes in use. If there are too many, those that are in use already stay."""
+        before = self.in_use
+        chosen = sorted(preferred, key=lambda prefix: prefix not in before)[:MAX_IN_USE]
+        self.in_use = sorted(chosen, key=lambda prefix: (not is_unique_local(prefix.first), prefix.first))
+        arrived = [prefix for prefix in chosen if prefix not in before]
+        # After a start, all prefixes arrive together. The one that is still advertised stays preferred for longest, so
+        # it counts as the newest.
+        arrived.sort(key=lambda prefix: -self.ends[prefix][0])
+        self.newest_first = arrived + [prefix for prefix in self.newest_first if prefix in chosen]
+
+    def retire(self, candidates: list[Prefix]) -> None:
+        """Add the ``candidates`` to the retired prefixes, and remove from those any prefix that is in use."""
+        former = dict.fromkeys([*self.retired, *candidates])  # in order, without duplicates
+        self.retired = [prefix for prefix in former if prefix not in self.in_use][-MAX_RETIRED:]
+
 
 class LinkPrefixes(Component):
     """Knows the /64 prefixes of each client link. A link that is down keeps its prefixes, as it may only flap."""
@@ -45,29 +61,20 @@ class LinkPrefixes(Component):
         self._links: dict[str, _OfLink] = {}
 
     def update(self, link: ClientLink6, now: float) -> bool:
-        """Note the addresses of a link. Returns whether a prefix has come into use or gone out of it."""
+        """Note the addresses of a link. Returns whether its prefixes in use or its retired prefixes have changed."""
         prefixes = self._links.setdefault(link.name, _OfLink())
-        prefixes.ends = _ends_of(link)
         before = prefixes.in_use
-        preferred = [candidate for candidate, ends in prefixes.ends.items() if ends[0] > now]
-        chosen = sorted(preferred, key=lambda prefix: prefix not in before)[:MAX_IN_USE]  # those in use stay in use
-        prefixes.in_use = sorted(chosen, key=lambda prefix: (not is_unique_local(prefix.first), prefix.first))
-        # After a start, all prefixes are new. The one that is still advertised stays preferred for longest, so it
-        # counts as the newest.
-        arrived = sorted(
-            [prefix for prefix in chosen if prefix not in before], key=lambda prefix: -prefixes.ends[prefix][0]
-        )
-        prefixes.newest_first = arrived + [prefix for prefix in prefixes.newest_first if prefix in chosen]
+        retired_before = prefixes.retired
+        prefixes.ends = _ends_of(link)
+        preferred = [prefix for prefix, (preferred_until, _) in prefixes.ends.items() if preferred_until > now]
+        prefixes.use(preferred)
         deprecated = [prefix for prefix in prefixes.ends if prefix not in preferred]
-        former = dict.fromkeys([*prefixes.retired, *before, *deprecated])  # in order, without duplicates
-        retired = [prefix for prefix in former if prefix not in prefixes.in_use][-MAX_RETIRED:]
-        has_changed = prefixes.in_use != before or retired != prefixes.retired
-        prefixes.retired = retired
+        prefixes.retire([*before, *deprecated])
         if prefixes.in_use != before and self._context.config.policy.follower(link.name) is not None:
             self._context.log(
                 logging.INFO, "dhcp6-prefixes-changed", link=link.name, now=_text(prefixes.in_use), before=_text(before)
             )
-        return has_changed
+        return prefixes.in_use != before or prefixes.retired != retired_before
 
     def applied_to(self, policy: Policy) -> Policy:
         """Return a policy with the subnets that follow from the present prefixes, in place of any earlier ones."""
@@ -117,7 +124,8 @@ class LinkPrefixes(Component):
         if subnet is None or not subnet.is_followed:
             return None
         known = self._links.get(subnet.interface)
-        preferred_until, valid_until = known.ends.get(subnet.network, (now, now)) if known is not None else (now, now)
+        gone = (now, now)  # a prefix that the link no longer has
+        preferred_until, valid_until = known.ends.get(subnet.network, gone) if known is not None else gone
         return _seconds(preferred_until - now), _seconds(valid_until - now)
 
 

@@ -18,7 +18,7 @@ from ....dhcp6 import Message, is_link_local
 from ....dhcp6.constants import OPT_DNS_SERVERS, OPT_INTERFACE_ID
 from ....primitives.identifiers import Address, ScopeNumber
 from ...bindings.address_space import AddressSpace
-from ...definitions.slot_plan import NO_SUBNET, SlotPlan
+from ...definitions.slot_plan import NO_POOL, NO_SUBNET, SlotPlan
 from ...events import ClientLink, ClientLink6, Dhcp6Received
 from ...ipv6.prefix import BITS, Prefix
 from ...ipv6.slots import tag_of
@@ -118,7 +118,8 @@ class Links6(Component):
             is_listed = subnet.relays or subnet.interface_ids or self._context.config.policy.relays6
             if is_listed or subnet.network in self._relayed:
                 subnets.add(number)
-        return frozenset([ScopeNumber(self._leases.plan.ipv4_scopes), *self._scopes(slots, subnets)])
+        outside_pools = ScopeNumber(self._leases.plan.ipv4_scopes + NO_POOL)  # reserved prefixes may be on any link
+        return frozenset([outside_pools, *self._scopes(slots, subnets)])
 
     def alternatives(self) -> list[list[ScopeNumber]]:
         """Return the lists of scopes that are alternatives for one lease.
@@ -130,6 +131,7 @@ class Links6(Component):
         first = self._leases.plan.ipv4_scopes
         if slots is None:
             return []
+        # Each entry is the subnets of one link: of an interface, an Interface-Id, a relay, or a subnet by itself.
         links = [set(subnets) for subnets in self._on_links.values()]
         links += [set(subnets) for subnets in self._by_interface_id.values()]
         for relay in [prefix for prefixes in self._by_relay.values() for prefix in prefixes]:
@@ -178,26 +180,36 @@ class Links6(Component):
                 continue
             network = networks[0] if networks else Prefix(own[0] >> _LINK_BITS << _LINK_BITS, _LINK_BITS)
             host = next((address for address in own if address in network), link.link_local)
-            folded = (host ^ host >> 16 ^ host >> 32 ^ host >> 48) & _HOST_MASK
+            folded = (host ^ host >> 16 ^ host >> 32 ^ host >> 48) & _HOST_MASK  # the low 64 bits, folded into 16
             made_up[link.name] = ClientLink(
                 link.name, Address(tag_of(network) & ~_HOST_MASK | folded), _STAND_IN_BITS, link.mac
             )
         return made_up
 
     def select(self, request: Message, link: str, source: int) -> tuple[int, ...]:
-        """Return the subnets of a client's link; none if they are not served, or not for this relay."""
+        """Return the subnets of a client's link; none if they are not served, or not for this relay.
+
+        ``link``: the receiving interface. ``source``: the datagram's source address. The first rule that applies
+        decides:
+
+        1. Without a link-address: the subnets of the receiving interface.
+        2. The subnets that list the Interface-Id of a relay, from the relay next to the client outwards.
+        3. The subnets that list the link-local link-address of the relay next to the client.
+        4. The subnets that list the link-address, the subnet that contains it, and those on that subnet's client link.
+        5. If no subnet lists or contains the link-address: the subnets that list the source address.
+        """
         slots = self.slots
         address = request.link_address
         if not address:  # the relay, if any, is a bridge on the link (RFC 6221)
             return self.subnets_on(link)
         if slots is None:
             return ()
-        if self._by_interface_id:  # an Interface-Id takes precedence over addresses
+        if self._by_interface_id:
             for relay in reversed(request.relays):
                 named = self._by_interface_id.get(relay.options.get(OPT_INTERFACE_ID, b""), ())
                 if named:
-                    return tuple([number for number in named if self._admits(number, address, source)])
-        # ``address`` passes over link-local addresses. Such an address still counts if a subnet lists it.
+                    return tuple([number for number in named if self._accepts_relay(number, address, source)])
+        # ``innermost`` differs from ``address`` only if it is link-local, and a relay further out has a routable one.
         innermost = next(each.link_address for each in reversed(request.relays) if each.link_address)
         if innermost != address and (listed := self._subnets_behind(innermost)):
             return tuple(sorted(listed))
@@ -205,14 +217,14 @@ class Links6(Component):
         containing = slots.subnet_at(address)
         if containing is None:
             return tuple(sorted(subnets or self._subnets_behind(source)))
-        if self._admits(containing, address, source):
+        if self._accepts_relay(containing, address, source):
             subnets.update(self._link_subnets.get(containing, (containing,)))
         return tuple(sorted(subnets))
 
-    def _admits(self, subnet: int, address: int, source: int) -> bool:
-        """Return whether a subnet accepts a relay by its link-address or source address.
+    def _accepts_relay(self, subnet: int, address: int, source: int) -> bool:
+        """Return whether a relay's link-address or source address is listed for a subnet, or for all subnets.
 
-        Without a list, it accepts any.
+        If neither list has any entry, every relay is accepted.
         """
         policy = self._context.config.policy
         relays = (*policy.subnets6[subnet].relays, *policy.relays6)
@@ -239,6 +251,7 @@ class Links6(Component):
         if event.source in event.astray:  # ``astray``: the addresses that fail the reverse path check
             return True
         subnet = slots.subnet_at(address) if slots is not None else None
+        # The link-address lies in a subnet on a client link, but not on the receiving one.
         is_other_link = subnet in self._link_subnets and subnet not in self.subnets_on(event.link)
         is_vouched_for = not is_link_local(event.source) and self.is_listed(event.source)
         return (is_other_link or address in event.astray) and not is_vouched_for
@@ -253,8 +266,10 @@ class Links6(Component):
         if not request.relays:
             return {}
         if not self._context.config.policy.trusts_option_82:
-            is_neighbour = bool(self._by_relay) and any(subnet in self._link_subnets for subnet in subnets)
-            if not address or (is_neighbour and not (self.is_listed(address) or self.is_listed(source))):
+            if not address:  # a bridge
+                return {}
+            must_be_listed = bool(self._by_relay) and any(subnet in self._link_subnets for subnet in subnets)
+            if must_be_listed and not self.is_listed(address) and not self.is_listed(source):
                 return {}
         return {RELAY_CIRCUIT_ID: request.interface_id, RELAY_REMOTE_ID: request.remote_id}
 

@@ -13,7 +13,7 @@ import logging
 from ....dhcp6 import Ia
 from ....dhcp6 import constants as c
 from ....primitives.identifiers import Address, ScopeNumber
-from ...definitions.slot_plan import SlotPlan
+from ...definitions.slot_plan import NO_POOL, SlotPlan
 from ...ipv6.prefix import lease_text
 from ...membership.subnet_exchange import SubnetExchange
 from ...state.client_log import client_fields6
@@ -50,20 +50,22 @@ class PoolChoice(Component):
         if holder is not None and holder.state in ASSIGNED:
             if holder.binding6.duid == transaction.duid:
                 return slot if holder.identity == association.identity else None
+            # Another DUID has the slot. That does not count if the DUID is of the same reserved host.
             is_in_use = not self._leases.is_reservation_holder(holder, association.identity, association.chaddr)
         else:
             # The slot is withheld while it overlaps a delegation from a former pool. That does not count if this Reply
             # withdraws the client's former delegation.
             is_in_use = self._leases.is_excluded(slot) and not association.withdrawn
-        if is_in_use and self._needs_other_pool(transaction, association, slot):
+        if is_in_use and self._falls_back_to_other_pool(transaction, association, slot):
             return None
         first = next(each for each in transaction.associations if each.group == association.group)
         return slot if first is association else None
 
-    def _needs_other_pool(self, transaction: Transaction, association: Association, slot: Address) -> bool:
-        """Return whether a client whose reserved slot is in use must be served from another pool meanwhile.
+    def _falls_back_to_other_pool(self, transaction: Transaction, association: Association, slot: Address) -> bool:
+        """Return whether a client whose reserved slot is in use needs another pool. If so, a Solicit logs a warning.
 
-        That is so if the slot lies outside the client's dynamic pools.
+        That is so if the client has dynamic pools, and the slot lies outside them. For a slot inside them, the DHCPv4
+        allocation code, which works within one pool, finds a substitute and logs the warning.
         """
         pools = transaction.client.pools[association.group]
         if not pools or self._slots.pool_at(slot) in pools:
@@ -99,12 +101,16 @@ class PoolChoice(Component):
         pools = transaction.client.pools[association.group]
         if pool in pools or slot == reserved:
             return pool
-        return pools[0] if pools else 0
+        return pools[0] if pools else NO_POOL
 
     def for_new(
         self, transaction: Transaction, association: Association, hint: Address, reserved: Address | None
     ) -> int | None:
-        """Return the pool from which to offer an IA an address or prefix; None if none serves it."""
+        """Return the pool from which to offer an IA an address or prefix; None if none serves it.
+
+        In this order: the pool of its ``reserved`` slot, a range of its classes that has room, the pool of its binding
+        or hint, and the first pool with room. For a prefix, the length counts too; see :meth:`_for_prefix`.
+        """
         slots = self._slots
         pools = transaction.client.pools[association.group]
         if reserved is not None:
@@ -113,34 +119,38 @@ class PoolChoice(Component):
             pools = [pool for pool in pools if not self._is_left_to_partner(pool)]
         if len(pools) < 2:
             return pools[0] if pools else None
-        ready = [pool for pool in pools if self._has_room(pool)]
-        if class_ranges := [pool for pool in ready if slots.pools[pool].is_class_range]:
+        with_room = [pool for pool in pools if self._has_room(pool)]
+        if class_ranges := [pool for pool in with_room if slots.pools[pool].is_class_range]:
             return class_ranges[0]
         lease = self.binding(transaction, association)
         current = slots.pool_at(lease.address if lease is not None else hint)  # the pool of the IA's lease or hint
-        can_stay = current in pools and (lease is not None or current in ready)
+        # An IA with a binding needs no room in its pool, but a mere hint does.
+        can_stay = current in pools and (lease is not None or current in with_room)
         if association.ia.kind != c.OPT_IA_PD:
-            return current if can_stay else (ready or pools)[0]
-        return self._for_prefix(association, hint, current if can_stay else None, pools, ready)
+            return current if can_stay else (with_room or pools)[0]
+        return self._for_prefix(association, hint, current if can_stay else None, pools, with_room)
 
     def _for_prefix(
-        self, association: Association, hint: Address, current: int | None, pools: list[int], ready: list[int]
+        self, association: Association, hint: Address, current: int | None, pools: list[int], with_room: list[int]
     ) -> int:
         """Choose a prefix pool by the prefix that a router names, or else by its length hint (RFC 8168 3.2).
 
-        The hint overrides the length of the router's earlier prefix. ``current``: the pool of the router's binding or
-        hint, if that pool can serve it. ``ready``: the ``pools`` that have room.
+        ``current``: the pool of the router's binding or hint, if that pool can serve it. Example: a router has a /60,
+        names no prefix, and hints at the length 56. It is served from a pool of /56, if one has room.
         """
         slots = self._slots
-        hinted = slots.pool_at(hint)
-        named = self._leases.at(hint) if hint else None
-        if hinted in ready and (named is None or named.state not in TAKEN):
-            # The named prefix is free. The router still stays in its current pool if that has the same length.
-            has_same_length = current is not None and slots.pools[current].length == slots.leased_at(hint)[1]
-            return current if current is not None and has_same_length else hinted
-        if named is not None and named.identity == association.identity and hinted in pools:
-            return hinted
-        candidates = [current, *ready] if current is not None else ready or pools
+        hinted_pool = slots.pool_at(hint)
+        hinted_lease = self._leases.at(hint) if hint else None
+        is_hint_free = hinted_lease is None or hinted_lease.state not in TAKEN
+        if hinted_pool in with_room and is_hint_free:
+            _, hinted_length = slots.leased_at(hint)
+            if current is not None and slots.pools[current].length == hinted_length:
+                return current  # the router changes pools only for another length
+            return hinted_pool
+        is_hint_its_own = hinted_lease is not None and hinted_lease.identity == association.identity
+        if is_hint_its_own and hinted_pool in pools:
+            return hinted_pool
+        candidates = [current, *with_room] if current is not None else with_room or pools
         wanted = _wanted_length(association.ia)
         if not wanted:
             return candidates[0]

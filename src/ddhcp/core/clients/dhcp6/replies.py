@@ -13,6 +13,7 @@ from typing import Final
 from ....dhcp6 import Ia, IaLease, build_reply, fqdn_reply, reply_port
 from ....dhcp6 import constants as c
 from ....primitives.identifiers import NO_PEER
+from ...definitions.slot_plan import NO_POOL
 from ...effects import Log, RunHook, SendDhcp6
 from ...identity.duid import duid_of
 from ...ipv6.prefix import lease_text
@@ -55,8 +56,8 @@ class Replies6(Component):
         request = transaction.request
         client = transaction.client
         bound = [each for each in transaction.associations if each.slot]
-        ias, given = self._ias(transaction, bool(bound), now)
-        terms = self._policies.terms_of(client, bound[0].pool if bound else 0)
+        ias, given = self._ias(transaction, now, has_binding=bool(bound))
+        terms = self._policies.terms_of(client, bound[0].pool if bound else NO_POOL)
         options = self._options(transaction, terms)
         if bound and (fqdn := request.fqdn) is not None:
             name = client.host.hostname if client.host is not None else b""
@@ -76,7 +77,7 @@ class Replies6(Component):
         return not lease.preferred_s, self._prefixes.age_order(lease.address)
 
     def _ias(
-        self, transaction: Transaction, has_binding: bool, now: float
+        self, transaction: Transaction, now: float, *, has_binding: bool
     ) -> tuple[list[Ia], list[tuple[Association, IaLease]]]:
         """Return the IAs of an answer, and the lease of each association that has one.
 
@@ -84,7 +85,9 @@ class Replies6(Component):
         """
         ias: list[Ia] = []
         given: list[tuple[Association, IaLease]] = []
-        t1_s = t2_s = INFINITE_LEASE_S if has_binding else UNSERVED_RETRY_S  # the latter for deprecated addresses
+        # Each lease lowers the timers from infinity. Without any lease, only deprecated addresses can be left, and the
+        # client should soon ask again.
+        t1_s = t2_s = INFINITE_LEASE_S if has_binding else UNSERVED_RETRY_S
         for association in transaction.associations:
             leases: list[IaLease] = []
             if association.slot:
@@ -101,8 +104,9 @@ class Replies6(Component):
                 status = None if leases else association.status
                 _add(ias, Ia(association.ia.kind, association.ia.iaid, 0, 0, leases, status))
         if has_binding and transaction.commits:
-            t1_s = self._retries.t1_s(transaction, t1_s, now)
+            t1_s = self._retries.t1_s(transaction, t1_s, now)  # sooner if another IA has got nothing
         for ia in ias:
+            # While the link has several prefixes from its provider, an IA_PD can have a delegation from each.
             if len(transaction.client.relative) > 1 and ia.kind == c.OPT_IA_PD:
                 ia.leases.sort(key=self._precedence)
             if any(lease.valid_s for lease in ia.leases):
@@ -147,7 +151,9 @@ class Replies6(Component):
 
     def information(self, transaction: Transaction) -> None:
         """Answer an Information-request."""
-        self._send(transaction, c.REPLY, [], self._options(transaction, self._policies.terms_of(transaction.client, 0)))
+        self._send(
+            transaction, c.REPLY, [], self._options(transaction, self._policies.terms_of(transaction.client, NO_POOL))
+        )
 
     def registration(self, transaction: Transaction) -> None:
         """Acknowledge an ADDR-REG-INFORM with its own IA Address option (RFC 9686 4.3)."""
@@ -181,7 +187,7 @@ class Replies6(Component):
         event = transaction.event
         # ``server-duid`` takes over the DUID of a previous server. Failover partners cannot use it here, since their
         # Advertise messages must differ.
-        inherited = b"" if self._peers.partners else self._context.config.server_duid  # Advertises must differ
+        inherited = b"" if self._peers.partners else self._context.config.server_duid
         payload = build_reply(request, kind, request.server_id or inherited or self.server_id, ias, options, status)
         self._context.count("dhcp6.send_pkg")
         self._context.count("dhcp6.send_advertise" if kind == c.ADVERTISE else "dhcp6.send_reply")
@@ -217,7 +223,8 @@ def _timers_s(terms: Terms, lease: IaLease) -> tuple[int, int]:
     # If the link's prefix is about to be deprecated, the preferred lifetime is cut short. Configured timers that would
     # fire only after its end are then ignored.
     is_cut = preferred_s < min(lease.valid_s, terms.preferred_s or lease.valid_s)
-    if (terms.t1_s or terms.t2_s) and not (is_cut and max(terms.t1_s, terms.t2_s) >= preferred_s):
+    are_too_late = is_cut and max(terms.t1_s, terms.t2_s) >= preferred_s
+    if (terms.t1_s or terms.t2_s) and not are_too_late:
         is_shortened = lease.valid_s < terms.valid_s
         return configured_timers(terms.t1_s, terms.t2_s, lease.valid_s, t1_s, t2_s, is_shortened=is_shortened)
     return (preferred_s, preferred_s) if preferred_s == INFINITE_LEASE_S else (t1_s, t2_s)

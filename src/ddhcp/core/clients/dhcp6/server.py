@@ -5,7 +5,12 @@ client's link, classes and reservation. If the message asks for leases, ``Associ
 allocation code of DHCPv4. The other message types are answered here.
 
 *Partners* are nodes that serve the same clients, for failover. All of them hear a client's multicast messages. Where
-several answers would bind several addresses, only the client's *preferred* partner binds one.
+several answers would bind several addresses, only the client's *preferred* partner binds one. A hash of the DUID
+selects that partner. A transaction begins with ``is_preferred`` set, and loses it in three cases:
+
+* the hash selects another partner;
+* the message is the first from a relayed subnet, so that the partners in that subnet are not known yet;
+* this node suspects a partner that it has forgotten, as after the loss of its store.
 """
 
 from __future__ import annotations
@@ -20,6 +25,7 @@ from ....dhcp.keys import ia_identity
 from ....dhcp6 import Ia, Message, parse_request
 from ....dhcp6 import constants as c
 from ....primitives.identifiers import ScopeNumber
+from ...definitions.slot_plan import NO_POOL
 from ...events import STALE_AFTER_S, ClientLink6, Dhcp6Received
 from ...ipv6.binding import MAX_PORT_ID, Binding6
 from ...ipv6.prefix import address_text
@@ -80,7 +86,7 @@ class Server6(Component):
         self.registrations = registrations
         self._deferred = DeferredSolicits(self._on_deferred)
         self._schedule = Schedule(
-            lambda: True,
+            lambda: True,  # always enabled
             self._deferred,
             self._transactions,
             associations.forwarded_grants,
@@ -179,7 +185,10 @@ class Server6(Component):
         return transaction
 
     def _gets_options_alone(self, request: Message, event: Dhcp6Received) -> bool:
-        """Return whether a message from a link without a subnet is answered."""
+        """Return whether a message from a link without a subnet is answered.
+
+        The message must ask for no lease, and must come directly or through a relay that the configuration lists.
+        """
         if (
             request.kind not in (c.INFORMATION_REQUEST, c.ADDR_REG_INFORM)
             or not self._context.config.policy.serves_options6
@@ -189,7 +198,7 @@ class Server6(Component):
         return not address or self.links.is_listed(address) or self.links.is_listed(event.source)
 
     def is_known(self, event: Dhcp6Received) -> bool:
-        """Return whether an unparsed datagram names a lease of its client."""
+        """Return whether an unparsed datagram names a lease of its client, which gives it priority in a flood."""
         try:
             request = parse_request(event.data)
         except DecodeError:
@@ -214,6 +223,7 @@ class Server6(Component):
         client = transaction.client
         self._note_arrival(transaction, now)
         server_id = request.server_id
+        # ``server_duid`` is the DUID of a previous server, whose clients this node has taken over.
         if server_id and server_id not in (self._replies.server_id, self._context.config.server_duid):
             self._context.count("dhcp6.other_server_chosen")
             if request.kind == c.REQUEST and client.subnets:
@@ -227,9 +237,12 @@ class Server6(Component):
         if reason:
             self._ignore(transaction, reason, now)
             return
-        # The first relayed message from a subnet makes this node one of that subnet's servers. (A list and not any(),
-        # so that every subnet is noted.)
-        if request.link_address and [subnet for subnet in client.subnets if self.links.note_relayed(subnet)]:
+        # The first relayed message from a subnet makes this node one of that subnet's servers.
+        has_new_subnet = False
+        if request.link_address:
+            for subnet in client.subnets:
+                has_new_subnet |= self.links.note_relayed(subnet)
+        if has_new_subnet:
             self._context.internal_events.append(LinksChanged())
             # The partners learn of the subnet from the same message, so each would take itself for its only server.
             transaction.is_preferred = not self._peers.partners
@@ -240,7 +253,7 @@ class Server6(Component):
                 transaction.is_preferred = False
                 self._deferred.add(transaction, now)
             else:
-                self._on_lease_request(self._transactions.joined(transaction), now)
+                self._on_lease_request(self._transactions.join_if_retransmitted(transaction), now)
         elif request.kind in (c.RELEASE, c.DECLINE):
             self._on_give_back(transaction, now)
         else:
@@ -302,25 +315,27 @@ class Server6(Component):
 
     def _on_deferred(self, transaction: Transaction, now: float) -> None:
         if self._transactions.is_current(transaction):
-            self._on_lease_request(self._transactions.joined(transaction), now)
+            self._on_lease_request(self._transactions.join_if_retransmitted(transaction), now)
 
     def _on_lease_request(self, transaction: Transaction, now: float) -> None:
         """Decide whether this node may bind addresses for a Solicit, Request, Renew or Rebind, and start on its IAs."""
         request = transaction.request
         plan = self._leases.plan
-        # A retransmission has joined an earlier transaction, which keeps its preference.
-        if self._is_for_all_partners(request) and transaction.is_preferred and transaction.began_at == now:
+        is_for_all_partners = self._is_for_all_partners(request)
+        is_new = transaction.began_at == now  # a retransmission keeps the preference of the transaction that it joins
+        if is_for_all_partners and transaction.is_preferred and is_new:
             client = transaction.client
             pools = [pool for pools in client.pools.values() for pool in pools]
             # The partners that compete for the client are those that serve its first pool, or else its reservation.
+            # They are found by any slot of that pool. (A slot is the lease table's number for an address or prefix.)
             slots = [
                 *(plan.address_in(ScopeNumber(plan.ipv4_scopes + pool)) for pool in pools[:1]),
                 *client.reserved.values(),
             ]
             transaction.is_preferred = not slots or self._load_balancer.is_preferred(transaction.duid, slots[0], now)
-        if request.kind == c.REQUEST and self._is_for_all_partners(request) and not transaction.is_preferred:
+        if request.kind == c.REQUEST and is_for_all_partners and not transaction.is_preferred:
             return  # the Request names the DUID that all partners share, and only the preferred partner answers
-        if request.kind == c.SOLICIT:  # if every server committed, each would bind an address
+        if request.kind == c.SOLICIT:  # with Rapid Commit, each server that answers would bind an address
             is_rapid = self._context.config.policy.rapid_commit and request.rapid_commit
             # Partners whose ranges differ may disagree about who is preferred.
             is_agreed = not self._peers.has_differing_partner
@@ -342,7 +357,7 @@ class Server6(Component):
             self._replies.status(transaction, c.STATUS_SUCCESS if is_on_link else c.STATUS_NOT_ON_LINK, [])
 
     def _on_registration(self, transaction: Transaction, now: float) -> None:
-        is_off = c.OPT_ADDR_REG_ENABLE in self.policies.terms_of(transaction.client, 0).suppressed
+        is_off = c.OPT_ADDR_REG_ENABLE in self.policies.terms_of(transaction.client, NO_POOL).suppressed
         reason = "registration-off" if is_off else self.registrations.refusal(transaction)
         if reason:
             self._ignore(transaction, reason, now)

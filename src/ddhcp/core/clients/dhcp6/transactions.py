@@ -57,7 +57,7 @@ class Transactions(Component):
         """Return whether a message still awaits its reply, and the policy under which it was admitted holds."""
         return bool(transaction.associations) and transaction.version == self._policies.version
 
-    def joined(self, transaction: Transaction) -> Transaction:
+    def join_if_retransmitted(self, transaction: Transaction) -> Transaction:
         """If a message is a retransmission, return its open transaction, updated with the new return path.
 
         Otherwise return ``transaction`` itself.
@@ -70,15 +70,16 @@ class Transactions(Component):
         return earlier
 
     def watch(self, transaction: Transaction, now: float) -> None:
-        """Review a message from time to time until it is answered."""
+        """Keep a message open, within the memory limit, and review it from time to time until it is answered."""
         if not transaction.associations:
-            return
+            return  # the message has been answered or dropped
         key = transaction.key
         size = len(transaction.event.data)
-        if (earlier := self._open.get(key)) is not None and earlier is not transaction:
-            self._close(earlier)
+        earlier = self._open.get(key)
+        if earlier is not None and earlier is not transaction:
+            self._close(earlier)  # a previous transmission, which this one could not join
         self._open[key] = transaction
-        self._open_bytes = self._open_bytes + size - transaction.size
+        self._open_bytes = self._open_bytes + size - transaction.size  # the old size is 0 unless it was open already
         transaction.size = size
         self._reviews.set(key, min(now + REVIEW_S, self._reviews.at(key)))
         while self._open_bytes > MAX_OPEN_BYTES:
@@ -93,11 +94,14 @@ class Transactions(Component):
             association.decided_at = now
         if all(each.is_done for each in transaction.associations):
             self._reply(transaction, now)
-        elif now > transaction.began_at:
+        elif now > transaction.began_at:  # at the message's arrival, the server itself calls watch() after all IAs
             self.watch(transaction, now)
 
     def defer(self, transaction: Transaction, association: Association, now: float) -> None:
-        """When an IA has its outcome, delay the reply, so that a partner with a better answer can reply first."""
+        """Hold back an IA's outcome for ``PATIENCE_S``, so that a partner with a better answer can reply first.
+
+        Unlike :meth:`finish`, this leaves the IA undecided, so that only a review sends the reply.
+        """
         association.decided_at = min(now, association.decided_at)
         self.watch(transaction, now)
 
@@ -109,7 +113,8 @@ class Transactions(Component):
     def _close(self, transaction: Transaction) -> None:
         """Forget a message. The empty list of associations marks the transaction as over."""
         transaction.associations = []
-        if transaction.size:
+        is_open = transaction.size > 0  # only watch() sets the size
+        if is_open:
             del self._open[transaction.key]
             self._reviews.cancel(transaction.key)
             self._open_bytes -= transaction.size
@@ -129,7 +134,12 @@ class Transactions(Component):
                 self._close(transaction)
 
     def _review(self, transaction: Transaction, now: float) -> None:
-        """Give up on the IAs that have waited in vain, and then reply or schedule the next review."""
+        """Give up on the IAs that have waited in vain, and then reply or schedule the next review.
+
+        Example: a Solicit's IA_NA gets an address at once, and its IA_PD is queued for a free prefix (``is_waiting``).
+        If the prefix pool is exhausted, the first review sends the Advertise, with NoPrefixAvail. If more prefixes are
+        being claimed, the Advertise waits for them, but at most ``PATIENCE_S`` from when the address was found.
+        """
         age_s = now - transaction.began_at
         is_renewal = transaction.request.kind in (c.RENEW, c.REBIND)
         if not is_renewal and any(each.is_waiting for each in transaction.associations) and self._waits.is_brief(now):
@@ -137,6 +147,7 @@ class Transactions(Component):
             # addresses may not ask again for an hour (RFC 8415 7.6).
             self._reviews.set(transaction.key, now + PATIENCE_S)
             return
+        # Infinity while no IA has anything to tell the client.
         reply_at = min([each.decided_at for each in transaction.associations], default=math.inf) + PATIENCE_S
         for association in transaction.associations:
             # No block of the pool is left to claim, and no claim that is still running is worth waiting for.
