@@ -75,4 +75,4 @@ __all__ = [
     "vendor_identifying",
 ]
 
-register_frozen(globals())
+register_frozen(globals())  # keeps the frozen dataclasses above copyable in the compiled build

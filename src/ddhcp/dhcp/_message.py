@@ -47,7 +47,7 @@ def is_unicast(address: int) -> bool:
 
 
 def read_u32(data: bytes, at: int) -> int:
-    """Return the 32-bit number at offset ``at``. Compiled, this is much faster than ``int.from_bytes``."""
+    """Return the big-endian 32-bit number at offset ``at``. Compiled by mypyc, this beats ``int.from_bytes``."""
     return data[at] << 24 | data[at + 1] << 16 | data[at + 2] << 8 | data[at + 3]
 
 

@@ -258,6 +258,7 @@ class Replies4(Component):
         forced: tuple[int, ...] = ()
         selects_subnet = c.OPT_SUBNET_SELECTION in client_options and self._context.config.policy.subnet_selection
         fqdn_policy = self._context.config.fqdn_policy
+        # Most replies have only configured options. These four cases add options that depend on the request.
         if c.OPT_FQDN in client_options or selects_subnet or is_rapid or _asks_for_name(request, fqdn_policy):
             answers = _options_in_response(
                 request, policy, fqdn_policy, is_rapid=is_rapid, selects_subnet=selects_subnet
@@ -274,6 +275,7 @@ class Replies4(Component):
         if omitted:
             self._context.count("dhcp.options_omitted", len(omitted))
         elif exchange.renewal is not None and lease_s and t1_s and not policy.boot_file and not policy.server_name:
+            # ``ReplyTemplate`` accepts only a reply with timers, and without boot file or server name.
             exchange.renewal.learn(policy, address, lease_s, payload)
         return payload
 
@@ -314,21 +316,25 @@ def configured_timers(
 
     ``set_t1_s`` and ``set_t2_s`` are the configured values, or 0; ``t1_s`` and ``t2_s`` are the defaults.
     ``is_shortened``: the lease is shorter than the configured lease time. A configured value then applies only if it is
-    below the default, since a later time would leave too little room for renewing.
+    below the default, since a later time would leave too little room for renewing. Example: T1 is set to 500 s for
+    leases of an hour. A lease that is shortened to 600 s keeps its default T1 of 300 s.
     """
-    has_t2 = 0 < set_t2_s < (t2_s if is_shortened else lease_s)
-    if has_t2:
+    t2_limit_s = t2_s if is_shortened else lease_s
+    uses_set_t2 = 0 < set_t2_s < t2_limit_s
+    if uses_set_t2:
         t2_s = set_t2_s
-        t1_s = t1_s if t1_s < t2_s else t2_s // 2
+        if t1_s >= t2_s:  # the default T1 gives way to the configured T2
+            t1_s = t2_s // 2
     if is_shortened:
         t1_limit_s = t1_s
-    elif has_t2:
+    elif uses_set_t2:
         t1_limit_s = t2_s
     else:
         t1_limit_s = lease_s
     if 0 < set_t1_s < t1_limit_s:
         t1_s = set_t1_s
-        t2_s = t2_s if t1_s < t2_s else (t1_s + lease_s) // 2
+        if t1_s >= t2_s:  # the default T2 gives way to the configured T1
+            t2_s = (t1_s + lease_s) // 2
     return t1_s, t2_s
 
 

@@ -49,7 +49,7 @@ class ServedLinks(Component):
         pool = self._context.pool
         if outside := [(address, address) for address in addresses if address not in pool]:
             self._context.pool = pool.including(outside)
-            self._replan(self._networks())
+            self._rebuild_plan(self._networks())
             self._policies.replan()
             self._policies.refresh()
 
@@ -64,7 +64,10 @@ class ServedLinks(Component):
             self._on_links_changed()
 
     def set_option(self, code: int, value: bytes) -> None:
-        """Set a global DHCP option. Options 51 and 54 are ignored unless the value has 4 bytes."""
+        """Set a global DHCP option. Options 51 and 54 are ignored unless the value has 4 bytes.
+
+        Option 51 is not stored as an option, but becomes the default lease time.
+        """
         if code == c.OPT_LEASE_TIME:
             if len(value) == 4 and any(value):
                 self._context.lease_time_s = int.from_bytes(value, "big")
@@ -80,8 +83,8 @@ class ServedLinks(Component):
     def remove_option(self, code: int) -> None:
         """Remove a global DHCP option, and suppress its default value."""
         self._policies.node_options.pop(code, None)
-        # A link with ``surroundings`` gets a default router and name servers from the host. An empty value prevents
-        # that.
+        # Router and name servers (``EXPECTED``) default to the host's own, which a link has as its ``surroundings``.
+        # An empty value prevents that default.
         if any(link.surroundings is not None for link in self._policies.links.values()) and code in EXPECTED:
             self._policies.node_options[code] = b""
         self._policies.refresh()
@@ -96,7 +99,7 @@ class ServedLinks(Component):
             self._policies.node_options = dict(config.options)
         is_replanned = config.policy != before.policy or config.pool != before.pool
         if is_replanned:
-            self._replan(self._networks())
+            self._rebuild_plan(self._networks())
         if is_replanned or config.lease_time_s != before.lease_time_s:
             self._policies.configure()
         self._on_links_changed()
@@ -112,27 +115,36 @@ class ServedLinks(Component):
         self._policies.refresh()
         self._exclude_own_addresses()
         plan = self._leases.plan
-        on_links = self._policies.subnets.on_links
-        subnet_of = {scope: subnet for subnet in chain(*on_links.values()) for scope in plan.scopes_of(subnet)}
-        has_only_home_scope = plan.ipv4_scopes == 1 and plan.size_of(HOME_SCOPE) > 0
-        self._demand.is_at_home = has_only_home_scope or HOME_SCOPE in subnet_of
+        links_of = self._links_by_scope()
         self._attached_scopes = tuple(
-            sorted(scope for scope in subnet_of if scope != HOME_SCOPE and plan.size_of(scope))
+            sorted(scope for scope in links_of if scope != HOME_SCOPE and plan.size_of(scope))
         )
-        links_of = {
-            scope: tuple(name for name, subnets in on_links.items() if subnet in subnets)
-            for scope, subnet in subnet_of.items()
-        }
-        unnumbered = [
-            link.name
-            for link in self._policies.links.values()
-            if all(prefix_len >= UNNUMBERED for _, prefix_len in link.addresses)
-        ]
-        self._conflicts.set_links(links_of, frozenset(unnumbered))
-        # Where this node has only the router's address, that address may move to a partner (VRRP).
+        self._conflicts.set_links(links_of, self._unnumbered_links())
+        # Addresses of ``HOME_SCOPE`` are claimed in advance only if this node expects clients there ("is at home").
+        has_only_home_scope = plan.ipv4_scopes == 1 and plan.size_of(HOME_SCOPE) > 0
+        self._demand.is_at_home = has_only_home_scope or HOME_SCOPE in links_of
+        # A scope is "floating" if this node has only the router's address there, which may move to a partner (VRRP).
         self._demand.floating = {
             scope for scope, names in links_of.items() if all(self._is_only_router(name, scope) for name in names)
         }
+
+    def _links_by_scope(self) -> dict[ScopeNumber, tuple[str, ...]]:
+        """Return the scopes that are on any client link, each with the names of its links."""
+        plan = self._leases.plan
+        on_links = self._policies.subnets.on_links
+        subnet_of = {scope: subnet for subnet in chain(*on_links.values()) for scope in plan.scopes_of(subnet)}
+        return {
+            scope: tuple(name for name, subnets in on_links.items() if subnet in subnets)
+            for scope, subnet in subnet_of.items()
+        }
+
+    def _unnumbered_links(self) -> frozenset[str]:
+        """Return the names of the links on which this node has no address in a client network, only a /31 or /32."""
+        return frozenset(
+            link.name
+            for link in self._policies.links.values()
+            if all(prefix_len >= UNNUMBERED for _, prefix_len in link.addresses)
+        )
 
     def _is_only_router(self, name: str, scope: ScopeNumber) -> bool:
         """Return whether a link's only addresses in a scope's subnet are those that its clients use as routers."""
@@ -146,7 +158,7 @@ class ServedLinks(Component):
         """Rebuild the address plan if the networks of the client links have changed."""
         networks = self._networks()
         if networks != self._leases.plan.networks:
-            self._replan(networks)
+            self._rebuild_plan(networks)
             self._policies.replan()
 
     def _networks(self) -> tuple[Network, ...]:
@@ -155,7 +167,8 @@ class ServedLinks(Component):
     def _networks_under(self, config: NodeConfig) -> tuple[Network, ...]:
         return networks_of(list(self._policies.links.values()), config.pool, config.policy, self._leases.plan.networks)
 
-    def _replan(self, networks: tuple[Network, ...]) -> None:
+    def _rebuild_plan(self, networks: tuple[Network, ...]) -> None:
+        """Divide the addresses into scopes anew. ``networks``: those of the links that are no configured subnets."""
         if self._address_space.replan(networks):
             self._context.internal_events.append(ScopesRenumbered())
         self._conflicts.configure()

@@ -142,10 +142,12 @@ class Server(Component):
         server. So ciaddr alone does not identify a renewal: there must also be a sign that the client uses the address
         (see :meth:`_uses_ciaddr`).
 
-        Returns True if the options were removed although option 54 named a running partner with another configuration.
-        The client may then be accepting that partner's offer.
+        Returns True if the options were removed, but the client may be selecting a partner all the same. Example: an
+        edit of the ranges has reached this node, but not yet its partner B. A client with a lease of X broadcasts a
+        REQUEST with ciaddr X and B in option 54. If it is renewing, B may leave the answer to this node. If it is
+        accepting B's offer of X, this node must not refuse X. So the caller answers only if the client may keep X.
         """
-        ciaddr = Address(read_u32(event.data, CIADDR_AT))
+        ciaddr = Address(read_u32(event.data, CIADDR_AT))  # the parser clears ``request.ciaddr`` beside option 50
         if not ciaddr or request.requested_address not in (None, ciaddr):
             return False
         lease = self._leases.at(ciaddr)
@@ -162,7 +164,7 @@ class Server(Component):
             elif plan_differs(partner):
                 names_differing_partner = True
         if names_differing_partner and not has_lease:
-            return False
+            return False  # the client is taken to be selecting that partner
         # A client that sends option 54 may be accepting an offer, unless the server that it names is unreachable.
         may_select = server_id is not None and not names_unreachable_partner
         if not self._uses_ciaddr(request, event, link, ciaddr, has_lease=has_lease, may_select=may_select):
@@ -176,18 +178,24 @@ class Server(Component):
         self, request: Message, event: DhcpReceived, link: ClientLink, ciaddr: Address, *, has_lease: bool,
         may_select: bool,
     ) -> bool:  # fmt: skip
-        """Return whether a lease here or the datagram's source address shows that a client is using ``ciaddr``."""
+        """Return whether a lease here or the datagram's source address shows that a client is using ``ciaddr``.
+
+        ``has_lease``: this node stores a lease of ``ciaddr`` for the client's hardware address. ``may_select``: option
+        54 names a server whose offer the client may be accepting.
+        """
         if not request.giaddr:
-            if is_unicast_on(event.destination, link):
-                return has_lease or event.source == ciaddr
-            return event.source == ciaddr and (has_lease or not may_select)
+            is_sent_from_ciaddr = event.source == ciaddr
+            if is_unicast_on(event.destination, link):  # a selecting client would broadcast, so either sign suffices
+                return has_lease or is_sent_from_ciaddr
+            return is_sent_from_ciaddr and (has_lease or not may_select)
         if has_lease:
+            # Without option 54, the message stays as it is: a usual rebind or, with option 50, a reboot.
             return request.server_identifier is not None
         # The source address is the relay's, and proves nothing. So ciaddr is trusted only while a partner, which may
         # have granted the lease, is unreachable.
         has_options_50_and_54 = request.server_identifier is not None and request.requested_address is not None
         if may_select or has_options_50_and_54:
-            return False
+            return False  # the message looks like the selection of an offer
         return any(partner.is_unreachable for partner in self._peers.partners.values())
 
     def _answer(self, exchange: Exchange4, kind: int, event: DhcpReceived, now: float) -> None:

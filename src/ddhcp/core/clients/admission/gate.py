@@ -19,7 +19,7 @@ from ...pool import FIRST_SLOT
 from ...state.component import Component, State
 from ..exchange import Exchange
 from ..replies4 import Exchange4, Replies4
-from ..subnets.client_policy import ClientPolicy, PolicyResolver
+from ..subnets.client_policy import PolicyResolver
 from .load_balancing import LoadBalancer
 from .rate_limits import RateLimits
 from .relay_filter import RelayFilter, is_on_link, is_unicast_on
@@ -71,32 +71,32 @@ class Admission(Component):
         self, request: Message, key: bytes, link: ClientLink, event: DhcpReceived, now: float
     ) -> Exchange4 | None:
         """Return a client message with its resolved policy, or None if its relay, client or subnet is not served."""
-        # ``reason`` says why the message is dropped, and stays empty if the message is admitted.
-        reason = self._relays.check(request.giaddr, link, event.is_astray, now) if request.giaddr else ""
-        policy: ClientPolicy | None = None
+        relay_refusal = self._relays.check(request.giaddr, link, event.is_astray, now) if request.giaddr else ""
+        if relay_refusal:
+            self._replies.ignore(request, link.name, relay_refusal, now)
+            return None
         is_unicast = is_unicast_on(event.destination, link)
-        if not reason and (request.giaddr or not is_unicast):
+        if request.giaddr or not is_unicast:
             self._note_arrival(request, link, now)
-        if not reason and self._policies.is_denied(request):
-            reason = "denied"
-        elif not reason:
-            policy = self._policies.resolve(request, link, is_unicast)
-            reason = policy.denied if policy is not None else "no-subnet"
-            if policy is None and request.giaddr:
-                self._relays.note_dropped(request.giaddr, link.name, reason, now)
-        if policy is None:
-            self._replies.ignore(request, link.name, reason, now)
-            if reason == "denied" and (networks := self._policies.subnets.networks(request, link, is_unicast)):
+        if self._policies.is_denied(request):  # by its MAC address, in every subnet
+            self._replies.ignore(request, link.name, "denied", now)
+            if networks := self._policies.subnets.networks(request, link, is_unicast):
                 self._replies.note_scope(request.chaddr, networks[0])
             return None
+        policy = self._policies.resolve(request, link, is_unicast)
+        if policy is None:
+            if request.giaddr:
+                self._relays.note_dropped(request.giaddr, link.name, "no-subnet", now)
+            self._replies.ignore(request, link.name, "no-subnet", now)
+            return None
         exchange = Exchange4(self._replies, request, policy, key, event.source, is_unicast)
-        if reason:
-            self._refuse(exchange, reason, now)
+        if policy.denied:  # by its reservation or class, or because no range serves it
+            self._drop_unserved(exchange, policy.denied, now)
             return None
         exchange.repeater = event.repeater
         return exchange
 
-    def _refuse(self, exchange: Exchange4, reason: str, now: float) -> None:
+    def _drop_unserved(self, exchange: Exchange4, reason: str, now: float) -> None:
         """Drop the message of a client that the configuration does not serve in its subnet.
 
         If the client has selected another server, that choice is recorded first. A client that this node does not serve
@@ -119,8 +119,10 @@ class Admission(Component):
         on that link, since a relay agent may forward to the server.
         """
         accepted = self._context.config.policy.accepted_servers
-        # DHCPv6 servers are listed as bytes, and the numbers from FIRST_SLOT on stand for IPv6 addresses and prefixes.
-        if not any(isinstance(server, bytes) == (address >= FIRST_SLOT) for server in accepted):
+        is_ipv6 = address >= FIRST_SLOT  # the numbers from there on stand for IPv6 addresses and prefixes
+        # The list has a number for each DHCPv4 server, and bytes (the DUID) for each DHCPv6 server.
+        lists_server_of_family = any(isinstance(server, bytes) == is_ipv6 for server in accepted)
+        if not lists_server_of_family:
             return False
         plan = self._leases.plan
         is_planned = plan.is_in_ranges(address) or plan.reservation(address) is not None

@@ -126,20 +126,24 @@ class LoadBalancer(Component):
         return blake2b(compared, digest_size=_DIGEST_SIZE).digest()
 
     def on_hello(self, peer: Peer, served: tuple[ServedLink, ...]) -> None:
-        """Record a peer's client links, and exclude its addresses from allocation."""
+        """Record on which client links a peer serves too, and exclude the peer's own addresses from allocation.
+
+        ``served`` lists the peer's address on each of its client links, and its IPv6 addresses that lie in a range.
+        """
         own_addresses = {link.address for link in self._policies.links.values()}  # mesh nodes share one address
-        # IPv4 only
+        # The peer's IPv4 addresses, which are the numbers below FIRST_SLOT.
         addresses = frozenset(entry.address for entry in served if entry.address < FIRST_SLOT) - own_addresses
         self._exclude(frozenset(entry.address for entry in served if is_own_slot(entry)))
         server = self._link_peers.get(peer.address)
         if server is None or server.peer is not peer or server.addresses != addresses:
-            self._link_peers.pop(peer.address, None)
+            self._link_peers.pop(peer.address, None)  # the peer is new or has changed, so its links are learnt anew
             if not addresses:
                 return
             server = self._link_peers[peer.address] = _LinkPeer(peer, addresses)
             self._exclude(addresses)
         for link in self._policies.links.values():
-            # A node id begins with the MAC address of the server link, on which the HELLO has arrived.
+            # The HELLO shows that the peer is on a client link only if it has arrived there: if that link is also the
+            # server link, with whose MAC address the node id begins. on_server_selected() learns the other links.
             is_server_link = link.mac == self._context.node_id[:_MAC_SIZE]
             if is_server_link and any(_is_on(address, link) for address in addresses):
                 server.links.add(link.name)
@@ -156,7 +160,7 @@ class LoadBalancer(Component):
     def _compare_options(self, server: _LinkPeer, link: ClientLink, served: ServedLink) -> None:
         """Warn, once per change, if a peer gives clients on the same link different options."""
         own_digest = next((own.terms for own in self._context.served if own.address == link.address), b"")
-        digests = own_digest, served.terms
+        digests = own_digest, served.terms  # ``terms`` is the result of _digest()
         if server.compared != digests and own_digest != served.terms:
             self._context.log(logging.WARNING, "peer-options-differ", address=dotted(served.address), link=link.name)
         server.compared = digests
@@ -165,7 +169,7 @@ class LoadBalancer(Component):
 
     def defer(self, exchange: Exchange4, now: float) -> bool:
         """Defer a DISCOVER if another server is preferred for the client. Returns whether it was deferred."""
-        has_unknown_partner = self._standing.has_forgotten(now)  # see may_have_unknown_partner()
+        has_unknown_partner = self._standing.has_forgotten(now)  # as may_have_unknown_partner() explains
         if not self._link_peers and not has_unknown_partner:
             return False
         key = self._key(exchange)
@@ -174,9 +178,10 @@ class LoadBalancer(Component):
             waiting.exchange = exchange
             return True
         if exchange.request.giaddr:
-            misses = self._first_behind_relay(exchange, now)
+            misses = self._misses_of_first_behind_relay(exchange, now)
         else:
-            misses = self._first_on_link(exchange, now)
+            misses = self._misses_of_first_on_link(exchange, now)
+        # ``misses`` belongs to the server that should answer first, and is None if that server is this node.
         if misses is None and has_unknown_partner:  # let that partner answer first, and so reveal itself
             misses = _Misses()
         if misses is None or len(self._deferred) >= MAX_DEFERRED:
@@ -190,28 +195,29 @@ class LoadBalancer(Component):
         networks = self._policies.subnets.networks(request, exchange.policy.link) if request.giaddr else ()
         return exchange.link, networks, exchange.key
 
-    def _first_on_link(self, exchange: Exchange4, now: float) -> _Misses | None:
+    def _misses_of_first_on_link(self, exchange: Exchange4, now: float) -> _Misses | None:
         """For a client on a link, return the miss counter of the peer that should answer first.
 
         Peers that have missed too many clients are skipped. Returns None if this node should answer at once.
         """
         servers = [server.peer for server in self._link_peers.values() if exchange.link in server.links]
-        for peer in self._preferred(servers, exchange.device, now):
+        for peer in self._preferred_over_self(servers, exchange.device, now):
             misses = self._link_peers[peer.address].misses
-            misses.forget_before(peer.heard_at)
+            misses.forget_before(peer.heard_at)  # any new message from the peer gives it a fresh start
             if misses.count < MAX_MISSED:
                 return misses
         return None
 
-    def _first_behind_relay(self, exchange: Exchange4, now: float) -> _Misses | None:
-        """Like :meth:`_first_on_link`, for a relayed client. Misses are counted for each pair of relay and partner."""
+    def _misses_of_first_behind_relay(self, exchange: Exchange4, now: float) -> _Misses | None:
+        """Like :meth:`_misses_of_first_on_link`, for a relayed client. Misses are counted by relay and partner."""
         subnet = self._leases.plan.network_of(exchange.policy.scope).prefix
         partners = [peer for peer in self._peers.partners.values() if peer.serves(subnet)]
-        for peer in self._preferred(partners, exchange.device, now):
+        for peer in self._preferred_over_self(partners, exchange.device, now):
             misses = self._relay_path(exchange.request.giaddr, peer)
             misses.forget_before(peer.restarted_at)  # a heartbeat does not show that the relay reaches the peer
             if misses.count < MAX_MISSED:
                 return misses
+            # The partner is skipped. Its counter now counts the skipped clients, to find the one for its next try.
             misses.count += 1
             if misses.count % RETRY_EVERY == 0:
                 return misses
@@ -235,9 +241,9 @@ class LoadBalancer(Component):
     def is_preferred(self, device: bytes, address: Address, now: float) -> bool:
         """Return whether this node is a client's preferred server among the partners in the subnet of ``address``."""
         partners = [peer for peer in self._peers.partners.values() if peer.serves(address)]
-        return not self._preferred(partners, device, now)
+        return not self._preferred_over_self(partners, device, now)
 
-    def _preferred(self, servers: list[Peer], device: bytes, now: float) -> list[Peer]:
+    def _preferred_over_self(self, servers: list[Peer], device: bytes, now: float) -> list[Peer]:
         """Return the running servers that take precedence over this node for a client, the most preferred first."""
         own_weight = _weight(self._context.node_id, device)
         heartbeat_s = self._context.config.heartbeat_s

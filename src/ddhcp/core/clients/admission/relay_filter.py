@@ -62,11 +62,12 @@ class RelayFilter(Component):
     def is_neighbour(self, giaddr: Address, name: str) -> bool:
         """Return whether a relay's address is that of a host in the subnet of the link ``name``."""
         link = self._policies.links.get(name)
-        network = self._leases.plan.network_at(giaddr)
+        subnet = self._leases.plan.network_at(giaddr)
         if link is None or not is_on_link(giaddr, link) or not is_unicast_on(giaddr, link):
             return False
-        is_network_address = any(giaddr == own >> (32 - length) << (32 - length) for own, length in link.addresses)
-        return not is_network_address and (network is None or network in self._policies.subnets.on_links[name])
+        if any(giaddr == own >> (32 - length) << (32 - length) for own, length in link.addresses):
+            return False  # a network's first address is no host's
+        return subnet is None or subnet in self._policies.subnets.on_links[name]
 
     def _admit_neighbour(self, giaddr: Address, link: ClientLink, now: float) -> bool:
         if not self.is_neighbour(giaddr, link.name):

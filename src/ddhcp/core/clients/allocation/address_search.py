@@ -32,6 +32,7 @@ from ..exchange import Exchange
 OFFER_GRACE_S: Final = 4.0
 REPROBE_S: Final = 60.0  # interval between probes of a quarantined address that is still in use
 MAX_LIVE_PROBED: Final = 3  # stop reclaiming once this many leases of one MAC have proved to be in use
+_ANY_MAC: Final = b""  # in place of a hardware address: any that has leases under many client identifiers
 PROBE_PENDING: Final = NO_ADDRESS  # in place of an address: a probe is pending
 
 # Given a request, makes the callback that continues the request after a probe.
@@ -54,10 +55,12 @@ class AddressSearch(Component):
         ``then`` resumes the client after the probe.
         """
         scope = exchange.policy.scope
-        # A MAC address at its limit of leases must reuse one of them, unless several prove to be in use.
+        # A MAC address at its limit of leases must reuse one of them. It may exceed the limit only once several of them
+        # have proved to be in use, which _reclaim_idle() counts in ``live_leases_seen``.
         if self._granting.has_max_identities(exchange.chaddr, scope) and exchange.live_leases_seen < MAX_LIVE_PROBED:
             address = self._reclaim_idle(exchange, exchange.chaddr, now, then)
-            if address is not None or exchange.live_leases_seen < MAX_LIVE_PROBED:
+            may_exceed_limit = exchange.live_leases_seen >= MAX_LIVE_PROBED
+            if address is not None or not may_exceed_limit:
                 return address
         address = self._conflicts.take_probed(exchange, now)
         if address is None:
@@ -65,7 +68,7 @@ class AddressSearch(Component):
         if address is None:
             address = self._reclaim_offer(scope, now)
         if address is None:
-            address = self._reclaim_idle(exchange, b"", now, then)
+            address = self._reclaim_idle(exchange, _ANY_MAC, now, then)
         return address if address is not None else self._reclaim_quarantined(exchange, now, then)
 
     def _reclaim_offer(self, scope: ScopeNumber, now: float) -> Address | None:
@@ -78,7 +81,8 @@ class AddressSearch(Component):
 
     @staticmethod
     def _is_stale(offer: Lease, now: float) -> bool:
-        return offer.expires_at - OFFER_LIFETIME_S + OFFER_GRACE_S <= now
+        offered_at = offer.expires_at - OFFER_LIFETIME_S
+        return offered_at + OFFER_GRACE_S <= now
 
     def _withdraw(self, offer: Lease) -> Address | None:
         """Withdraw an offer, and return its address if that is free now."""
@@ -93,8 +97,9 @@ class AddressSearch(Component):
     def _reclaim_idle(self, exchange: Exchange, chaddr: bytes, now: float, then: Resumption) -> Address | None:
         """If a MAC address has leases under many client identifiers, reclaim its least recently used lease.
 
-        Some machines send a new identifier at each boot. A lease that turns out to be in use is kept. An empty
-        ``chaddr`` selects any such MAC address.
+        Some machines send a new identifier at each boot. A lease is ended only if it is unused: no device has answered
+        its probe or, where no probe is possible, its renewal is overdue. Any other lease moves to the end of the line,
+        and the next lease is tried.
         """
         for _ in range(MAX_TRIED):
             lease = self._leases.eviction_candidate(exchange.policy.scope, chaddr)
@@ -103,19 +108,19 @@ class AddressSearch(Component):
             if lease.state is OFFERED:
                 return self._withdraw(lease) if self._is_stale(lease, now) else None
             responder_mac = self._conflicts.responder(lease.address, now)
-            if responder_mac is None and self._conflicts.can_probe(exchange):
-                return self._probe(exchange, lease.address, now, then)
-            # The lease counts as unused if no device has answered the probe or, without a probe, if a renewal is
-            # overdue.
-            if responder_mac == NOBODY or (responder_mac is None and self._has_missed_renewal(lease, now)):
-                if exchange.relation_to(lease).has_same_hardware:
-                    return self._abandon(lease, now)
-                # Only if the client last renewed at this node. The probe does not reach another node's link.
-                if not lease.place:
-                    self._termination.release(lease.address, now)
-                    return lease.address if self._leases.is_free(lease.address) else None
-            elif responder_mac is None:
-                return None  # no probe is possible, and the lease may be in use
+            if responder_mac is None:  # the address has not been probed recently
+                if self._conflicts.can_probe(exchange):
+                    return self._probe(exchange, lease.address, now, then)
+                if not self._has_missed_renewal(lease, now):
+                    return None
+            is_unused = responder_mac is None or responder_mac == NOBODY
+            if is_unused and exchange.relation_to(lease).has_same_hardware:
+                return self._abandon(lease, now)  # the lease of the very machine that is asking
+            # Another machine may be on the link of the node where it last renewed, which the probe does not reach.
+            has_renewed_here = not lease.place
+            if is_unused and has_renewed_here:
+                self._termination.release(lease.address, now)
+                return lease.address if self._leases.is_free(lease.address) else None
             self._termination.note_alive(lease)
             exchange.live_leases_seen += 1
             if exchange.live_leases_seen >= MAX_LIVE_PROBED:

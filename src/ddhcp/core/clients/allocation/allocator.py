@@ -79,15 +79,16 @@ class Allocator(Component):
         """Return the client's current or previous binding, or None if that address cannot be offered again.
 
         Examples: the configuration no longer allows the address, the binding belongs to another machine with the same
-        identity, or the address's block is unavailable.
+        identity, or the address's block is unavailable. In the second case, the client may also get a key of its own.
         """
         lease = self._leases.in_scope(exchange.policy.scope, exchange.key, exchange.chaddr)
-        if lease is None or not self._context.has(_ONE_ADDRESS):
+        if lease is None or not self._context.has(_ONE_ADDRESS):  # only the simulator turns a safeguard off
             return None
         named = self._leases.at(exchange.requested or lease.address)
         if named is not None and named is not lease and named.state is LEASED and has_hardware(named, exchange.chaddr):
             # After a partition a client may have two leases. Its requested address shows which lease it uses.
-            lease = named if exchange.owns(named) and self.is_valid_for(named.address, exchange) else lease
+            is_usable = exchange.owns(named) and self.is_valid_for(named.address, exchange)
+            lease = named if is_usable else lease
         if lease.state is KEPT and self._leases.is_excluded(lease.address):
             return None  # the lease has ended here, and the address has been excluded from allocation
         if self._conflicts.is_other_machine(exchange, lease, now):

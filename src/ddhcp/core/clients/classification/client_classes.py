@@ -81,6 +81,8 @@ def _tested_value(option: Sent, request: Message, relay: Mapping[int, bytes]) ->
     """Return the option that a criterion tests, or the nested sub-option that its ``path`` leads to; None if absent."""
     if not option.path:
         return request.options.get(option.code)
-    if option.is_from_relay:  # in DHCPv6, an identifier that the relay has not sent is empty
-        return suboption_at(option.code, relay.get(option.path[0]) or None, option.path[1:])
+    if option.is_from_relay:
+        # An empty sub-option counts as absent, since DHCPv6 passes b"" for an identifier that the relay has not sent.
+        relay_suboption = relay.get(option.path[0]) or None
+        return suboption_at(option.code, relay_suboption, option.path[1:])
     return suboption_at(option.code, request.options.get(option.code), option.path)

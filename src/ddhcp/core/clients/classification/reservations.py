@@ -22,33 +22,35 @@ ELSEWHERE = ScopeNumber(-1)  # the scope of a host that has addresses only in th
 class _Choice:
     """Chooses among the reservations that share an identifier.
 
-    A reservation for the client's subnet wins, then a reservation without an address, then the first in the list.
+    A reservation for the client's subnet wins. Otherwise the *fallback* applies: a reservation without an address, else
+    the first in the list. Example: a laptop has addresses reserved in subnets 1 and 2. In subnet 3 it matches the first
+    reservation, whose name and classes apply there although its address does not.
     """
 
-    __slots__ = ("_anywhere", "_by_scope")
+    __slots__ = ("_by_scope", "_fallback")
 
     def __init__(self) -> None:
-        self._anywhere: Reservation | None = None
+        self._fallback: Reservation | None = None
         self._by_scope: dict[ScopeNumber, Reservation] = {}
 
-    def add(self, host: Reservation, scope: ScopeNumber | None, only: list[ScopeNumber | None]) -> None:
+    def add(self, host: Reservation, scope: ScopeNumber | None, limited_to: list[ScopeNumber | None]) -> None:
         """Add a reservation.
 
-        ``scope``: the subnet of its address, if it has one. ``only``: the subnets to which the reservation is limited,
-        with None for a subnet that is not served.
+        ``scope``: the subnet of its address, if it has one. ``limited_to``: the subnets in which alone the
+        reservation applies, with None for a subnet that is not served; empty if it applies everywhere.
         """
-        if only:
-            for subnet in only:
+        if limited_to:
+            for subnet in limited_to:
                 if subnet is not None:
                     self._by_scope.setdefault(subnet, host)
             return
-        if scope is None or self._anywhere is None:
-            self._anywhere = host
+        if scope is None or self._fallback is None:
+            self._fallback = host
         if scope is not None:
             self._by_scope[scope] = host
 
     def find(self, scope: ScopeNumber) -> Reservation | None:
-        return self._by_scope.get(scope, self._anywhere)
+        return self._by_scope.get(scope, self._fallback)
 
 
 class ReservationIndex:
@@ -84,7 +86,7 @@ class ReservationIndex:
         for other_key in other_keys:
             if (host := self._find(other_key, scope)) is not None:
                 return host
-        if not self._of_other_family:
+        if not self._of_other_family:  # the calls of _find() above have filled it for this client's keys
             return None
         for other_key in (mac_key, *other_keys):
             choice = self._of_other_family.get(other_key)
@@ -98,18 +100,24 @@ class ReservationIndex:
         return (self._choices.get(key) or self._build_choice(key)).find(scope)
 
     def _build_choice(self, key: bytes) -> _Choice:
-        """Sort the reservations of one identifier by subnet, and cache the result."""
+        """Sort the reservations of one identifier by subnet, and cache the result.
+
+        Those with addresses only in the other IP version are put into ``_of_other_family`` instead.
+        """
         choice = self._choices[key] = _Choice()
         for host in self._by_identifier[key]:
             located = self._located(host)
-            only = [self._scope_at(network.prefix) for network in located.subnets]
-            scope = self._scope_at(located.address) if located.address is not None else None
-            if located.address is None and (located.address6 is not None or located.prefix6 is not None):
-                scope = ELSEWHERE
-            if located.address is None and located.subnets6 and not only:
+            limited_to = [self._scope_at(network.prefix) for network in located.subnets]
+            if located.address is not None:
+                scope = self._scope_at(located.address)
+            elif located.subnets6 and not limited_to:
                 continue  # the reservation is limited to subnets of the other IP version
+            elif located.address6 is not None or located.prefix6 is not None:
+                scope = ELSEWHERE
+            else:
+                scope = None  # the reservation has no address at all
             into = self._of_other_family.setdefault(key, _Choice()) if scope == ELSEWHERE else choice
-            into.add(host, scope, only)
+            into.add(host, scope, limited_to)
         return choice
 
 

@@ -102,13 +102,14 @@ class ArpProbes(Component):
         return (not giaddr or giaddr in policy.network) and self.can_probe_scope(policy.scope)
 
     def can_probe_offer(self, exchange: Exchange, address: Address) -> bool:
-        """Return whether ``address`` can be probed for conflicts before it is offered to a client."""
+        """Return whether ``address`` can be probed by ARP or by ICMP echo before it is offered to a client."""
         if self.can_probe_client(exchange):
             return True
         policy = exchange.policy
         if not exchange.relay or not self.can_ping_scope(policy.scope):
             return False
-        # An echo reply does not identify its sender, which could be the client itself.
+        # An echo reply does not identify its sender. So an address that the client itself may be using is not pinged:
+        # its reserved address, and an address whose last binding has its hardware address.
         return address != policy.reserved and not exchange.relation_to(self._leases.at(address)).has_same_hardware
 
     def responder(self, address: Address, now: float) -> bytes | None:
@@ -175,12 +176,16 @@ class ArpProbes(Component):
         return pending
 
     def _enqueue(self, address: Address, scope: ScopeNumber, *, is_idle: bool) -> int:
-        """Queue a probe on each link of the scope, and return the number of links."""
+        """Queue a probe on each link of the scope, and return the number of links.
+
+        ``is_idle``: no client has caused the probe, which then has the form of RFC 5227.
+        """
         self._context.count("dhcp.probes")
         links = self.links.get(scope) or (ROUTED,)
         former = self._leases.last_client(address) or self._leases.at(address)
-        # An ARP cache may answer an ordinary request in the name of the address's last client; see _asks_again().
-        if former is not None and former.state not in ASSIGNED and not is_idle and self.can_recheck(scope):
+        # An ARP cache may answer an ordinary request in the name of a client that has left; see _ask_last_client().
+        has_left = former is not None and former.state not in ASSIGNED
+        if former is not None and has_left and not is_idle and self.can_recheck(scope):  # the request is ordinary
             remember(self._last_clients, address, former.chaddr, MAX_PROBES)
         elif address in self._last_clients:
             del self._last_clients[address]
@@ -189,6 +194,7 @@ class ArpProbes(Component):
         return len(links)
 
     def _send(self, now: float) -> None:
+        """Send the queued probes that the rate limit allows. A timeout starts once a probe has left on all links."""
         while (sent := self.sender.send(now)) is not None:
             pending = self._in_progress.get(sent.address)
             if pending is not None:
@@ -211,21 +217,24 @@ class ArpProbes(Component):
         if event.in_use and event.link != ROUTED:
             is_void = self._proxy_arp.is_answer_void(event, now, self.sender)
             self._send(now)  # the detector may have queued the probes of a proxy ARP test
-            if is_void or self._asks_again(event, now):
+            if is_void:
                 return False
+            if self._ask_last_client(event, now):
+                return False  # the answer to that second probe decides
         if event.address in self._in_progress:
             self._timeouts.cancel(event.address)
             self._finish(event.address, event.mac if event.in_use else NOBODY, now)
             return False
-        if event.in_use and event.address in self._results:
+        if event.in_use and event.address in self._results:  # a late answer corrects the cached result
             self.note(event.address, event.mac, now)
         return event.in_use
 
-    def _asks_again(self, answer: AddressProbed, now: float) -> bool:
-        """If an answer bears the MAC of the address's last client, ask that client directly, and return True.
+    def _ask_last_client(self, answer: AddressProbed, now: float) -> bool:
+        """If an answer bears the MAC of the address's last client, probe that client directly, and return True.
 
         The answer may not be the client's own: batman-adv's distributed ARP table answers ordinary requests for five
-        minutes after a client has left.
+        minutes after a client has left. The second probe has a form that such a cache does not answer, and restarts
+        the timeout.
         """
         chaddr = self._last_clients.get(answer.address)
         if chaddr is None or not chaddr.startswith(answer.mac):

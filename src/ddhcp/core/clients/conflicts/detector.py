@@ -74,6 +74,7 @@ class ConflictDetector(Component):
             exchange.owns(before) or self._leases.is_reservation_holder(before, exchange.key, exchange.chaddr)
         ):
             return self._leases.is_marked_for_probe(address)
+        # An address that another client has had is always probed, and a fresh one only if the policy says so.
         return self._probes_new_addresses or before is not None or self._leases.is_marked_for_probe(address)
 
     def probe(self, exchange: Exchange, address: Address, now: float, then: Callback) -> None:
@@ -92,12 +93,11 @@ class ConflictDetector(Component):
         responder_mac = self._probes.responder(address, now)
         # The client's own answer is harmless, unless its MAC address has further addresses: several clients then share
         # that MAC address, and another of them may have answered.
-        if responder_mac and not (
-            exchange.answers_as(responder_mac, address)
-            and self._leases.taken_by(exchange.chaddr, exchange.policy.scope) <= 1
-        ):
-            self._quarantine(address, responder_mac, now)
-            return False
+        if responder_mac:
+            is_own_answer = exchange.answers_as(responder_mac, address)
+            if not is_own_answer or self._leases.taken_by(exchange.chaddr, exchange.policy.scope) > 1:
+                self._quarantine(address, responder_mac, now)
+                return False
         self._termination.note_unused(address)
         return True
 
@@ -191,6 +191,7 @@ class ConflictDetector(Component):
         responder_mac = self._probes.responder(lease.address, now)
         if not responder_mac or self._cannot_be_clone(exchange, lease):
             return False
+        # With the lease's MAC address, the client may be a container, and the answer is then that of its host.
         return exchange.relation_to(lease).has_same_hardware or not exchange.answers_as(responder_mac, lease.address)
 
     def separate(self, exchange: Exchange, lease: Lease) -> None:

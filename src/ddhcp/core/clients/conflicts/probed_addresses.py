@@ -7,6 +7,13 @@ each *scope* (a subnet, or a class's ranges in it) keeps a *stock* of free addre
 
 Free addresses that may have leases unknown to this node are used last. The addresses that are *next in order* are the
 safest free ones, and only those are stocked.
+
+A stocked address passes through these stages:
+
+1. It is probed: at once if new clients have earned *credit*, otherwise at the slow pace of background probes.
+2. If no device answers, it is *ready*, and :meth:`ProbedAddresses.take` may give it to a client.
+3. After ``FRESH_S``, its result is *stale*. It is still given out, but *rechecked*: probed again during the offer.
+4. After ``REPROBE_S``, it leaves the stock, and can be probed anew.
 """
 
 from __future__ import annotations
@@ -44,7 +51,9 @@ class _Stock(ProbeListener):
         self.scope = scope
         self.ready: OrderedDict[Address, float] = OrderedDict()  # with the instant of their probe, oldest first
         self.answered: set[Address] = set()  # found in use, but not quarantined; probed again before any offer
-        self.known: set[Address] = set()  # ready, answered or being probed; ``make_unknown`` removes from this set
+        # All addresses that are ready, answered or being probed, which the search for more free addresses skips. The
+        # lease table caches that search, so only its ``make_unknown`` may remove an address from this set.
+        self.known: set[Address] = set()
         self.burst = BurstDetector()
         self.credit = 0  # probes that new clients have earned and not used
         self.credit_until = LONG_AGO
@@ -92,20 +101,21 @@ class ProbedAddresses(Component):
         return stock
 
     def take(self, client: bytes, scope: ScopeNumber, now: float) -> Address | None:
-        """Return a probed address for a new client, None if none is ready.
+        """Count a new client, which earns credit, and return a probed address for it; None if none is ready.
 
         If the stock is small, a hash of the client selects the address. A server that has lost its store then tends to
-        give a client the same address again.
+        give a client the same address again. A larger stock gives out its oldest address.
         """
         if not self._is_enabled or not self._leases.free_in_scope(scope):
             return None
         stock = self._stock(scope)
         stock.burst.add(1, now)
-        stock.credit = min(MAX_BURST, PROBES_PER_CLIENT + (stock.credit if now <= stock.credit_until else 0))
+        unspent = stock.credit if now <= stock.credit_until else 0
+        stock.credit = min(MAX_BURST, unspent + PROBES_PER_CLIENT)
         stock.credit_until = now + CREDIT_S
-        early = self.early.take(scope)
+        early = self.early.take(scope)  # an address that was probed while its block was being claimed
         if early is not None:
-            stock.credit -= 1
+            stock.credit -= 1  # for that early probe
             return early
         ready = stock.ready
         while ready:
@@ -124,13 +134,15 @@ class ProbedAddresses(Component):
                 continue  # the address has been leased since its probe, which voids the result
             is_stale = now - probed_at > FRESH_S
             if is_stale and not self._arp_probes.can_recheck(scope):
-                return address  # no result is noted, so the client waits for another probe
+                # On this link, a probe during the offer would alarm the client. Without a noted result, the offer
+                # waits for a new probe instead.
+                return address
             if is_stale and self._arp_probes.sender.room(now):
                 # A host may have been switched on since the probe. Probe again without delaying the offer: the host's
                 # answer normally arrives before the client's REQUEST.
                 stock.credit -= 1
                 self._arp_probes.recheck(address, scope, now)
-            self._arp_probes.note(address, NOBODY, now)
+            self._arp_probes.note(address, NOBODY, now)  # with this result, the offer needs no further probe
             return address
         return None
 
@@ -141,7 +153,7 @@ class ProbedAddresses(Component):
             stock.credit -= 1
 
     def fill(self, scope: ScopeNumber, now: float) -> None:
-        """Probe more free addresses for conflicts if a scope has few pre-probed ones left."""
+        """Refill a scope's stock: at once as far as its credit goes, and later by :meth:`_top_up` if it is short."""
         if not self._is_enabled:
             return
         is_attached = self._arp_probes.can_probe_scope(scope)
@@ -151,7 +163,7 @@ class ProbedAddresses(Component):
         if stock.credit and now <= stock.credit_until and scope not in self._next_batch:
             self._spend_credit(stock, scope, now)
         if is_attached and len(stock) < self._min_stock and len(stock.known) < self._leases.count_next_in_order(scope):
-            self._short[scope] = None
+            self._short[scope] = None  # the stock is short, and there are free addresses that it does not have yet
             self._top_up_at = max(self._top_up_at, now)
 
     def _spend_credit(self, stock: _Stock, scope: ScopeNumber, now: float) -> None:
@@ -159,17 +171,18 @@ class ProbedAddresses(Component):
         wanted = min(max(self._min_stock, stock.burst.expected(now)), self._leases.count_next_in_order(scope))
         count = min(min(BATCH, stock.credit), wanted - len(stock))
         # Finding free addresses costs a pass over the blocks, so a large stock is refilled only in large steps.
-        if count < max(1, min(BATCH, len(stock) // 4)):
+        smallest_step = max(1, min(BATCH, len(stock) // 4))
+        if count < smallest_step:
             return
-        if self.early.has_addresses(scope):  # the stock would choose the addresses that were probed early
-            return
+        if self.early.has_addresses(scope):
+            return  # these addresses are free and not in ``known``, so they would be probed a second time
         probes = self._arp_probes
         if not probes.can_probe_scope(scope) and not probes.can_ping_scope(scope):
             return
         room = probes.sender.room(now)
         sent = self._probe_some(stock, scope, min(count, room), now, is_idle=False) if room else 0
         stock.credit -= sent
-        if sent == room:
+        if sent == room:  # the rate limit has ended this batch, so go on with the next
             self._next_batch.set(scope, probes.sender.room_at())
 
     def _probe_some(self, stock: _Stock, scope: ScopeNumber, count: int, now: float, *, is_idle: bool) -> int:

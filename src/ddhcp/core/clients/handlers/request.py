@@ -58,6 +58,7 @@ _POLICY_MISMATCHES: Final = (
 # that follows, and get a dynamic address again. Such a client is sent two NAKs, in case one is lost, and after that
 # only one in this interval.
 MOVED_EVERY_S: Final = 3600.0
+_UNLOGGED: Final = ""  # in place of a drop reason, where a request beyond the rate limit is not dropped
 
 
 class RequestHandler(Component):
@@ -138,17 +139,19 @@ class RequestHandler(Component):
     def _move_or_decide(self, address: Address, request_type: RequestType, exchange: Exchange, now: float) -> None:
         """If another address is reserved for the client, try to move it there. Otherwise decide about ``address``."""
         reserved = exchange.policy.reserved
-        if (
-            reserved is not None
-            and reserved != address
-            and request_type is not SELECTING
-            and self._eligibility.policy_mismatch(exchange, address) is None
-            and not self._may_be_from_partner(exchange, address, request_type, now)
-        ):
+        if reserved is not None and reserved != address and self._should_move(exchange, address, request_type, now):
             retry = self._exchanges.continuation(exchange, partial(self._move_or_decide, address, request_type))
             if self._begin_move(exchange, address, reserved, retry, now):
                 return
         self._decide(address, request_type, exchange, now)
+
+    def _should_move(self, exchange: Exchange, address: Address, request_type: RequestType, now: float) -> bool:
+        """Return whether to move a reserved host away from ``address``, which is not its reserved address."""
+        if request_type is SELECTING:
+            return False  # the host is accepting an offer, for which its reservation has been considered
+        if self._eligibility.policy_mismatch(exchange, address) is not None:
+            return False  # the host may not have ``address`` anyway, which _decide() handles
+        return not self._may_be_from_partner(exchange, address, request_type, now)
 
     def _may_be_from_partner(self, exchange: Exchange, address: Address, request_type: RequestType, now: float) -> bool:
         """Return whether a partner may have granted ``address`` because it does not know the client's reservation."""
@@ -212,8 +215,9 @@ class RequestHandler(Component):
 
     def _decide(self, address: Address, request_type: RequestType, exchange: Exchange, now: float) -> None:
         """Grant, refuse or forward a request for ``address``, as ``Eligibility`` rules."""
-        # In two cases a lease may be granted in a block that this node does not store yet, so that it must begin to
-        # store the block: for a reserved address, and for a renewal that an unreachable partner may have granted.
+        # In two cases this node may grant a lease in a block that it does not store yet, and must first *open* the
+        # block: for a reserved address, and when it *believes* a renewing client that an unreachable partner has
+        # granted the address.
         if address == exchange.policy.reserved:
             self._unclaimed.open_reserved(address, now)
         elif (
@@ -249,7 +253,7 @@ class RequestHandler(Component):
             holder = self._committer.cancel_offer(holder)
         if not self._is_within_rate(exchange, address, holder, now):
             return
-        if not self._committer.commit(exchange, address, now):
+        if not self._committer.commit(exchange, address, now):  # the block's claim would not outlast any lease
             self._decisions.note(exchange.chaddr, now, "REQUEST", "ignored", "not-promised", address)
 
     def _refuse_by_policy(
@@ -262,6 +266,7 @@ class RequestHandler(Component):
         if refusal is Refusal.PARTNER_DIFFERS:
             exchange.on_ignored(refusal.value, address, now)
             return
+        # A RENEWING client has addressed this very server. Any other client may have its lease from another server.
         is_authoritative_here = self._context.config.policy.authoritative and (
             request_type is RENEWING or not self._may_be_from_other_server(exchange, address, now)
         )
@@ -303,9 +308,10 @@ class RequestHandler(Component):
             self._replies.nak(exchange, refusal.value, address, now)
 
     def _is_within_rate(self, exchange: Exchange, address: Address, holder: Lease | None, now: float) -> bool:
-        """Return whether a request passes the rate limit.
+        """Return whether a request passes the rate limit, and log the drop if not.
 
-        The limit does not apply if the address is taken already, or if its last client renews it.
+        The limit does not apply if the address is taken already, or if its last client renews it. ``holder``: the
+        address's current or ended binding.
         """
         if holder is not None and (is_taken(holder.state) or (exchange.in_use and exchange.owns(holder))):
             return True
@@ -317,7 +323,7 @@ class RequestHandler(Component):
         """Forward a REQUEST to the node that decides about the address, or wait until there is one."""
         index = self._context.pool.index_of(address)
         owner = self._authority.node_for(address, now)
-        if self._authority.state(index, now) is SETTLING:
+        if self._authority.state(index, now) is SETTLING:  # this node is still asking the replicas what it has missed
             self._exchanges.await_owner(index, exchange)
         elif owner is not None:
             self._forward(exchange, address, owner, now)
@@ -332,11 +338,17 @@ class RequestHandler(Component):
             self._forwarding.forward_request(exchange, address, lease_s, owner, now)
 
     def _find_owner(self, exchange: Exchange, address: Address, is_selecting: bool, now: float) -> None:
-        """Handle a REQUEST for an address whose owner is unknown, by asking the block's likely replicas."""
+        """Handle a REQUEST for an address whose owner is unknown.
+
+        A client that accepts an offer in a block for which no owner is in sight waits while the block is claimed, or
+        gets a NAK. A renewing or rebooting client may have a lease of an owner that is gone, so the block's likely
+        replicas are asked. :meth:`_without_owner` handles all other cases.
+        """
         index = self._context.pool.index_of(address)
         lease_s = self._lease_times.length(exchange, address, TO_FORWARD, now).seconds
-        # A peer may have confirmed the address for an offer, although its claim of the block has not arrived here. The
-        # owner may still become known while this node learns its peers' claims, or while the block is being claimed.
+        # The owner may still become known while this node learns its peers' claims, or while the block is being claimed
+        # by another node (TENTATIVE) or by this one. A peer may have confirmed the address for an offer, although the
+        # peer's claim has not arrived here.
         is_inquired = self._table.state(index) in (BlockState.TENTATIVE, BlockState.CLAIMING)
         may_get_owner = self._ownership.is_learning or is_inquired
         if is_selecting and not may_get_owner and not self._leases.has_block(index):
@@ -349,7 +361,8 @@ class RequestHandler(Component):
 
     def _awaits_claim(self, exchange: Exchange, address: Address, now: float) -> bool:
         """Suspend a request while the free block of its address is being claimed. Returns whether it was suspended."""
-        is_waiting = self._admission.check_rate(exchange, "", now) and self._wishes.await_claim(exchange, address, now)
+        is_within_rate = self._admission.check_rate(exchange, _UNLOGGED, now)
+        is_waiting = is_within_rate and self._wishes.await_claim(exchange, address, now)
         if is_waiting:
             self._decisions.note(exchange.chaddr, now, "REQUEST", "waiting", "claiming", address)
         return is_waiting
@@ -360,6 +373,7 @@ class RequestHandler(Component):
         is_authoritative = self._context.config.policy.authoritative
         if is_authoritative and self._awaits_claim(exchange, address, now):
             return
+        # All peers have announced their claims, none has the block, and no partner may have leased from it unnoticed.
         is_surely_unleased = (
             is_authoritative
             and self._ownership.is_unowned(index, now)
@@ -371,8 +385,8 @@ class RequestHandler(Component):
             return
         # Stay silent, since an owner may yet appear. Claiming the block lets the client keep an address that it got
         # from a previous DHCP server.
-        is_needed = is_surely_unleased and self._admission.check_rate(exchange, "", now)
-        self._ownership.find_owner(index, now, is_needed=is_needed)
+        wants_block = is_surely_unleased and self._admission.check_rate(exchange, _UNLOGGED, now)
+        self._ownership.find_owner(index, now, is_needed=wants_block)
         self._context.count_for(address, "unknown_owner")
         self._decisions.note(exchange.chaddr, now, "REQUEST", "ignored", "owner-unknown", address)
 
@@ -381,9 +395,9 @@ class RequestHandler(Component):
         exchange = self._exchanges.resumed(event.request)
         if exchange is None:
             return
-        if event.lease_s is None:
+        if event.lease_s is None:  # no node has answered for the address
             self._without_owner(exchange, event.address, now)
-        elif event.lease_s:
+        elif event.lease_s:  # the granted time; 0 is a refusal
             self._committer.withdraw_offer(exchange)  # the client chose a peer with the same server identifier
             length = self._lease_times.granted_elsewhere(exchange, event.address, event.lease_s, now)
             self._committer.send_ack(exchange, event.address, length, now)

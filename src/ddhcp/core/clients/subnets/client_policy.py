@@ -90,7 +90,12 @@ class ClientPolicy:
 
 
 class PolicyResolver(Component):
-    """Holds the client links and resolves the policy of each client."""
+    """Holds the client links and resolves the policy of each client.
+
+    Three methods apply a change. :meth:`configure` is for a new configuration, and includes :meth:`replan`, which is
+    for a new division of the addresses into scopes. :meth:`refresh` drops the cached policies. It must follow either
+    of the two, and suffices for a changed link or option.
+    """
 
     def __init__(self, state: State) -> None:
         super().__init__(state)
@@ -141,6 +146,7 @@ class PolicyResolver(Component):
         """Rebuild the cached client policies after a change of an option, a link or the lease time."""
         self._cache.clear()
         self.subnets.set_links(self.links.values())
+        # Whether ``_uniform_policies`` apply. A link that is in no subnet needs the long way, which finds no policy.
         self._is_uniform = self._has_no_rules and all(self.subnets.on_links.values())
         self._uniform_policies = {name: self._make(link, HOME_SCOPE, None, ()) for name, link in self.links.items()}
         for view in self.networks():
@@ -206,9 +212,9 @@ class PolicyResolver(Component):
         networks = self.subnets.networks(request, link, is_unicast)
         if not networks:
             return None
-        if self._is_uniform:
+        if self._is_uniform:  # a relayed client, whose subnet has proved to be served
             return self._uniform_policies[link.name]
-        return self._resolve_in(networks, request, link)
+        return self._resolve_by_request(networks, request, link)
 
     def of_lease(self, lease: Lease, link: ClientLink) -> ClientPolicy | None:
         """Return the policy of a lease's client. Classes that test options which a lease does not store are missed."""
@@ -216,9 +222,12 @@ class PolicyResolver(Component):
         request = keys.message_of(lease.identity, lease.chaddr)
         request.ciaddr = lease.address
         request.options[c.OPT_HOSTNAME] = lease.hostname
-        return None if network is None else self._resolve_in((network,), request, link)
+        return None if network is None else self._resolve_by_request((network,), request, link)
 
-    def _resolve_in(self, networks: tuple[ScopeNumber, ...], request: Message, link: ClientLink) -> ClientPolicy:
+    def _resolve_by_request(
+        self, networks: tuple[ScopeNumber, ...], request: Message, link: ClientLink
+    ) -> ClientPolicy:
+        """Like :meth:`resolve_in`, with the option 82 of the request or its lease, if any rule tests that option."""
         relay = self._relay_info(request) if self._uses_relay_info else _NO_RELAY_INFO
         return self.resolve_in(networks, request, link, relay)
 
@@ -227,7 +236,8 @@ class PolicyResolver(Component):
     ) -> ClientPolicy:
         """Return the policy of a client whose link has these subnets. ``relay``: trusted sub-options of option 82."""
         reservation = reserved = None
-        # Of the link's subnets, the first in which the client has a reserved address wins.
+        # Of the link's subnets, the first in which the client has a reserved address wins. Without such an address, the
+        # reservation from the last subnet applies, for its name, classes and options.
         if self._hosts is not None:
             for network in networks:
                 found = self._hosts.of(request, network, relay)
@@ -239,7 +249,7 @@ class PolicyResolver(Component):
         memberships = self.subnets.classes.memberships(request, reservation, relay)
         scope = self.subnets.scope(request, networks, memberships, reserved)
         no_range_reason = ""
-        if scope is None:
+        if scope is None:  # no range serves the client, so it gets a policy that is ``denied``
             scope = networks[0]
             no_range_reason = exclusion(has_ranges=self.subnets.has_ranges(networks))
         key = (link.name, scope, reservation, memberships, no_range_reason)
@@ -268,12 +278,12 @@ class PolicyResolver(Component):
         return self.subnet_options(link, networks[0] if networks else HOME_SCOPE)
 
     def networks(self) -> list[NetworkView]:
-        """Return the networks on the client links with their options."""
+        """Return the networks on the client links, each with its options and their origins."""
         views = []
         for link in self.links.values():
             for scope in self.subnets.on_links[link.name]:
                 network = self._network(link, scope)
-                options = self._options(link, scope, network)
+                options = self._options_with_origin(link, scope, network)
                 broadcast = _overlaid(options, [], network)[c.OPT_BROADCAST]
                 if broadcast != options[c.OPT_BROADCAST].value:
                     options[c.OPT_BROADCAST] = GivenOption(broadcast, "follows from the subnet mask")
@@ -297,14 +307,20 @@ class PolicyResolver(Component):
 
     def subnet_options(self, link: ClientLink | None, scope: ScopeNumber) -> dict[int, bytes]:
         """Return the options of a scope's clients before classes and reservations apply."""
-        return _values(self._options(link, scope, self._network(link, scope)))
+        return _values(self._options_with_origin(link, scope, self._network(link, scope)))
 
-    def _options(self, link: ClientLink | None, scope: ScopeNumber, network: Network) -> dict[int, GivenOption]:
-        is_only_one = self._has_one_network or self._has_off_link_router()
-        return network_options(network, link, self._plan.subnet(scope), self.node_options, is_only_one=is_only_one)
+    def _options_with_origin(
+        self, link: ClientLink | None, scope: ScopeNumber, network: Network
+    ) -> dict[int, GivenOption]:
+        """Like :meth:`subnet_options`, with a text for each value that says where the value came from."""
+        is_unfiltered = self._has_one_network or self._has_off_link_router()
+        return network_options(network, link, self._plan.subnet(scope), self.node_options, is_unfiltered=is_unfiltered)
 
     def _has_off_link_router(self) -> bool:
-        """Return whether the global routers lie outside the served networks on purpose, and so apply to all subnets."""
+        """Return whether the global routers lie outside the served networks on purpose, and so apply to all subnets.
+
+        That is so if clients get the mask 255.255.255.255, or if none of the routers is in any served network.
+        """
         if self.node_options.get(c.OPT_SUBNET_MASK) == HOST_MASK:
             return True
         plan = self._plan
@@ -334,7 +350,7 @@ class PolicyResolver(Component):
         network = self._network(link, scope)
         classes = tuple(client_class for client_class in classes if _applies_in(client_class, network))
         layers = self._layers(scope, reservation, classes)
-        options, forced = _client_options(self._options(link, scope, network), layers, network, reservation)
+        options, forced = _client_options(self._options_with_origin(link, scope, network), layers, network, reservation)
         lease_s = most_specific(layers, "lease_time_s", None) or self._context.lease_time_s
         reserved = reservation.address if reservation is not None else None
         source = own_address(link, network)

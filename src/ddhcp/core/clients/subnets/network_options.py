@@ -28,7 +28,7 @@ def network_options(
     subnet: Subnet | None,
     configured: Mapping[int, bytes],
     *,
-    is_only_one: bool,
+    is_unfiltered: bool,
 ) -> dict[int, GivenOption]:
     """Return the options of all clients in ``network``, by code.
 
@@ -36,7 +36,7 @@ def network_options(
     override the global ones, which override the derived ones (but see :func:`replaced_options`).
 
     ``configured``: the global options; an empty value suppresses an option. Global routers and routes are normally sent
-    only in the network that contains their gateway. ``is_only_one``: they are sent unfiltered, because this is the only
+    only in the network that contains their gateway. ``is_unfiltered``: they are all sent, because this is the only
     network, or the routers lie outside all networks on purpose.
     """
     options = {
@@ -44,7 +44,7 @@ def network_options(
         c.OPT_BROADCAST: GivenOption(_bytes([network.last]), FROM_NETWORK),
     }
     global_options = {code: GivenOption(value) for code, value in configured.items() if code != c.OPT_ROUTER}
-    if not is_only_one:
+    if not is_unfiltered:
         for code in _ROUTES.intersection(global_options):
             global_options[code] = GivenOption(routes_through(configured[code], network.__contains__))
     replaced = replaced_options(network, configured) if subnet is not None else ()
@@ -59,7 +59,7 @@ def network_options(
     routers = options.pop(c.OPT_ROUTER, None)
     if routers is None:
         routes = options.get(c.OPT_CLASSLESS_ROUTES, GivenOption(b""))
-        routers = _routers(network, link, configured.get(c.OPT_ROUTER), routes.value, is_only_one=is_only_one)
+        routers = _routers(network, link, configured.get(c.OPT_ROUTER), routes.value, is_unfiltered=is_unfiltered)
     if routers is not None:
         options[c.OPT_ROUTER] = routers
     if c.OPT_DNS not in options:
@@ -106,12 +106,12 @@ def own_address(link: ClientLink, network: Network) -> Address:
 
 
 def _routers(
-    network: Network, link: ClientLink | None, configured: bytes | None, routes: bytes, *, is_only_one: bool
+    network: Network, link: ClientLink | None, configured: bytes | None, routes: bytes, *, is_unfiltered: bool
 ) -> GivenOption | None:
     """Choose option 3 from the global routers, the default route in ``routes`` (option 121) or this machine."""
     if configured is not None:
         usable = configured
-        if not is_only_one:
+        if not is_unfiltered:
             usable = _bytes(router for router in addresses_in(configured) if router in network)
         # An empty setting suppresses the option. If routers are set, but none is in this network, a default applies.
         if usable or not configured:

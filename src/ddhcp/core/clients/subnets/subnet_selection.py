@@ -84,7 +84,7 @@ class SubnetSelector(Component):
     def set_links(self, links: Iterable[ClientLink]) -> None:
         """Determine the subnets on the current client links."""
         links = list(links)
-        is_any_in_prefix = any(map(self._is_in_prefix, links))
+        is_any_in_prefix = any(map(self._may_be_in_prefix, links))
         self.on_links = {link.name: self._on_link(link, is_any_in_prefix=is_any_in_prefix) for link in links}
         self._attached = {network for networks in self.on_links.values() for network in networks}
         self._selected.clear()
@@ -97,17 +97,25 @@ class SubnetSelector(Component):
         plan = self._plan
         by_address = [plan.network_at(address) or HOME_SCOPE for address, _ in link.addresses]
         subnets = tuple(sorted({*by_address, *self._by_interface.get(link.name, ())} - {HOME_SCOPE}))
-        if not self._has_rest or any(_overlap(plan.network_of(subnet), plan.prefix) for subnet in subnets):
-            return subnets
-        if subnets:
-            is_in_prefix = any(_overlap(network_of(address, length), plan.prefix) for address, length in link.addresses)
-            return (*subnets, HOME_SCOPE) if is_in_prefix else subnets
+        return (
+            (*subnets, HOME_SCOPE) if self._serves_rest(link, subnets, is_any_in_prefix=is_any_in_prefix) else subnets
+        )
+
+    def _serves_rest(self, link: ClientLink, subnets: tuple[ScopeNumber, ...], *, is_any_in_prefix: bool) -> bool:
+        """Return whether a link with these ``subnets`` also gets the prefix's addresses that are in no subnet."""
+        plan = self._plan
+        if not self._has_rest:
+            return False
+        if any(_overlap(plan.network_of(subnet), plan.prefix) for subnet in subnets):
+            return False  # a subnet says which part of the prefix is on this link
+        if subnets:  # they lie outside the prefix, but the link may have a further address inside it
+            return any(_overlap(network_of(address, length), plan.prefix) for address, length in link.addresses)
         # Without subnets, and with no link in the prefix, every link serves the prefix, as with the C daemon ddhcpd.
         may_be_anywhere = plan.ipv4_scopes == 1 and not is_any_in_prefix
-        return (HOME_SCOPE,) if may_be_anywhere or self._is_in_prefix(link) else ()
+        return may_be_anywhere or self._may_be_in_prefix(link)
 
-    def _is_in_prefix(self, link: ClientLink) -> bool:
-        """Return whether clients of the pool's prefix outside all subnets (scope 0) may be on a link."""
+    def _may_be_in_prefix(self, link: ClientLink) -> bool:
+        """Return whether a link's network overlaps the pool's prefix, or the link has an address without a network."""
         return any(
             prefix_len >= UNNUMBERED or _overlap(network_of(address, prefix_len), self._plan.prefix)
             for address, prefix_len in link.addresses
@@ -143,7 +151,8 @@ class SubnetSelector(Component):
         if network is None:
             # The address is in no served subnet. It still names the link if subnets list it as a single relay address.
             # A listed relay network does not count, since it could span many links.
-            return tuple(self._by_relay.get(0, {}).get(selected, ()))
+            single_relays = self._by_relay.get(0, {})  # those with 0 host bits
+            return tuple(single_relays.get(selected, ()))
         key = (network, self._plan.network_at(giaddr))
         found = self._selected.get(key)
         if found is None:
@@ -156,7 +165,8 @@ class SubnetSelector(Component):
         """Return a subnet, followed by the others that share its client interface or its relay address.
 
         ``uplink`` is the subnet that contains giaddr. A relay agent that selects another subnet uses the same giaddr
-        for all of its links, so that address does not show which subnets share a link.
+        for all of its links, so that address does not show which subnets share a link. Example: a router relays for two
+        VLANs from its loopback address, which the subnets of both list. When it selects one, the other is left out.
         """
         links = [subnets for home, subnets in self._subnets_by_relay_home.items() if home != uplink or home == network]
         links += [set(subnets) for subnets in self.on_links.values()]
@@ -185,17 +195,23 @@ class SubnetSelector(Component):
         return [scope for network in networks for scope in self._scopes[network]]
 
     def networks(self, request: Message, link: ClientLink, is_unicast: bool = True) -> tuple[ScopeNumber, ...]:
-        """Return a client's candidate subnets, by link or subnet selection (RFC 3527, 3011), giaddr or interface."""
+        """Return the subnets on a client's link; none if that link is not served. The first rule that applies decides:
+
+        1. The link selection sub-option of a configured relay (RFC 3527).
+        2. The subnet selection option, if it is enabled (RFC 3011).
+        3. For a configured relay: the subnets that list the relay, else the subnet that contains giaddr.
+        4. For a unicast renewal from behind a relay: the subnet that contains ciaddr.
+        5. The subnets of the receiving link. This includes relays that are not configured, but are on that link.
+        """
         plan = self._plan
-        selected = request.subnet_selection if self._policy.subnet_selection else None
+        selected = request.subnet_selection if self._policy.subnet_selection else None  # an address in the subnet
         behind = self._relay_subnets(request.giaddr) if request.giaddr else None
-        # A configured relay. Any other accepted relay is on the receiving link, so that link's subnets apply.
-        if behind is not None:
+        if behind is not None:  # the relay is configured
             if named := request.link_selection:
                 return self._selected_link(named, request.giaddr)
             if selected is None:
                 if plan.ipv4_scopes == 1 and self._has_rest:
-                    return (HOME_SCOPE,)
+                    return (HOME_SCOPE,)  # there are no subnets to choose from
                 if behind:
                     return behind
                 selected = request.giaddr
@@ -238,9 +254,10 @@ class SubnetSelector(Component):
         return self._choose(request, scopes, reserved)
 
     def _choose(self, request: Message, scopes: list[ScopeNumber], reserved: Address | None) -> ScopeNumber:
-        """Choose among several scopes.
+        """Choose among several scopes. If the client has a ``reserved`` address, its scope is the first of ``scopes``.
 
-        If the client has a ``reserved`` address, its scope is the first of ``scopes``.
+        In this order: the scope of the address that a message other than a DISCOVER names, that of the reservation,
+        that of the client's lease or offer, and then the first scope with room.
         """
         requested = request.requested_address or request.ciaddr
         requested_scope = self._plan.scope_at(requested) if requested else None
@@ -265,7 +282,7 @@ class SubnetSelector(Component):
     def _preferring_class_ranges(self, scopes: list[ScopeNumber]) -> list[ScopeNumber]:
         """While a range of the client's classes has room, leave out the ordinary ranges of the same subnets."""
         plan = self._plan
-        preferred = [scope for scope in scopes if plan.scopes[scope].network != scope]
+        preferred = [scope for scope in scopes if plan.scopes[scope].network != scope]  # the scopes of classes
         if not any(self._has_room(scope) for scope in preferred):
             return scopes
         ordinary = {plan.scopes[scope].network for scope in preferred}
@@ -319,6 +336,13 @@ def networks_of(
 ) -> tuple[Network, ...]:
     """Return the networks of client links that the address plan needs beside the configured subnets.
 
+    Which are needed depends on how a network lies to the pool's prefix:
+
+    * Outside it, or if no prefix is served: if the network contains a configured range, or if the configuration says to
+      serve the links' own networks (``serves_links``).
+    * Inside it: if the network is a proper part that is large enough; see :func:`_smallest_part`.
+    * Around it: always. These networks come last in the result.
+
     ``before`` is the previous result. Its networks are kept until an overlapping network replaces them, because a link
     may be down only briefly.
     """
@@ -326,18 +350,17 @@ def networks_of(
     configured = AddressSet([subnet.network.span for subnet in policy.subnets])
     current = [network_of(address, prefix_len) for link in links for address, prefix_len in link.addresses]
     kept = [network for network in before if network in current or not _overlaps_any(network, current)]
-    # Served for being on a link.
     by_link = {*kept, *_own_networks(links, policy, configured)} if policy.serves_links else set()
     smallest_part = _smallest_part(links, pool, before)
     served: list[Network] = []
     enclosing: list[Network] = []  # networks that contain the pool's whole prefix
     for network in dict.fromkeys([*kept, *current]):
-        if not policy.serves_prefix or not _overlap(network, prefix):  # outside the served prefix
+        if not policy.serves_prefix or not _overlap(network, prefix):
             is_wanted = network in by_link or any(addresses.first in network for addresses in policy.ranges)
         elif network.prefix_len < prefix.prefix_len:
             enclosing.append(network)
             continue
-        else:  # a part of the prefix
+        else:
             is_wanted = network != prefix and 1 << (32 - network.prefix_len) >= smallest_part
         is_taken = configured.overlaps(network.prefix, network.last) or _overlaps_any(network, served)
         if is_wanted and _is_servable(network) and not is_taken:
