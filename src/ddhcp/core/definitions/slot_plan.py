@@ -156,8 +156,8 @@ class SlotPlan:
         run = self.run_at(slot)
         return (0, BITS) if run is None else (run.address_at(slot), run.length)
 
-    def slot_of(self, address: int, length: int) -> Address | None:
-        """Return the slot of an address or prefix, if the policy provides for it."""
+    def configured_slot(self, address: int, length: int) -> Address | None:
+        """Like :func:`slot_of`, but return None unless a range, prefix pool or reservation has the address."""
         slot = slot_of(address, length)
         run = self.run_at(slot)
         return slot if run is not None and run.length == length and run.address_at(slot) == address else None
@@ -222,7 +222,7 @@ class SlotPlan:
             for address, length, pool in wanted:
                 slot = slot_of(address, length)
                 self.reserved.setdefault(slot, host)
-                if self.slot_of(address, length) is None:
+                if self.configured_slot(address, length) is None:
                     runs.append(Run(slot, slot, pool, address, length, is_dynamic=False))
         return runs
 

@@ -111,7 +111,7 @@ class RenewalTrial:
         if lease.address < FIRST_SLOT:
             return self.plan.scope_at(lease.address)
         slots = self.plan.slots
-        slot = None if slots is None else slots.slot_of(lease.binding6.address, lease.binding6.length)
+        slot = None if slots is None else slots.configured_slot(lease.binding6.address, lease.binding6.length)
         return None if slot is None else self.plan.scope_at(slot)
 
     def is_attached(self, scope: ScopeNumber) -> bool:

@@ -92,6 +92,6 @@ class FreeAddresses:
         suffixes = {host.address6 & ANY_LINK.last for host in policy.hosts.special if host.address6 is not None}
         for number in range(_FIRST_SUFFIX, min(_FIRST_SUFFIX + MAX_TRIED, network.num_addresses)):
             address = network[number]
-            is_leasable = policy.slots is not None and policy.slots.slot_of(int(address), address.max_prefixlen)
+            is_leasable = policy.slots is not None and policy.slots.configured_slot(int(address), address.max_prefixlen)
             if not is_leasable and int(address) & ANY_LINK.last not in suffixes:
                 yield str(address)

@@ -39,7 +39,9 @@ def identity_of(lease: Lease6) -> bytes:
 
 def slot_for(lease: Lease6, slots: SlotPlan | None) -> Address | None:
     """Return a lease's place in the lease table, if the configuration provides for it."""
-    return slots.slot_of(int(lease.leased.network_address), lease.leased.prefixlen) if slots is not None else None
+    return (
+        slots.configured_slot(int(lease.leased.network_address), lease.leased.prefixlen) if slots is not None else None
+    )
 
 
 def stored_slot(lease: Lease6, slots: SlotPlan | None) -> Address | None:

@@ -219,7 +219,7 @@ class Associations(Component):
             return
         chosen = self._choose_named(association, named)
         if kind in (c.SOLICIT, c.REQUEST):
-            slot = self._slots.slot_of(chosen.address, chosen.length) if chosen is not None else None
+            slot = self._slots.configured_slot(chosen.address, chosen.length) if chosen is not None else None
             if kind == c.SOLICIT or slot is None:
                 self._allocate(transaction, association, slot or NO_ADDRESS, now)
             else:
@@ -286,7 +286,7 @@ class Associations(Component):
         """Choose which of its named addresses or prefixes an IA keeps: a configured one, preferably its own."""
         if len(named) < 2:
             return named[0] if named else None
-        valid = [lease for lease in named if self._slots.slot_of(lease.address, lease.length) is not None]
+        valid = [lease for lease in named if self._slots.configured_slot(lease.address, lease.length) is not None]
         for lease in valid:
             if self._is_assigned(association, slot_of(lease.address, lease.length)):
                 return lease

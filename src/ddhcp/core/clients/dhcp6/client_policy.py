@@ -348,10 +348,13 @@ def _reserved_slots(host: Reservation, subnets: tuple[int, ...], slots: SlotPlan
         completed = host.in_prefix(subnet.network) if host.has_suffix and subnet.is_followed else host
         if completed.address6 is not None and completed.address6 in subnet.network:
             is_on_hosts_link = True
-            slot = slots.slot_of(completed.address6, BITS)
+            slot = slots.configured_slot(completed.address6, BITS)
             if slot is not None and slots.reserved.get(slot) == completed:
                 by_group[_group_of(slots, number)] = slot
-    if host.prefix6 is not None and (slot := slots.slot_of(host.prefix6.first, host.prefix6.length)) is not None:
+    if (
+        host.prefix6 is not None
+        and (slot := slots.configured_slot(host.prefix6.first, host.prefix6.length)) is not None
+    ):
         pool = slots.pool_at(slot)
         applies_here = slots.pools[pool].subnet in subnets if pool != NO_POOL else is_on_hosts_link
         if applies_here and slots.reserved.get(slot) is host:

@@ -90,8 +90,8 @@ class Links6(Component):
     def _exclude_servers(self, slots: SlotPlan) -> None:
         """Keep the addresses of this node, and of the configured relays and servers, from being leased."""
         own = [address for link in self.links.values() for address, _ in link.addresses]
-        self.own_slots = [slot for address in own if (slot := slots.slot_of(address, BITS)) is not None]
-        named = [slots.slot_of(address, BITS) for address in _infrastructure(self._context.config.policy)]
+        self.own_slots = [slot for address in own if (slot := slots.configured_slot(address, BITS)) is not None]
+        named = [slots.configured_slot(address, BITS) for address in _infrastructure(self._context.config.policy)]
         for slot in (*self.own_slots, *named):
             if slot is not None and slot not in slots.reserved:
                 self._address_space.exclude(slot)

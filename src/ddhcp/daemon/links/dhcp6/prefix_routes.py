@@ -165,7 +165,7 @@ class PrefixRoutes:
         if destination in self._installed or hop.interface in self._client_links:
             return True
         plan = self._policy().slots
-        return plan is not None and plan.slot_of(*destination) is not None
+        return plan is not None and plan.configured_slot(*destination) is not None
 
     def _running_binding(self, destination: Destination, now: float) -> Binding6 | None:
         """Return the binding of a prefix if it is leased, and schedule another look at its expiry."""
