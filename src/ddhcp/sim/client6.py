@@ -38,8 +38,9 @@ _REQUEST_TYPE_BY_STATE = {
 class Client6(Client):
     """A DHCPv6 client. ``address`` is the address of its IA_NA or, for a router, the prefix of its IA_PD.
 
-    Routers with an odd number also ask for an address, in the same messages. Such addresses and deprecated addresses
-    are "further" leases, which are checked only for duplicates. A third of the clients ask for Rapid Commit.
+    Routers with an odd number also ask for an address, in the same messages. The state machine knows only the
+    main lease. A router's address and a deprecated address are *extra* leases, which are checked only for duplicates.
+    A third of the clients ask for Rapid Commit.
     ``server_id`` is the IPv4 address that the granting server has, or would have.
     """
 
@@ -48,8 +49,9 @@ class Client6(Client):
         self._segment = segment
         self.is_router = segment.has_prefixes
         self._main_ia_type = c6.OPT_IA_PD if segment.has_prefixes else c6.OPT_IA_NA
-        self._ia_types = (c6.OPT_IA_NA, c6.OPT_IA_PD) if segment.has_prefixes and number % 2 else (self._main_ia_type,)
-        self._further: dict[int, float] = {}  # its other leases, with their ends
+        asks_for_both = self.is_router and number % 2 == 1
+        self._ia_types = (c6.OPT_IA_NA, c6.OPT_IA_PD) if asks_for_both else (self._main_ia_type,)
+        self._extra_leases: dict[int, float] = {}  # the expiry of each
         self._server_duid = b""
         self._sent: dict[int, tuple[int, int]] = {}  # xid on the wire -> (xid of the state machine, message type)
 
@@ -57,20 +59,20 @@ class Client6(Client):
         self.old_address = self.world.address_in_use(self) if self.oddities.is_unlucky else 0
 
     def _change_mac(self) -> None:
-        self._drop_further()
+        self._drop_extra_leases()
         super()._change_mac()
 
-    def _drop_further(self, *addresses: int) -> None:
-        """Give up these further leases, or all of them if none is named."""
-        for address in addresses or list(self._further):
-            if self._further.pop(address, None) is not None:
+    def _drop_extra_leases(self, *addresses: int) -> None:
+        """Give up these extra leases, or all of them if none is named."""
+        for address in addresses or list(self._extra_leases):
+            if self._extra_leases.pop(address, None) is not None:
                 self.world.addresses.unbound(self.number, address)
 
     # --- requests ---------------------------------------------------------------------------------
 
     def ask(self, now: float) -> None:
         if self.state is ClientState.SELECTING and not self.is_router:
-            self._drop_further()  # a host that starts over gives up its deprecated addresses
+            self._drop_extra_leases()  # a host that starts over gives up its deprecated addresses
         super().ask(now)
 
     def begin(self, state: ClientState, now: float) -> None:
@@ -91,15 +93,16 @@ class Client6(Client):
         for _ in range(1 + self.oddities.repeats):
             self.world.transmit(self, message, self.server_id if is_unicast else c.BROADCAST_ADDRESS)
         if message.message_type == c.RELEASE:
-            self._drop_further()
+            self._drop_extra_leases()
 
     def datagram(self, message: Message) -> Dhcp6Received:
-        """Return the DHCPv6 message that means the same as ``message``, as the servers receive it."""
+        """Translate ``message`` to DHCPv6 as the servers receive it, and remember it for matching the replies."""
         segment = self._segment
         mac = self.chaddr[:6]
         kind = self._type_of(message)
         xid = (message.xid + kind) & _XID_MASK  # unlike in DHCPv4, each message type has its own transaction
-        self._sent = dict([*self._sent.items(), (xid, (message.xid, kind))][-_REMEMBERED_MESSAGES:])
+        all_sent = [*self._sent.items(), (xid, (message.xid, kind))]
+        self._sent = dict(all_sent[-_REMEMBERED_MESSAGES:])
         if kind == c6.INFORMATION_REQUEST:
             ias = []
         elif message.message_type == c.DECLINE:
@@ -137,32 +140,36 @@ class Client6(Client):
         return options
 
     def _ia(self, kind: int, address: int) -> dhcp6.Ia:
-        """Return an IA of this ``kind`` that lists the client's matching leases: ``address`` and the further ones."""
-        further = [x for x, until in self._further.items() if until > self.engine.now]
-        held = [as_prefix(x) for x in (address, *further) if x and is_delegated(x) == (kind == c6.OPT_IA_PD)]
+        """Return an IA of this ``kind`` that lists the client's matching leases: ``address`` and the extra ones."""
+        extra = [leased for leased, until in self._extra_leases.items() if until > self.engine.now]
+        is_for_prefixes = kind == c6.OPT_IA_PD
+        held = [as_prefix(leased) for leased in (address, *extra) if leased and is_delegated(leased) == is_for_prefixes]
         return dhcp6.Ia(kind, IAID, leases=[dhcp6.IaLease(lease.first, lease.length) for lease in held])
 
     # --- replies ----------------------------------------------------------------------------------
 
     def answer(self, host: Host, message: Message, granter: int) -> None:
+        """Receive the DHCPv6 reply that ``message`` wraps, unless it answers a request that is no longer current."""
         reply = dhcp6.Message.decode(message.options[OPT_ORIGINAL])
-        xid, sent_type = self._sent.get(reply.xid, (-1, 0))
+        if reply.xid not in self._sent:
+            return
+        xid, sent_type = self._sent[reply.xid]
         if not self.world.reaches(self, host) or not self.is_awaited(xid) or not self._expects(sent_type):
             return
         if self._waits_for_better(reply):
             self.engine.at(self._asked_at + _COLLECTING_S, self.answer, host, message, granter)
             return
-        reply.xid = xid
+        reply.xid = xid  # the state machine knows only its own xid
         source = (host, granter)
-        asked_at = self._asked_at
+        asked_at = self._asked_at  # saved, since the main IA may make the client ask again
         if sent_type == c6.CONFIRM:
             self._on_confirmation(reply, source)
             return
         for ia in reply.ias:
             if ia.kind == self._main_ia_type:
-                self._on_ia(reply, ia, source)
+                self._on_main_ia(reply, ia, source)
             if reply.kind == c6.REPLY:
-                self._on_further(ia, asked_at, source)
+                self._record_extra_leases(ia, asked_at, source)
 
     def _waits_for_better(self, reply: dhcp6.Message) -> bool:
         """Return whether to postpone an Advertise until the first Solicit times out (RFC 8415 18.2.1)."""
@@ -185,43 +192,48 @@ class Client6(Client):
             self.waiting_since = None
             self.wake_at(max(self.engine.now, self._t1_at))
 
-    def _on_ia(self, reply: dhcp6.Message, ia: dhcp6.Ia, source: Answer) -> None:
+    def _on_main_ia(self, reply: dhcp6.Message, ia: dhcp6.Ia, source: Answer) -> None:
         """Pass the reply's main IA to the state machine as an OFFER, ACK or NAK, or send a Request after NoBinding."""
         now = self.engine.now
-        is_requesting = self.state is ClientState.REQUESTING
         granted = sorted(grants(reply, ia), key=lambda grant: grant.yiaddr != self.address)  # the present address first
         if granted:
-            if self.state is ClientState.SELECTING and reply.kind == c6.REPLY:  # Rapid Commit
+            if self.state is ClientState.SELECTING and reply.kind == c6.REPLY:  # Rapid Commit: both OFFER and ACK
                 self.offered(source)
                 self.state = ClientState.REQUESTING
                 self.xid = reply.xid
-            granted[0].options[c.OPT_SERVER_ID] = self._choose(reply, source).to_bytes(4, "big")
+            granted[0].options[c.OPT_SERVER_ID] = self._select_server(reply, source).to_bytes(4, "big")
             self.receive(granted[0], now, source)
-        elif reply.kind == c6.ADVERTISE:
             return
-        elif is_requesting or any(leasable(x.address, x.length) == self.address for x in ia.leases):
+        if reply.kind == c6.ADVERTISE:
+            return  # the server has nothing to offer
+        is_listed_but_not_granted = any(leasable(x.address, x.length) == self.address for x in ia.leases)
+        if self.state is ClientState.REQUESTING or is_listed_but_not_granted:
             self.receive(restated(reply, c.NAK), now, source)
         elif ia.status == c6.STATUS_NO_BINDING and self.state is not ClientState.SELECTING:
-            self.world.observer.trace.log(f"c{self.number} . no binding for {as_text(self.address)}")
-            self.server_id = self._choose(reply, source)
-            self._offered = self.address
-            self.state = ClientState.REQUESTING
-            self.attempts = 1  # this is not the first Request after an offer
-            self.ask(now)
+            self._request_again(reply, source)
 
-    def _choose(self, reply: dhcp6.Message, source: Answer) -> int:
+    def _request_again(self, reply: dhcp6.Message, source: Answer) -> None:
+        """After NoBinding, send the same server a Request for the present address (RFC 8415 18.2.10.1)."""
+        self.world.observer.trace.log(f"c{self.number} . no binding for {as_text(self.address)}")
+        self.server_id = self._select_server(reply, source)
+        self._offered = self.address
+        self.state = ClientState.REQUESTING
+        self.attempts = 1  # this is not the first Request after an offer
+        self.ask(self.engine.now)
+
+    def _select_server(self, reply: dhcp6.Message, source: Answer) -> int:
         """Address further messages to the sender of a reply, and return its ``server_id``."""
         self._server_duid = reply.server_id
         return self._segment.server_address(source[0].number)
 
-    def _on_further(self, ia: dhcp6.Ia, asked_at: float, source: Answer) -> None:
+    def _record_extra_leases(self, ia: dhcp6.Ia, asked_at: float, source: Answer) -> None:
         """Record or drop the leases of an IA other than the client's main ``address``."""
         for lease in ia.leases:
             address = leasable(lease.address, lease.length)
             if lease.preferred_s and ia.kind == self._main_ia_type:
-                self._further.pop(address, None)  # this lease is the main ``address``, not a further one
+                self._extra_leases.pop(address, None)  # this lease is the main ``address``, not an extra one
             elif lease.valid_s:
-                until = self._further[address] = asked_at + lease.valid_s
+                until = self._extra_leases[address] = asked_at + lease.valid_s
                 self.world.addresses.bound(self.number, address, until, *source, "further")
             else:
-                self._drop_further(address)
+                self._drop_extra_leases(address)

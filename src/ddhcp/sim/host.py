@@ -3,6 +3,9 @@
 The core (``core.Node``) does no input or output. It takes events, such as a datagram or a wake-up, and returns effects,
 such as packets to send and rows to store. This module feeds it the events, and performs the effects on the simulated
 network and disk. The invariants I10, I20 and I22 are listed in ``docs/development/simulator.md``.
+
+Two times occur: the engine's *virtual time*, and the *node's clock*, which has an offset and a drift. The node's clock
+is the machine's boot time. It is the wall clock only in runs that disable the safeguard "monotonic-time".
 """
 
 from __future__ import annotations
@@ -36,6 +39,7 @@ from .trace import describe
 
 ARP_DELAY_S = 0.002
 MIN_CLOCK_JUMP_S = 2.0  # a larger forward step of the wall clock may mean that the machine was frozen
+KILL_AFTER_S = 5.0  # for a node that does not finish its clean stop
 CHECK_EVERY = 200  # events between the checks of a node's own invariants, which read all its tables
 MAX_WAKES_PER_S = 5000  # a node that wakes more often is spinning: the time of the run would never advance
 
@@ -79,13 +83,13 @@ class DdhcpHost(Host):
         self._armed_for = -math.inf  # the deadline that the timer was set for
         self._outbox: HostOutbox | None = None
         self._is_committing = False
-        self._unwritten: list[f.StoreEffect] = []  # rows of failed commits
-        self._is_writable = True  # as last reported to the node
+        self._failed_rows: list[f.StoreEffect] = []  # of failed commits; retried with the next commit
+        self._was_reported_writable = True
         self._is_monotonic = MONOTONIC_TIME not in setup.without
-        self._latest = -math.inf  # the latest time that the node was given, so that its clock never runs backwards
-        self._step_s = 0.0  # the wall clock's offset at the last event
+        self._latest_node_time = -math.inf  # so that the node's clock never runs backwards
+        self._reported_clock_step_s = 0.0  # the sum of the wall clock's steps at the last event
         self._events = 0
-        self._macs = 0  # how often the MACs were changed
+        self._mac_changes = 0
         self._wakes = 0
         self._wakes_since = 0.0
         self.kill_at_commit: str | None = None  # a pending crash "before" or "after" the next commit
@@ -97,7 +101,7 @@ class DdhcpHost(Host):
             return
         release = self.release = self.installed
         rng = random.Random(self._rng.getrandbits(64))
-        self._run(Node(self.config, rng) if release is None else release.node(self.config, rng))
+        self._begin_process(Node(self.config, rng) if release is None else release.node(self.config, rng))
         self.joins_ddhcp_group = release is None or release.joins_ddhcp_group
         self.network.attach(self)
         self.observer.trace.log(f"### n{self.number} starts{' an older release' if release else ''}")
@@ -111,8 +115,7 @@ class DdhcpHost(Host):
         if self.routed_address:  # a routed node is given one peer's address, and learns the others from that peer
             self.feed(e.PeersNamed((routed_address_of(0 if self.number else 1),)))
 
-    def _run(self, node: Core) -> None:
-        """Begin a process with this core."""
+    def _begin_process(self, node: Core) -> None:
         self.node = node
         self.is_up = True
         self.is_stopping = self.has_exited = False
@@ -122,8 +125,8 @@ class DdhcpHost(Host):
         self._armed_for = -math.inf
         self._outbox = HostOutbox(self)
         self._is_committing = False
-        self._unwritten = []
-        self._is_writable = True
+        self._failed_rows = []
+        self._was_reported_writable = True
 
     def revert_to(self, snapshot: DdhcpHost) -> None:
         """Restore the machine from a snapshot of its memory and disk. Only its wall clock is up to date afterwards."""
@@ -133,14 +136,15 @@ class DdhcpHost(Host):
         self.config = snapshot.config
         self.disk = snapshot.disk
         self.clock = snapshot.clock
-        self._latest = snapshot.now()
-        self._step_s = self.clock.step_s
+        self._latest_node_time = snapshot.now()
+        self._reported_clock_step_s = self.clock.step_s
         self.clock.stand_still(self.engine.now - snapshot.engine.now)
-        self._run(snapshot.node)
+        self._begin_process(snapshot.node)
         self.feed(e.Wake() if self.link_is_up else e.ServerLinkDown())
 
     @property
     def identity(self) -> bytes:
+        """The node's stored identity, which outlasts a change of MAC; without one, its link-local address."""
         return self.address if self.disk.node is None else self.disk.node.address
 
     @property
@@ -180,7 +184,7 @@ class DdhcpHost(Host):
                 self.crash()
                 return
             self.is_stopping = True
-            self.engine.after(5.0, self._kill_if_not_stopped, self.incarnation)
+            self.engine.after(KILL_AFTER_S, self._kill_if_not_stopped, self.incarnation)
             self.feed(e.Stop())
 
     def _kill_if_not_stopped(self, incarnation: int) -> None:
@@ -204,20 +208,20 @@ class DdhcpHost(Host):
     def copy_clock(self, original: DdhcpHost) -> None:
         """Set this machine's clock to that of ``original``, so that the times on a copy of its disk stay valid."""
         self.clock.offset_s += original.now() - self.clock.boot_time(self.engine.now)
-        self._latest = -math.inf
+        self._latest_node_time = -math.inf
 
     def set_clock_behind(self, seconds: float) -> None:
         """Set the clock of a machine that is off back by ``seconds``, for its next boot."""
         self.clock.offset_s -= seconds * self.clock.rate
-        self._latest = -math.inf
+        self._latest_node_time = -math.inf
         if self.disk.node is not None:
-            self.disk.node = replace(self.disk.node, alive_at=None)
+            self.disk.node = replace(self.disk.node, alive_at=None)  # so the node cannot tell how long it was off
 
     def change_mac(self) -> None:
         """Give the machine's interfaces new MACs, and the server link the link-local address that follows from that."""
-        self._macs += 1
-        self.mac = self.mac_in_id = mac_of(self.number, self._macs)
-        self.address = address_of(self.number, self._macs)
+        self._mac_changes += 1
+        self.mac = self.mac_in_id = mac_of(self.number, self._mac_changes)
+        self.address = address_of(self.number, self._mac_changes)
         self.network.attach(self)
         self._announce_client_links()
         if self.link_is_up:
@@ -236,9 +240,11 @@ class DdhcpHost(Host):
         before = self._client_links6()
         self._segments = segments
         for link in self._client_links6():
-            if link not in before and self.is_paused:
+            if link in before:
+                continue
+            if self.is_paused:
                 self.defer(partial(self.feed, e.ClientLink6Up(link)))
-            elif link not in before:
+            else:
                 self.feed(e.ClientLink6Up(link))
 
     def step_wall_clock(self, seconds: float) -> None:
@@ -254,9 +260,9 @@ class DdhcpHost(Host):
             return self.clock.wall_time(self.engine.now)
         clock = self.clock
         now = clock.offset_s + self.engine.now * clock.rate  # boot time
-        if now > self._latest:
-            self._latest = now
-        return self._latest
+        if now > self._latest_node_time:
+            self._latest_node_time = now
+        return self._latest_node_time
 
     def receive_swarm(self, event: e.SwarmReceived) -> None:
         if self.is_paused:
@@ -292,13 +298,13 @@ class DdhcpHost(Host):
 
     def feed(self, event: e.Event) -> None:
         """Pass an event to the node, preceded by any clock jump, then run its effects and set the timer."""
-        ahead_s = self.clock.step_s - self._step_s
-        self._step_s = self.clock.step_s
-        if ahead_s > MIN_CLOCK_JUMP_S:
-            self._feed(e.ClockStoodStill(ahead_s))
-        self._feed(event)
+        jump_s = self.clock.step_s - self._reported_clock_step_s
+        self._reported_clock_step_s = self.clock.step_s
+        if jump_s > MIN_CLOCK_JUMP_S:
+            self._handle(e.ClockStoodStill(jump_s))
+        self._handle(event)
 
-    def _feed(self, event: e.Event) -> None:
+    def _handle(self, event: e.Event) -> None:
         node = self.node
         if node is None:
             return
@@ -316,11 +322,12 @@ class DdhcpHost(Host):
         if effects:
             self._perform(effects)
             if self.node is not node:
-                return
+                return  # the process was killed at a commit
         deadline = node.deadline()
+        # On the wall clock, a step moves even an unchanged deadline to another virtual time.
         if deadline is not None and (deadline != self._armed_for or not self._is_monotonic):
             self._armed_for = deadline
-            self._timer.set(self._when(deadline))
+            self._timer.set(self._virtual_time_of(deadline))
 
     def check_invariants(self) -> None:
         """Let a running node of the current release check its own tables (invariant I22)."""
@@ -330,12 +337,13 @@ class DdhcpHost(Host):
         except InvariantError as error:
             self.observer.violation("I22", f"n{self.number}: {error}")
 
-    def _when(self, deadline: float) -> float:
+    def _virtual_time_of(self, deadline: float) -> float:
         """Convert a time on the node's clock to virtual time."""
         clock = self.clock
         return clock.when(deadline if self._is_monotonic else deadline - clock.step_s)
 
     def _wake(self) -> None:
+        """Wake the node if its deadline has come, or else set the timer for that deadline."""
         node = self.node
         if node is None or self.is_paused:
             return
@@ -343,12 +351,12 @@ class DdhcpHost(Host):
         deadline = node.deadline(self.now())
         if deadline is None:
             return
-        at = self._when(deadline)
+        at = self._virtual_time_of(deadline)
         if at > self.engine.now:
             self._timer.set(at)
             return
         # Clock conversion rounds; waking slightly early would loop forever.
-        self._latest = max(self._latest, deadline)
+        self._latest_node_time = max(self._latest_node_time, deadline)
         self._count_wake(deadline)
         self.feed(e.Wake())
 
@@ -360,7 +368,8 @@ class DdhcpHost(Host):
         self._wakes += 1
         if self._wakes == MAX_WAKES_PER_S:
             who = f"n{self.number}{', of the older release,' if self.release else ''}"
-            text = f"{who} woke {self._wakes} times within a second, last for a timer due at {self._when(deadline):.3f}"
+            due_at = self._virtual_time_of(deadline)
+            text = f"{who} woke {self._wakes} times within a second, last for a timer due at {due_at:.3f}"
             self.observer.violation("I20", text)
             self.engine.is_halted = True
 
@@ -369,7 +378,7 @@ class DdhcpHost(Host):
     @property
     def is_all_written(self) -> bool:
         """Whether no lease store commit is running or has failed."""
-        return not self._is_committing and not self._unwritten
+        return not self._is_committing and not self._failed_rows
 
     def tell(self, effect: f.Log) -> None:
         """Write a log event to the simulation trace."""
@@ -379,24 +388,24 @@ class DdhcpHost(Host):
 
     def node_stopped(self) -> None:
         """Schedule the exit of the simulated process."""
-        self.engine.at(self.engine.now, self._finish, self.incarnation)
+        self.engine.at(self.engine.now, self._exit_after_commit, self.incarnation)
 
     def _perform(self, effects: list[f.Effect]) -> None:
         if (outbox := self._outbox) is not None:
             outbox.perform(effects, self.engine.now)
-            self._commit(self.incarnation)
+            self._commit_next_batch(self.incarnation)
 
-    def _finish(self, incarnation: int) -> None:
+    def _exit_after_commit(self, incarnation: int) -> None:
         """Exit once the last lease store commit is complete."""
         if incarnation != self.incarnation:
             return
         if self._is_committing:
-            self.engine.after(0.01, self._finish, incarnation)
+            self.engine.after(0.01, self._exit_after_commit, incarnation)
             return
         self.has_exited = not self.disk_fails
         self.crash()
 
-    def _commit(self, incarnation: int) -> None:
+    def _commit_next_batch(self, incarnation: int) -> None:
         """Start the next lease store commit unless one is running."""
         if incarnation != self.incarnation or self._outbox is None or self._is_committing:
             return
@@ -404,19 +413,19 @@ class DdhcpHost(Host):
         if batch is None:
             return
         if self.kill_at_commit == "before":
-            self._kill()
+            self._crash_at_commit()
             return
-        self._write(*batch)
+        self._begin_commit(*batch)
 
-    def _write(self, rows: list[f.StoreEffect], waiting: list[f.Effect]) -> None:
+    def _begin_commit(self, rows: list[f.StoreEffect], waiting: list[f.Effect]) -> None:
         """Begin to commit ``rows`` and those of failed commits. The ``waiting`` effects are performed afterwards."""
-        self._unwritten += rows
-        rows, self._unwritten = self._unwritten, []
+        self._failed_rows += rows
+        rows, self._failed_rows = self._failed_rows, []
         self._is_committing = True
         if self.setup.commit_s:
-            self.engine.after(self.setup.commit_s, self._committed, self.incarnation, rows, waiting)
+            self.engine.after(self.setup.commit_s, self._end_commit, self.incarnation, rows, waiting)
         else:
-            self._committed(self.incarnation, rows, waiting)
+            self._end_commit(self.incarnation, rows, waiting)
 
     def set_disk_failing(self, fails: bool) -> None:
         super().set_disk_failing(fails)
@@ -424,36 +433,39 @@ class DdhcpHost(Host):
             self.engine.after(1.0, self._write_again, self.incarnation)
 
     def _write_again(self, incarnation: int) -> None:
-        if incarnation == self.incarnation and self._unwritten and not self._is_committing:
-            self._write([], [])
+        if incarnation == self.incarnation and self._failed_rows and not self._is_committing:
+            self._begin_commit([], [])
 
-    def _committed(self, incarnation: int, rows: list[f.StoreEffect], waiting: list[f.Effect]) -> None:
+    def _end_commit(self, incarnation: int, rows: list[f.StoreEffect], waiting: list[f.Effect]) -> None:
         """End a commit: store the rows and perform the waiting effects. If the disk fails, keep the rows instead."""
         if incarnation != self.incarnation or self._outbox is None:
             return
         if self.disk_fails and rows:
-            self._unwritten = rows
+            self._failed_rows = rows
             self._is_committing = False
             _, event = self._outbox.failed(waiting)
             if event is not None:
                 self._claims_unsent(event)
         else:
-            for row in rows:
-                self.disk.apply(row)
-                if self.observer.trace.is_text:
-                    offset_s = self.now() - self.engine.now
-                    self.observer.trace.log(f"n{self.number} commits {describe(row, clock_offset_s=offset_s)}")
+            self._store(rows)
             if self.kill_at_commit == "after":
-                self._kill()
+                self._crash_at_commit()
                 return
             self._is_committing = False
             self._outbox.saved(rows)
             self._outbox.written(waiting, self.engine.now)
-        has_health_changed = self._is_writable == self.disk_fails
-        if has_health_changed and rows:
-            self._is_writable = not self.disk_fails
-            self.feed(e.StoreHealth(self._is_writable))
-        self._commit(incarnation)
+        is_writable = not self.disk_fails
+        if rows and is_writable != self._was_reported_writable:  # only a write shows the state of the disk
+            self._was_reported_writable = is_writable
+            self.feed(e.StoreHealth(is_writable))
+        self._commit_next_batch(incarnation)
+
+    def _store(self, rows: list[f.StoreEffect]) -> None:
+        for row in rows:
+            self.disk.apply(row)
+            if self.observer.trace.is_text:
+                offset_s = self.now() - self.engine.now
+                self.observer.trace.log(f"n{self.number} commits {describe(row, clock_offset_s=offset_s)}")
 
     def _claims_unsent(self, event: e.SendFailed = e.SendFailed()) -> None:  # noqa: B008 - it is immutable
         """Report a failed multicast to the node."""
@@ -461,7 +473,7 @@ class DdhcpHost(Host):
             self._outbox.claims_unsent()
             self.feed(event)
 
-    def _kill(self) -> None:
+    def _crash_at_commit(self) -> None:
         self.kill_at_commit = None
         self.observer.trace.log(f"n{self.number} is killed at a commit")
         self.crash()
@@ -483,7 +495,7 @@ class DdhcpHost(Host):
         elif isinstance(effect, f.ProbeAddress):
             mac = self.realm.who_has(self, effect.address)
             if mac is not None:
-                event = e.AddressProbed(effect.link, effect.address, True, mac)
+                event = e.AddressProbed(effect.link, effect.address, True, mac)  # the address is in use
                 self.engine.after(ARP_DELAY_S, self._probed, self.incarnation, event)
         elif isinstance(effect, f.SendMulticast):
             if not self.link_is_up:

@@ -24,7 +24,7 @@ from .options import (
     EXIT_TRACE,
     EXIT_USAGE,
     build_parser,
-    fixed_by,
+    checked_overrides,
     reproduce_command,
 )
 from .scenarios import SCENARIOS
@@ -60,7 +60,7 @@ def _run(arguments: Sequence[str] | None) -> int:
     if options.scenario is not None:
         return _run_scenarios(options.scenario)
     try:
-        campaign = Campaign(options.family, fixed_by(options), options.twice)
+        campaign = Campaign(options.family, checked_overrides(options), options.twice)
         campaign.setup(options.seed).node_config()
     except (ValueError, ConfigError, PoolError) as error:
         print(f"{parser.prog}: {error}", file=sys.stderr)

@@ -1,7 +1,6 @@
 """Observe all packets of a simulation run and pass them to the checkers and the trace.
 
-Peer datagrams are read by offset (``docs/explanation/wire-formats.md``). Bytes 8 to 13 of the header name the swarm by
-prefix, prefix length and block size; byte 14 is the command, and byte 15 the number of entries.
+Peer datagrams are read by offset; ``docs/explanation/wire-formats.md`` has their layouts.
 
 A *slot* is the number that stands for an IPv6 address or prefix, and can exceed 32 bits. A *wide* datagram has ``WIDE``
 added to its command, and the high 32 bits of each address or block index appended to its body.
@@ -44,6 +43,10 @@ from .trace import Sink, Trace, describe
 _CLAIM = struct.Struct("!IHB")  # block index, seconds, a zero byte
 _INDEX = struct.Struct("!I")
 _LEASE_TAIL = struct.Struct("!II16s")  # xid, seconds, chaddr, after the address
+_LEASE_MESSAGE_SIZE = HEADER_SIZE + 4 + _LEASE_TAIL.size  # a wide one has 4 bytes more
+_SWARM_NAME = slice(8, 14)  # in the header: prefix, prefix length and block size
+_COMMAND_AT = 14
+_COUNT_AT = 15  # the number of entries
 MAX_VIOLATIONS = 20  # recorded per invariant and run
 _HISTORY = 12  # claims kept per block for violation reports
 
@@ -166,21 +169,20 @@ class Observer:
         if receiver is not None:
             for on_unicast in self.on_unicast:
                 on_unicast(number, receiver)
-        if data[8:14] != self._swarm:
-            return
+        if data[_SWARM_NAME] != self._swarm:
+            return  # from a foreign node
         self.multicasts += receiver is None
         if command == UPDATECLAIM:
             self._claims(number, list(_read_claims(data)), rate)
         elif command == INQUIRE:
             for callback in self.on_inquire:
                 callback(number, _read_indices(data))
-        # The body is an address (4 bytes) and ``_LEASE_TAIL`` (24); a wide one has 4 bytes more.
-        elif command == LEASEACK and len(data) - 4 * (data[14] > WIDE) == HEADER_SIZE + 28:
+        elif command == LEASEACK and len(data) == _LEASE_MESSAGE_SIZE + (4 if _is_wide(data) else 0):
             self._lease_ack(number, data)
 
     def swarm_lost(self, number: int, data: bytes, rate: float) -> None:
         """Record a multicast that could not be sent. It counts as lost, and cannot shorten earlier claims."""
-        if data[8:14] == self._swarm and _command_of(data) == UPDATECLAIM:
+        if data[_SWARM_NAME] == self._swarm and _command_of(data) == UPDATECLAIM:
             self._claims(number, list(_read_claims(data)), rate, was_sent=False)
 
     def _claims(self, number: int, claims: list[tuple[int, int]], rate: float, *, was_sent: bool = True) -> None:
@@ -203,18 +205,26 @@ class Observer:
         """Record a LEASEACK, by which a node approves a renewal that another node has forwarded."""
         xid, lease_s, chaddr = _LEASE_TAIL.unpack_from(data, HEADER_SIZE + 4)
         self._granters[xid, chaddr] = number
-        # Classic nodes write the address in host byte order, so both orders are tried, and the reading that is a slot
-        # or lies in the pool counts. A high half is big-endian, and is reversed to continue a little-endian low half.
-        field = data[HEADER_SIZE : HEADER_SIZE + 4] + data[HEADER_SIZE + 28 :][::-1]
-        pool = self.setup.pool
-        for order in ("little", "big"):
-            address = Address(int.from_bytes(field, "little" if order == "little" else "big"))
-            is_slot = self._slots is not None and self._slots.run_at(address) is not None
-            if is_slot or address in pool:
-                leased = leasable(*self._slots.leased_at(address)) if self._slots and is_slot else address
-                for callback in self.on_lease_ack:
-                    callback(number, leased, lease_s)
-                return
+        address = self._approved_address(data)
+        if address is not None:
+            for callback in self.on_lease_ack:
+                callback(number, address, lease_s)
+
+    def _approved_address(self, data: bytes) -> int | None:
+        """Return the address or prefix in a LEASEACK, as an integer of ``addresses.py``; None if it is in no pool.
+
+        Classic nodes write the field in host byte order, so both orders are tried.
+        """
+        low_half = data[HEADER_SIZE : HEADER_SIZE + 4]
+        high_half = data[_LEASE_MESSAGE_SIZE:]  # big-endian; empty unless the datagram is wide
+        field = low_half + high_half[::-1]  # reversed, the high half continues a little-endian low half
+        for reading in (int.from_bytes(field, "little"), int.from_bytes(field, "big")):
+            address = Address(reading)
+            if self._slots is not None and self._slots.run_at(address) is not None:  # the slot of an IPv6 lease
+                return leasable(*self._slots.leased_at(address))
+            if address in self.setup.pool:
+                return address
+        return None
 
     def _describe(self, command: int, data: bytes) -> str:
         if command == UPDATECLAIM:
@@ -287,17 +297,24 @@ class Observer:
 
 def _command_of(data: bytes) -> int:
     """Return a datagram's command, without the ``WIDE`` offset."""
-    return data[14] % WIDE if len(data) > 14 else 0
+    return data[_COMMAND_AT] % WIDE if len(data) > _COMMAND_AT else 0
+
+
+def _is_wide(data: bytes) -> bool:
+    return data[_COMMAND_AT] > WIDE
 
 
 def _read_entries(data: bytes, layout: struct.Struct) -> Iterator[tuple[int, ...]]:
     """Yield the entries of a datagram, each beginning with a block index. The datagram may be truncated."""
     body = data[HEADER_SIZE:]
     high_halves = b""
-    if data[14] > WIDE:
-        body, high_halves = body[: data[15] * layout.size], body[data[15] * layout.size :]
-    for at, (index, *rest) in enumerate(layout.iter_unpack(body[: len(body) - len(body) % layout.size])):
-        yield int.from_bytes(high_halves[4 * at : 4 * at + 4], "big") << 32 | index, *rest
+    if _is_wide(data):
+        entries_size = data[_COUNT_AT] * layout.size
+        body, high_halves = body[:entries_size], body[entries_size:]
+    whole_entries = body[: len(body) - len(body) % layout.size]
+    for position, (low_half, *rest) in enumerate(layout.iter_unpack(whole_entries)):
+        high_half = int.from_bytes(high_halves[4 * position : 4 * position + 4], "big")
+        yield high_half << 32 | low_half, *rest
 
 
 def _read_claims(data: bytes) -> Iterator[tuple[int, int]]:

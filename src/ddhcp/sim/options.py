@@ -125,8 +125,8 @@ def _natural(text: str) -> int:
     return number
 
 
-def fixed_by(options: argparse.Namespace) -> dict[str, object]:
-    """Return the simulation setup fields that the options override. Raises ValueError."""
+def checked_overrides(options: argparse.Namespace) -> dict[str, object]:
+    """Validate all options, and return the fields of ``Setup`` that they override. Raises ValueError."""
     fixed: dict[str, Any] = {"classic": options.classic, "without": frozenset(options.without)}
     if options.older is not None:
         older_release(options.older)  # raises now if the directory holds no release

@@ -37,7 +37,7 @@ class HostOutbox(Outbox):
     """Runs the effects of one process of a simulated node, and drops them once it has crashed."""
 
     def __init__(self, host: EffectTarget) -> None:
-        super().__init__(True)
+        super().__init__(is_durable=True)
         self._host = host
         self._incarnation = host.incarnation
 

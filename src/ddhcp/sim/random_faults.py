@@ -76,12 +76,14 @@ def _with_recoverable_disks(faults: list[Fault], setup: Setup, classic: frozense
         unable_to_help = {*wipe.nodes, *classic}
         is_recovery_delayed = False
         for fault in kept:
-            if fault.at >= wipe.until + pause_s or back_at(fault) + pause_s <= wipe.at:
+            is_near_wipe = fault.at < wipe.until + pause_s and back_at(fault) + pause_s > wipe.at
+            if not is_near_wipe:
                 continue
             if fault.kind in STOPPING:
                 unable_to_help.update(fault.nodes)
             is_recovery_delayed |= fault.kind == "delay" and fault.value >= setup.tentative_timeout_s
-        if (is_recovery_delayed or len(unable_to_help) == setup.nodes) and not classic.issuperset(wipe.nodes):
+        has_data_to_lose = not classic.issuperset(wipe.nodes)  # a classic node has no store
+        if has_data_to_lose and (is_recovery_delayed or len(unable_to_help) == setup.nodes):
             kept.remove(wipe)
     return kept
 

@@ -139,7 +139,7 @@ class Setup:
 
     @property
     def claim_lifetime_s(self) -> int:
-        """The claim lifetime of an address block with leases."""
+        """The claim lifetime of a block with leases, which mirrors the core's: two lease times and some slack."""
         return max(self.block_timeout_s, 2 * self.lease_s + 100)
 
     @property
@@ -160,6 +160,7 @@ class Setup:
     def node_config(self, version: int = 0) -> NodeConfig:
         """Return a version of the ddhcp nodes' configuration. Raises :class:`~ddhcp.core.ConfigError`."""
         segments = self.segments_of(version)
+        needs_policy = self.lan or version or self.ipv6  # an unedited IPv4 mesh serves its whole pool by default
         return NodeConfig(
             self.pool,
             block_timeout_s=self.block_timeout_s,
@@ -173,7 +174,7 @@ class Setup:
             lead_time_s=self.lead_time_s,
             heartbeat_s=self.heartbeat_s,
             peer_down_after_s=self._peer_down_after_s(),
-            policy=policy_of(segments) if self.lan or version or self.ipv6 else Policy(),
+            policy=policy_of(segments) if needs_policy else Policy(),
             keys=KeyRing(_KEY, (_KEY,)) if self.lan and (self.lan.has_key or self.lan.is_routed) else None,
             without=frozenset(safeguard for safeguard in Safeguard if safeguard.value in self.without),
         )

@@ -57,8 +57,8 @@ class Simulation(World):
         self.owners = OwnerChecker(self.observer, self._classic)
         self.healing = HealChecker(self.observer, setup.nodes)
         self.idling = IdleChecker(self.observer)
-        self.leaks = LeakChecker(self.observer, setup.claim_lifetime_s + setup.refresh_s)
-        self.offers = OfferChecker(self.observer, setup.nodes, 3.0 * setup.tentative_timeout_s + 75.0)
+        self.leaks = LeakChecker(self.observer, bound_s=setup.claim_lifetime_s + setup.refresh_s)
+        self.offers = OfferChecker(self.observer, setup.nodes, bound_s=3.0 * setup.tentative_timeout_s + 75.0)
         self.refusals = NakChecker(self.observer, self.network, self.addresses, self.hosts)
         self.leases = LeaseChecker(self.observer, self.addresses, self.configurations)
 
@@ -150,7 +150,13 @@ class Liveness:
         self._advance = advance
 
     def run(self) -> None:
-        """Check convergence, idle traffic and leaked address blocks."""
+        """End the faults, then run the phases and their checks. ``_advance`` returns false if the run is to stop.
+
+        1. "liveness": disputes must end, and every client must get an offer.
+        2. "quiet": nodes must send only refreshes.
+        3. "leaks", if the setup asks for it: unneeded blocks must be released.
+        4. "supply", if a client still waits: no address may be free.
+        """
         simulation = self._simulation
         setup = simulation.setup
         self._heal()
@@ -169,7 +175,7 @@ class Liveness:
         if not self._advance("quiet", simulation.now + quiet_s):
             return
         simulation.idle = simulation.idling.end(check=setup.classic == 0)
-        self._check_leaks()
+        self._check_leaks()  # also notes the empty blocks, which the second check compares
         if setup.looks_for_leaks:
             if not self._advance("leaks", simulation.now + setup.needless_timeout_s + 2 * setup.refresh_s + 10.0):
                 return
@@ -210,7 +216,7 @@ class Liveness:
             host
             for host in simulation.hosts.values()
             if host.is_up
-            and host.number < setup.nodes
+            and host.number < setup.nodes  # the others belong to a foreign swarm
             and host.number not in simulation.gone  # a node that stops for good may not have exited yet
         ]
         rng = simulation.stream("healing")
@@ -237,8 +243,9 @@ class Liveness:
         for record in simulation.observer.blocks.values():
             if len(record.claims) < 2:
                 continue
-            recent = [at for at, until in record.claims.values() if until > simulation.now and at >= since]
-            if len(recent) > 1 and simulation.now - sorted(recent)[-2] < 2 * simulation.setup.refresh_s:
+            announced_at = sorted(at for at, until in record.claims.values() if until > simulation.now and at >= since)
+            # A loser's claim stays unexpired for a while, so the second-latest claimant must still be refreshing.
+            if len(announced_at) > 1 and simulation.now - announced_at[-2] < 2 * simulation.setup.refresh_s:
                 return True
         return False
 

@@ -88,7 +88,7 @@ def describe(value: object, name: str = "", clock_offset_s: float = 0.0) -> str:
     if isinstance(value, bytes):
         if value.startswith(_NODE_PREFIX):
             return f"n{int.from_bytes(value[-4:], 'big') - 1}" + "'" * value[len(_NODE_PREFIX)]
-        return value.removesuffix(bytes(10)).hex()
+        return value.removesuffix(bytes(10)).hex()  # a chaddr is a MAC address that is padded to 16 bytes
     if isinstance(value, float):
         is_instant = name.endswith(("_at", "_until"))
         return f"{value - clock_offset_s if is_instant else value:.1f}"

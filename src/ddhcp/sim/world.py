@@ -16,7 +16,7 @@ from ..core.events import DeclarePeerDown, RetirePeer, SwarmReceived
 from ..dhcp import Message
 from ..dhcp_client import ClientState
 from ..primitives.identifiers import NodeIdentity
-from ..swarm import AddressOrder, SwarmCodec
+from ..swarm import RENEWLEASE, AddressOrder, SwarmCodec
 from .addresses import as_text
 from .checks.addresses import AddressChecker
 from .checks.configurations import Configurations
@@ -42,8 +42,7 @@ from .service_metrics import Recorder
 from .setup import Setup
 from .trace import Sink
 
-# Foreign nodes share the link, but form another swarm because their block size differs. They use one bit more than this
-# if the simulated swarm happens to have the same size.
+# Foreign nodes share the link, but form another swarm because their block size differs.
 FOREIGN_BLOCK_BITS = 3
 
 
@@ -133,7 +132,8 @@ class World:
         setup = self.setup
         config = setup.node_config()
         registry = Registry(self.engine, self.network, self.stream("registry")) if setup.has_registry else None
-        foreign = setup.replaced(block_bits=FOREIGN_BLOCK_BITS + (setup.block_bits == FOREIGN_BLOCK_BITS))
+        foreign_bits = FOREIGN_BLOCK_BITS + 1 if setup.block_bits == FOREIGN_BLOCK_BITS else FOREIGN_BLOCK_BITS
+        foreign = setup.replaced(block_bits=foreign_bits)
         for number in range(setup.nodes + setup.foreign_nodes):
             rng = self.stream(f"node {number}")
             is_foreign = number >= setup.nodes
@@ -375,7 +375,7 @@ class World:
             valid_message = rng.choice((
                 codec.update_claim([(rng.randrange(pool.block_count), 60)]),
                 codec.inquire([rng.randrange(pool.block_count)] * 3),
-                codec.lease_message(16, rng.randbytes(4), rng.getrandbits(32), 0, rng.randbytes(16)),
+                codec.lease_message(RENEWLEASE, rng.randbytes(4), rng.getrandbits(32), 0, rng.randbytes(16)),
                 codec.extension(rng.randrange(32, 48), b""),
             ))  # fmt: skip
             data = rng.choice((rng.randbytes(rng.randrange(1501)), valid_message[: rng.randrange(len(valid_message))]))

@@ -40,14 +40,17 @@ class ClaimChecker:
     def _check(self, number: int, address: int, lease_s: int) -> None:
         observer = self._observer
         index = observer.setup.block_of(address)
-        if number in self._classic or index is None or self._configurations.is_reserved(number, address):
+        if number in self._classic or index is None:
             return
+        if self._configurations.is_reserved(number, address):
+            return  # a reserved address needs no claim
         now = observer.engine.now
-        until = max((until for _, until in observer.block(index).claims.values()), default=0.0)
-        if now + lease_s + MARGIN_S > until:
+        # Any node's claim protects the lease, since a replica renews leases in a block that another node owns.
+        claimed_until = max((until for _, until in observer.block(index).claims.values()), default=0.0)
+        if now + lease_s + MARGIN_S > claimed_until:
             observer.violation(
                 "I2",
                 f"n{number} grants {as_text(address)} for {lease_s} s, to {now + lease_s:.1f}, but claimed block "
-                f"{index} only until {until:.1f}",
+                f"{index} only until {claimed_until:.1f}",
                 observer.claim_history(index),
             )

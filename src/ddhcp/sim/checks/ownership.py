@@ -18,6 +18,11 @@ MAX_CLAIM_S = 65535  # the longest lifetime that a claim can state
 IDLE_TOLERANCE = 1.25  # the factor by which idle nodes may exceed the expected number of multicasts
 ADOPTION_TURNS = 10  # tentative timeouts until every survivor has had its turn to adopt a block
 
+# Independent copies of the rules in ``core/state/claim_lifetime.py``.
+REFRESHES_PER_CLAIM = 3  # in the part of a claim's lifetime that no lease needs
+CLAIM_MARGIN_S = 5
+SHORTEST_JITTER = 0.7  # jitter shortens a refresh period to this share at most
+
 
 class OwnerChecker:
     """Checks that no two nodes alternately claim one address block after ``settled_at`` (invariant I3)."""
@@ -46,7 +51,7 @@ class OwnerChecker:
     def _report(self, index: int, owners: list[int], number: int) -> None:
         self._reported.add(index)
         if self._classic.intersection((owners[-1], number)):
-            return
+            return  # the mistakes of classic nodes are not violations
         self._observer.violation(
             "I3", f"block {index} has two owners in a stable network: n{owners[-1]} and n{number}",
             self._observer.claim_history(index),
@@ -92,7 +97,8 @@ class HealChecker:
             return
         setup = self._observer.setup
         result.multicasts = self._observer.multicasts - result.began_with
-        refreshes = self._nodes * (1 + self.WINDOW_S / (setup.block_timeout_s / 5))
+        refresh_period_s = setup.block_timeout_s / 5  # generously short, even for the shortest claim
+        refreshes = self._nodes * (1 + self.WINDOW_S / refresh_period_s)
         result.allowed = int(MESSAGES_PER_DISPUTE * (result.disputed + self._nodes + result.waiting) + refreshes)
         if result.multicasts > result.allowed and setup.classic == 0:
             self._observer.violation(
@@ -125,17 +131,21 @@ class IdleChecker:
 
     def __init__(self, observer: Observer) -> None:
         self._observer = observer
-        self._shortest: dict[int, int] | None = None  # by node: its shortest claim lifetime; None unless counting
-        self._prefixes: dict[int, set[bool]] = {}  # by node: whether its announced blocks are in the home prefix
-        self._began = (0.0, 0, 0)  # the time, and the counts of multicasts and DISCOVERs, at the start
+        self._is_counting = False
+        self._shortest_claim_s: dict[int, int] = {}  # by node that has announced blocks
+        self._packet_kinds: dict[int, set[str]] = {}  # by node: "home", "other" or both, by the prefixes of its blocks
+        self._began_at = 0.0
+        self._multicasts_before = 0
+        self._discovers_before = 0
         self._claims_at_start: set[tuple[int, int]] = set()  # (node, block) claims at the start
         self._new_claims: set[tuple[int, int]] = set()  # claims made since
         observer.on_claims.append(self._on_claims)
 
     def begin(self) -> None:
         """Start the idle period in which the simulated nodes' multicasts are counted."""
-        self._shortest = {}
-        self._prefixes = {}
+        self._is_counting = True
+        self._shortest_claim_s = {}
+        self._packet_kinds = {}
         now = self._observer.engine.now
         self._claims_at_start = {
             (number, index)
@@ -144,41 +154,54 @@ class IdleChecker:
             if until > now
         }
         self._new_claims.clear()
-        self._began = (now, self._observer.multicasts, self._observer.discovers)
+        self._began_at = now
+        self._multicasts_before = self._observer.multicasts
+        self._discovers_before = self._observer.discovers
 
     def _on_claims(self, number: int, claims: list[tuple[int, int]]) -> None:
-        if self._shortest is not None and claims:
+        if self._is_counting and claims:
             timeout_s = min(timeout_s for _, timeout_s in claims)
-            self._shortest[number] = min(timeout_s, self._shortest.get(number, timeout_s))
-            block_count = self._observer.setup.pool.block_count
-            self._prefixes.setdefault(number, set()).update(index < block_count for index, _ in claims)
+            self._shortest_claim_s[number] = min(timeout_s, self._shortest_claim_s.get(number, timeout_s))
+            home_blocks = self._observer.setup.pool.block_count
+            kinds = ("home" if index < home_blocks else "other" for index, _ in claims)
+            self._packet_kinds.setdefault(number, set()).update(kinds)
             self._new_claims.update({(number, index) for index, _ in claims} - self._claims_at_start)
 
     def end(self, *, check: bool) -> IdleTraffic:
-        """End the simulation's idle period and return its multicast counts."""
-        began_at, began_with, discovers_before = self._began
-        setup = self._observer.setup
-        seconds = self._observer.engine.now - began_at
-        allowed = 0.0
-        for number, timeout_s in (self._shortest or {}).items():
-            # These lines mirror ``core/state/claim_lifetime.py``: a long, even lifetime signals a block with leases. A
-            # claim is refreshed three times in the part of its lifetime that no lease needs, less a margin of 5 s.
-            # Jitter shortens that period to 70 % at most.
-            has_leases = timeout_s == MAX_CLAIM_S or (timeout_s > setup.block_timeout_s and timeout_s % 2 == 0)
-            period_s = ((timeout_s - setup.lease_s if has_leases else timeout_s * 0.9) - 5) / 3
-            allowed += len(self._prefixes[number]) * (2 + seconds / (0.7 * max(1.0, period_s)))
-        owning_nothing = setup.nodes - len(self._shortest or {})
-        allowed += owning_nothing * (1 + seconds / (0.7 * setup.claim_lifetime_s / 3))
-        self._shortest = None
+        """End the idle period and return its multicast counts. With ``check``, report too many as a violation."""
+        observer = self._observer
+        self._is_counting = False
+        seconds = observer.engine.now - self._began_at
+        allowed = self._allowed_refreshes(seconds)
         allowed += MESSAGES_PER_CLAIM * len(self._new_claims)
-        allowed += self._observer.discovers - discovers_before
-        allowed += MESSAGES_PER_DISPUTE * self._orphaned(began_at - ADOPTION_TURNS * setup.tentative_timeout_s)
-        idle = IdleTraffic(seconds, self._observer.multicasts - began_with, allowed * IDLE_TOLERANCE)
+        allowed += observer.discovers - self._discovers_before  # each may cause a search for the client's lease
+        adoptions_since = self._began_at - ADOPTION_TURNS * observer.setup.tentative_timeout_s
+        allowed += MESSAGES_PER_DISPUTE * self._orphaned(adoptions_since)
+        idle = IdleTraffic(seconds, observer.multicasts - self._multicasts_before, allowed * IDLE_TOLERANCE)
         if check and idle.multicasts > idle.allowed:
-            self._observer.violation(
+            observer.violation(
                 "I8", f"{idle.multicasts} multicasts in {seconds:.0f} quiet seconds, {idle.allowed:.0f} are allowed"
             )
         return idle
+
+    def _allowed_refreshes(self, seconds: float) -> float:
+        """Return how many periodic multicasts all nodes may send in ``seconds``, with one or two to spare for each."""
+        setup = self._observer.setup
+        allowed = 0.0
+        for number, claim_s in self._shortest_claim_s.items():
+            shortest_period_s = SHORTEST_JITTER * max(1.0, self._refresh_period_s(claim_s))
+            allowed += len(self._packet_kinds[number]) * (2 + seconds / shortest_period_s)
+        nodes_without_blocks = setup.nodes - len(self._shortest_claim_s)
+        keepalive_period_s = SHORTEST_JITTER * setup.claim_lifetime_s / REFRESHES_PER_CLAIM
+        return allowed + nodes_without_blocks * (1 + seconds / keepalive_period_s)
+
+    def _refresh_period_s(self, claim_s: int) -> float:
+        """Return how often a claim of this lifetime is announced, without jitter."""
+        setup = self._observer.setup
+        # Nodes signal that a block has leases by a long, even lifetime.
+        has_leases = claim_s == MAX_CLAIM_S or (claim_s > setup.block_timeout_s and claim_s % 2 == 0)
+        beyond_leases_s = claim_s - setup.lease_s if has_leases else claim_s * 0.9
+        return (beyond_leases_s - CLAIM_MARGIN_S) / REFRESHES_PER_CLAIM
 
     def _orphaned(self, since: float) -> int:
         """Count the address blocks with a claim that expired after ``since`` without being released."""

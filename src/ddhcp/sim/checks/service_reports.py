@@ -72,7 +72,9 @@ class ServiceReportChecker:
             series = self._series[client.number] = _Series(device, receivers, began_at=now, last_at=now)
         if series.count >= DISCOVERS and now - series.began_at >= PATIENCE_S:
             reporting_ok = [f"n{host.number}" for host in running if _reports_ok(host, client)]
-            if reporting_ok and (not series.is_offered or len(reporting_ok) == len(hosts)):
+            # After an offer, only its sender can know that no lease followed. One server's warning is then enough.
+            is_excused = series.is_offered and len(reporting_ok) != len(hosts)
+            if reporting_ok and not is_excused:
                 text = f"c{client.number} has asked in vain for {now - series.began_at:.0f} s"
                 self._observer.violation("I21", f"{text}, but the health of {', '.join(reporting_ok)} is ok")
         if now > series.last_at or not series.count:  # DISCOVERs that are sent together count once
@@ -80,7 +82,7 @@ class ServiceReportChecker:
         series.last_at = now
 
     def offered(self, client: Client) -> None:
-        """Record an OFFER, after which only its sender can know that the client is not served."""
+        """Record that a client got an OFFER."""
         if (series := self._series.get(client.number)) is not None:
             series.is_offered = True
 

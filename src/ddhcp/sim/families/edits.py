@@ -73,8 +73,11 @@ def change_length(segment: Segment, usable: range, rng: random.Random) -> Segmen
     length = old.length + (rng.choice((-1, 1)) if can_shorten else 1)
     count = count * 2 if length > old.length else count // 2
     # If two reserved prefixes merge into one, only the later reservation remains.
-    clients = {leasable(around(as_prefix(x).first, length).first, length): client for client, x in segment.reservations}
-    reservations = tuple((client, address) for address, client in clients.items())
+    client_by_prefix = {}
+    for client, reserved in segment.reservations:
+        resized = around(as_prefix(reserved).first, length)
+        client_by_prefix[leasable(resized.first, length)] = client
+    reservations = tuple((client, prefix) for prefix, client in client_by_prefix.items())
     return replace(segment, addresses=leasables(old.first, count, length), reservations=reservations)
 
 
@@ -127,6 +130,7 @@ def renumber(link: list[Segment], rng: random.Random) -> list[Segment]:
     numbering = rng.choice([number for number in range(NUMBERINGS) if number != old.numbering])
     deprecated = old.numbering if old.is_followed and rng.random() < 0.5 else None
     steps = numbering - old.numbering
+    # With the length 0, ``leasable`` gives a distance that can be added to the integer of an address or prefix.
     address_shift = leasable(steps << 64, 0)
     prefix_shift = leasable(rng.choice((0, steps)) << SITE_BITS, 0)
     moved = [_moved(segment, prefix_shift if segment.has_prefixes else address_shift) for segment in link]
@@ -197,7 +201,7 @@ def roll_out(version: int, nodes: list[int], at: float, pause_s: float, *, by_re
             faults.append(Fault("stop", at, at + 1.0, (node,)))
             at += STOP_S
         faults.append(Fault(EDIT, at, at, (node,), version))
-        at += pause_s + 2.0 * by_restart
+        at += pause_s + (2.0 if by_restart else 0.0)
     return faults
 
 

@@ -2,6 +2,11 @@
 
 The *peer-down timer* declares a silent server down after about two lease times, so that the others take over its
 addresses. The *server link* is the network between the servers.
+
+A script is written along a time cursor, ``Script.at``. ``_add_fault`` places a fault at any time, and leaves the cursor
+alone. ``_add_outage`` places one at the cursor, and moves the cursor to its end. So a method first adds whatever is to
+happen during an outage, and the outage itself last. Among the client faults, ``MOVE`` makes clients boot or reconnect,
+and ``RUSH`` replaces them with new devices.
 """
 
 from __future__ import annotations
@@ -50,7 +55,7 @@ class Script:
         self._lan = setup.lan
         self._rng = rng
         self._faults: list[Fault] = []
-        self._calm_s = 60.0 + 5 * setup.heartbeat_s  # long enough for the servers to notice a change and synchronise
+        self._sync_s = 60.0 + 5 * setup.heartbeat_s  # long enough for the servers to notice a change and synchronise
         # The numbers of the clients with a reservation, and of the others that are not visitors.
         self._reserved = tuple(number for segment in self._lan.segments for number, _ in segment.reservations)
         self._dynamic = tuple(number for number in range(setup.clients) if number not in self._reserved + visitors)
@@ -75,7 +80,7 @@ class Script:
 
     def calm(self) -> None:
         """Add a period without faults that is long enough for the servers to synchronise."""
-        self.at += self._calm_s + self._rng.choice((0.0, 900.0, self._setup.lease_s * self._rng.uniform(0.1, 0.6)))
+        self.at += self._sync_s + self._rng.choice((0.0, 900.0, self._setup.lease_s * self._rng.uniform(0.1, 0.6)))
 
     def brief_calm(self) -> None:
         """Add a gap between outages that may be too short for the servers to synchronise."""
@@ -83,7 +88,7 @@ class Script:
 
     def restart(self) -> None:
         """Schedule a clean stop and restart of one server."""
-        self._outage("stop", self._draw_server(), self._draw_length())
+        self._add_outage("stop", self._draw_server(), self._draw_length())
         self.at += STOP_S
 
     def power_loss(self) -> None:
@@ -92,7 +97,7 @@ class Script:
 
     def pause(self) -> None:
         """Schedule a pause of one server's process or virtual machine."""
-        self._outage(self._rng.choice(("pause", "suspend", FREEZE)), self._draw_server(), self._draw_length())
+        self._add_outage(self._rng.choice(("pause", "suspend", FREEZE)), self._draw_server(), self._draw_length())
 
     def clock_step(self) -> None:
         """Schedule a forward step of one server's wall clock, as by NTP, while another server is down."""
@@ -101,13 +106,14 @@ class Script:
         at = self.at + length_s * self._rng.random()
         step_s = self._setup.lease_s * self._rng.choice((0.1, 1.5, 100))
         self._faults.append(Fault("clock-step", at, at, ((server + 1) % self._setup.nodes,), step_s))
-        self._outage("crash", server, length_s)
+        self._add_outage("crash", server, length_s)
 
     def blackout(self) -> None:
         """Schedule a power loss of all servers at once."""
         until = self.at + self._draw_length(BELOW_TIMER)
-        self._faults.append(Fault("reboot-all", self.at, until, tuple(range(self._setup.nodes)), 20.0))
-        self.at = until + 20.0
+        boot_spread_s = 20.0
+        self._faults.append(Fault("reboot-all", self.at, until, tuple(range(self._setup.nodes)), boot_spread_s))
+        self.at = until + boot_spread_s
 
     def death(self) -> None:
         """Schedule the permanent failure of one or more servers, leaving at least one."""
@@ -119,24 +125,24 @@ class Script:
     def peer_down(self) -> None:
         """Schedule a power loss during which the operator declares the server down. It returns with its old disk."""
         server = self._draw_server()
-        length_s = 2 * self._calm_s + self._setup.lease_s * self._rng.choice((0.6, 1.5, 2.5))
-        self._add(PEER_DOWN, server, self.at + self._calm_s)
+        length_s = 2 * self._sync_s + self._setup.lease_s * self._rng.choice((0.6, 1.5, 2.5))
+        self._add_fault(PEER_DOWN, server, self.at + self._sync_s)
         self._power_off(server, length_s)
 
     def empty_disk(self) -> None:
         """Schedule an outage from which a server returns with an empty disk."""
-        self._outage("wipe", self._draw_server(), self._draw_length())
+        self._add_outage("wipe", self._draw_server(), self._draw_length())
 
     def rollback(self) -> None:
         """Schedule an outage from which a server returns with an outdated snapshot of its disk."""
         server = self._draw_server()
-        self._add(SNAPSHOT, server, self.at)
+        self._add_fault(SNAPSHOT, server, self.at)
         self._advance_with_arrivals(self._draw_length(BELOW_TIMER))
-        self._outage(ROLLBACK, server, self._draw_length(BELOW_TIMER))
+        self._add_outage(ROLLBACK, server, self._draw_length(BELOW_TIMER))
 
     def full_disk(self) -> None:
         """Schedule a period in which a server keeps running, but cannot write to its lease store."""
-        self._outage("disk-errors", self._draw_server(), self._draw_length())
+        self._add_outage("disk-errors", self._draw_server(), self._draw_length())
 
     def server_link_failure(self) -> None:
         """Schedule a partition of the server link, during which clients still reach all servers."""
@@ -146,36 +152,36 @@ class Script:
         if kind == "link-down":
             self._drop_peer_carrier(server, self.at + length_s)
         self._maybe_restart(self._draw_server(), length_s)
-        self._outage(kind, server, length_s)
+        self._add_outage(kind, server, length_s)
 
     def split(self) -> None:
         """Schedule a partition of the whole LAN, with servers and clients on both sides."""
         length_s = self._draw_length(BELOW_TIMER if self._lan.has_peer_down_timer else (*LONG, 5.0))
         self._maybe_restart(self._draw_server(), length_s)
-        self._outage(SPLIT, self._draw_server(), length_s)
+        self._add_outage(SPLIT, self._draw_server(), length_s)
 
     def unplug(self) -> None:
         """Schedule a period in which a running server reaches nobody, often for longer than the peer-down timer."""
-        self._outage(UNPLUG, self._draw_server(), self._draw_length((0.6, 3.5, 5.0)))
+        self._add_outage(UNPLUG, self._draw_server(), self._draw_length((0.6, 3.5, 5.0)))
 
     def maintenance(self) -> None:
         """Schedule a clean stop of one server for several lease times."""
-        self._outage("stop", self._draw_server(), self._setup.lease_s * self._rng.choice((1.5, 3.5, 6.0)))
+        self._add_outage("stop", self._draw_server(), self._setup.lease_s * self._rng.choice((1.5, 3.5, 6.0)))
         self.at += STOP_S
 
     def disk_stays_full(self) -> None:
         """Schedule a disk that is full for longer than the peer-down timer. The operator may declare it down."""
         server = self._draw_server()
         if self._rng.random() < 0.5:
-            self._add(PEER_DOWN, server, self.at + self._setup.lease_s + self._calm_s)
-        self._outage("disk-errors", server, self._beyond_timer_s())
+            self._add_fault(PEER_DOWN, server, self.at + self._setup.lease_s + self._sync_s)
+        self._add_outage("disk-errors", server, self._beyond_timer_s())
 
     def death_during_cut(self) -> None:
         """Schedule a partition in which new clients get leases, and that ends as their server loses power."""
         server = self._draw_server()
         lead_s = min(self._setup.lead_time_s, self._setup.lease_s)
-        self._outage(self._rng.choice(("partition", SPLIT)), server, lead_s * self._rng.choice((0.2, 0.9)))
-        self._outage("crash", server, self._setup.lease_s * self._rng.choice((1.2, 3.5)))
+        self._add_outage(self._rng.choice(("partition", SPLIT)), server, lead_s * self._rng.choice((0.2, 0.9)))
+        self._add_outage("crash", server, self._setup.lease_s * self._rng.choice((1.2, 3.5)))
 
     def restless_survivor(self) -> None:
         """Schedule a long power loss, during which another server restarts more often than the peer-down timer."""
@@ -183,41 +189,44 @@ class Script:
         length_s = self._beyond_timer_s()
         at = self.at
         while True:
-            at = at + self._calm_s + self._setup.lease_s * self._rng.uniform(1.0, 1.9)
+            at = at + self._sync_s + self._setup.lease_s * self._rng.uniform(1.0, 1.9)
             if at >= self.at + length_s - 60:
                 break
-            self._add(self._rng.choice(("stop", "crash")), self._others(server)[0], at, 5.0)
-        self._outage("crash", server, length_s)
+            self._add_fault(self._rng.choice(("stop", "crash")), self._others(server)[0], at, length_s=5.0)
+        self._add_outage("crash", server, length_s)
 
     def rolling_restarts(self) -> None:
         """Schedule rounds of restarts, in which each server stops as soon as the one before has started."""
         for _ in range(self._rng.randint(1, 4)):
             for server in self._rng.sample(range(self._setup.nodes), self._setup.nodes):
-                self._add("stop", server, self.at, 0.1)
+                self._add_fault("stop", server, self.at, length_s=0.1)
                 self.at += STOP_S + 0.1 + self._rng.choice((0.01, 0.3, 1.0))
             self._advance_with_arrivals(12.0)
 
     def release_while_off(self) -> None:
         """Schedule an outage in which clients release their leases, and after which they return."""
-        length_s = 2 * self._calm_s + self._setup.lease_s * self._rng.choice((0.0, 0.2))
+        length_s = 2 * self._sync_s + self._setup.lease_s * self._rng.choice((0.0, 0.2))
         clients = tuple(sorted(self._rng.sample(self._dynamic, math.ceil(len(self._dynamic) / 2))))
-        self._faults.append(Fault(RELEASE, self.at + self._calm_s, self.at + self._calm_s, clients=clients))
-        self._add(self._rng.choice(("stop", "crash")), self._draw_server(), self.at, length_s)
-        self.at += length_s + 2 * self._calm_s
+        self._faults.append(Fault(RELEASE, self.at + self._sync_s, self.at + self._sync_s, clients=clients))
+        self._add_fault(self._rng.choice(("stop", "crash")), self._draw_server(), self.at, length_s)
+        self.at += length_s + 2 * self._sync_s
         self._faults.append(Fault(MOVE, self.at, self.at + 2.0, clients=clients))
 
     def stale_server_boots_first(self) -> None:
         """Schedule a blackout after which a server that was declared down starts up to 100 s before the others."""
         server = self._draw_server()
+        # The server is off and declared down, while the others take over and lease its addresses.
         began_at = self.at
-        self._add(PEER_DOWN, server, self.at + self._calm_s)
-        self.at += 2 * self._calm_s + min(self._setup.lead_time_s, self._setup.lease_s)
+        self._add_fault(PEER_DOWN, server, self.at + self._sync_s)
+        self.at += 2 * self._sync_s + min(self._setup.lead_time_s, self._setup.lease_s)
         self._advance_with_arrivals(self._setup.lease_s * self._rng.choice((0.2, 1.5)))
         self.at += 10.0
+        # The others lose power too. The stale server returns first, and half of the clients reboot while it is alone.
         ahead_s = self._rng.choice((5.0, 45.0, 100.0))
-        self._faults.append(Fault("reboot-all", self.at, self.at + 10.0 + ahead_s, self._others(server)))
-        self._add("crash", server, began_at, self.at + 10.0 - began_at)
-        self._faults.append(Fault(MOVE, self.at + 10.0, self.at + 10.0 + ahead_s, clients=self._dynamic[::2]))
+        back_at = self.at + 10.0
+        self._faults.append(Fault("reboot-all", self.at, back_at + ahead_s, self._others(server)))
+        self._add_fault("crash", server, began_at, length_s=back_at - began_at)
+        self._faults.append(Fault(MOVE, back_at, back_at + ahead_s, clients=self._dynamic[::2]))
         self.at += 12.0
         self._advance_with_arrivals(ahead_s)
 
@@ -228,36 +237,40 @@ class Script:
         length_s = self._draw_length(BELOW_TIMER)
         for server in servers:
             if kind is not None:
-                self._add(kind, server, self.at, STOP_S + length_s)
-            self._add(NEW_MAC, server, self.at + STOP_S)
+                self._add_fault(kind, server, self.at, STOP_S + length_s)
+            self._add_fault(NEW_MAC, server, self.at + STOP_S)
         self._advance_with_arrivals(2 * STOP_S + length_s)
 
     def replacement_by_clone(self) -> None:
         """Schedule the death of a server, its replacement by a copy of another, and its retirement before or after."""
         server = self._draw_server()
-        length_s = 2 * self._calm_s + self._draw_length(BELOW_TIMER)
+        length_s = 2 * self._sync_s + self._draw_length(BELOW_TIMER)
         back_at = self.at + length_s
         self._faults.append(
             Fault(CLONE, back_at - 1.0, back_at - 1.0, (server, self._rng.choice(self._others(server))))
         )
-        self._add(RETIRE, server, self._rng.choice((self.at + self._calm_s, back_at + 20.0)))
-        self._outage("crash", server, length_s)
+        self._add_fault(RETIRE, server, self._rng.choice((self.at + self._sync_s, back_at + 20.0)))
+        self._add_outage("crash", server, length_s)
         self.at += 20.0
 
     def retirement(self) -> None:
         """Schedule the permanent stop or failure of a server, which the operator then retires. Must come last."""
         server = self._draw_server()
         self._faults.append(Fault(self._rng.choice(("stop", "crash")), self.at, math.inf, (server,), PERMANENT))
-        self._add(RETIRE, server, self.at + self._calm_s)
-        self._advance_with_arrivals(2 * self._calm_s + self._setup.lease_s * self._rng.choice((0.6, 2.5)))
+        self._add_fault(RETIRE, server, self.at + self._sync_s)
+        self._advance_with_arrivals(2 * self._sync_s + self._setup.lease_s * self._rng.choice((0.6, 2.5)))
 
     def edit(self) -> None:
         """Schedule an edit of the configuration by reload or restart, on all servers at once or in turn."""
         rng = self._rng
         nodes = self._setup.nodes
-        pause_s = rng.choice((0.0, 2.0, 2 * self._calm_s, self._calm_s + self._draw_length(BELOW_TIMER)))
+        pause_s = rng.choice((0.0, 2.0, 2 * self._sync_s, self._sync_s + self._draw_length(BELOW_TIMER)))
         faults = roll_out(
-            self._edited(ALL_EDITS), rng.sample(range(nodes), nodes), self.at, pause_s, by_restart=rng.random() < 0.3
+            self._add_edited_version(ALL_EDITS),
+            rng.sample(range(nodes), nodes),
+            self.at,
+            pause_s,
+            by_restart=rng.random() < 0.3,
         )
         self._faults += faults
         self._reboot_clients(faults[-1].at - 5.0)
@@ -267,21 +280,20 @@ class Script:
         """Schedule an edit while a server is off. It returns with the old configuration, and gets the new one later."""
         server = self._draw_server()
         length_s = self._draw_length(BELOW_TIMER)
-        version = self._edited(ADDRESS_EDITS)
+        version = self._add_edited_version(ADDRESS_EDITS)
         at = self.at + length_s * self._rng.random()
         self._faults.append(Fault(EDIT, at, at, self._others(server), version))
-        self._outage("crash", server, length_s)
+        self._add_outage("crash", server, length_s)
         self._advance_with_arrivals(self._draw_length(BELOW_TIMER))
         self._reboot_clients(self.at - 5.0)
         self._faults.append(Fault(EDIT, self.at, self.at, (server,), version))
 
     def _reboot_clients(self, at: float) -> None:
         """Reboot half of the clients, so that they ask all servers while the configurations may differ."""
-        self._faults.append(
-            Fault(MOVE, at, at + 2.0, clients=self._dynamic[self._rng.randrange(2) :: 2] or self._dynamic)
-        )
+        every_other = self._dynamic[self._rng.randrange(2) :: 2]
+        self._faults.append(Fault(MOVE, at, at + 2.0, clients=every_other or self._dynamic))
 
-    def _edited(self, edits: tuple[Edit, ...]) -> int:
+    def _add_edited_version(self, edits: tuple[Edit, ...]) -> int:
         """Add a version of the configuration with one of these edits, and return its number."""
         self._versions.append(edited(self._versions[-1], edits, self._setup.nodes, self._rng))
         return len(self._versions) - 1
@@ -289,8 +301,8 @@ class Script:
     def rolling_upgrade(self) -> None:
         """Schedule a restart of each server in turn into the current release."""
         for server in self._rng.sample(range(self._setup.nodes), self._setup.nodes):
-            self._add(UPGRADE, server, self.at)
-            self._outage("stop", server, self._rng.choice((1.0, 30.0)))
+            self._add_fault(UPGRADE, server, self.at)
+            self._add_outage("stop", server, self._rng.choice((1.0, 30.0)))
             self.calm()
 
     def _power_off(self, server: int, length_s: float, *, is_permanent: bool = False) -> None:
@@ -307,18 +319,18 @@ class Script:
 
     def _maybe_restart(self, server: int, within_s: float) -> None:
         """Sometimes schedule a restart of a server within an outage, if the outage is long enough."""
-        if within_s > 3 * self._calm_s and self._rng.random() < 0.4:
-            at = self.at + self._rng.uniform(self._calm_s + 10.0, within_s - self._calm_s)
-            self._add(self._rng.choice(("stop", "crash")), server, at, 10.0)
+        if within_s > 3 * self._sync_s and self._rng.random() < 0.4:
+            at = self.at + self._rng.uniform(self._sync_s + 10.0, within_s - self._sync_s)
+            self._add_fault(self._rng.choice(("stop", "crash")), server, at, length_s=10.0)
 
-    def _outage(self, kind: str, server: int, length_s: float) -> None:
-        self._add(kind, server, self.at, length_s)
+    def _add_outage(self, kind: str, server: int, length_s: float) -> None:
+        self._add_fault(kind, server, self.at, length_s)
         self._advance_with_arrivals(length_s)
 
     def _advance_with_arrivals(self, length_s: float) -> None:
-        """Advance the outage script's time.
+        """Move the cursor, and let two groups of new devices arrive meanwhile.
 
-        New clients arrive at the start, in between or at the end, and the reserved hosts boot.
+        One group comes just before the start or at the end. The other comes in between, when the reserved hosts boot.
         """
         rng = self._rng
         for offset_s in (rng.choice((-1.0, length_s)), length_s * rng.random()):
@@ -329,7 +341,7 @@ class Script:
             self._faults.append(Fault(MOVE, at, at + 2.0, clients=self._reserved))
         self.at += length_s
 
-    def _add(self, kind: str, server: int, at: float, length_s: float = 0.0) -> None:
+    def _add_fault(self, kind: str, server: int, at: float, length_s: float = 0.0) -> None:
         self._faults.append(Fault(kind, at, at + length_s, (server,)))
 
     def _draw_server(self) -> int:
@@ -340,7 +352,7 @@ class Script:
 
     def _beyond_timer_s(self) -> float:
         """Return an outage length that outlasts the peer-down timer and the waits before a takeover."""
-        return self._setup.lease_s * self._rng.choice((5.0, 7.0)) + 4 * self._calm_s
+        return self._setup.lease_s * self._rng.choice((5.0, 7.0)) + 4 * self._sync_s
 
     def _draw_length(self, leases: tuple[float, ...] = LONG) -> float:
         """Draw the length of an outage: seconds, minutes, or one of these multiples of the shortest lease time."""

@@ -25,36 +25,33 @@ class Availability:
         self.working_since: dict[int, float] = {}  # the servers that run and can write to their disks
         self.connected_since: dict[tuple[int, int], float] = {}  # the pairs of working servers that reach each other
         self.absent_since: dict[int, float] = {}  # the servers that do not work or reach nobody
-        self.stopped: set[int] = set()  # the absent servers that stopped cleanly while all were synchronised
-        self.unsynchronised: set[int] = set()  # the servers that have stopped cleanly since all last synchronised
+        self.cleanly_stopped: set[int] = set()  # the absent servers that stopped cleanly while all were synchronised
+        self.stopped_since_sync: set[int] = set()  # the servers that have stopped since all last synchronised
         self.changed_at = 0.0  # when a server or link last failed or returned
-        self._failed_until = -math.inf
+        self._last_failure_at = -math.inf
         self.has_failing_disk = False
         self.upgraded_at = -math.inf  # when the last release before 0.3 was replaced; infinite until then
         self.thawed_at = -math.inf  # when a server last resumed whose clock had stopped
-        self.replaced: set[bytes] = set()  # the identities on disks that were replaced
+        self.replaced_identities: set[bytes] = set()  # the identities on disks that were replaced
         self.retired: set[bytes] = set()  # the identities that the operator has declared gone for good
-        self.disk_lost_at: dict[int, float] = {}
-        self.declared_down_at: dict[int, float] = {}
+        self.disk_lost_at: dict[int, float] = {}  # by server: when it began to work again after losing its disk
+        self.declared_down_at: dict[int, float] = {}  # by server: when the operator declared it down
 
     def update(self, unplugged: frozenset[int]) -> None:
-        """Record which simulated servers currently work and can reach each other."""
-        now = self._engine.now
-        self._failed_until = self.failed_until
+        """Record which servers work and can reach each other. Call whenever that may have changed."""
+        # These two steps judge the period that ends now, so they need the records from before the change.
+        self._last_failure_at = self.last_failure_at
         self._note_clean_stops()
+
+        now = self._engine.now
         working = [
             host for host in self.hosts if host.is_up and not (host.is_stopping or host.is_paused or host.disk_fails)
         ]
-        pairs = [(a.number, b.number) for a, b in itertools.permutations(working, 2) if self._can_replicate(a, b)]
-        before = self.working_since, self.connected_since
-        self.working_since = {host.number: self.working_since.get(host.number, now) for host in working}
-        self.connected_since = {pair: self.connected_since.get(pair, now) for pair in pairs}
+        self._note_connections(working)
         absent = [host.number for host in self.hosts if host not in working or host.number in unplugged]
         self.absent_since = {number: self.absent_since.get(number, now) for number in absent}
-        self.stopped.intersection_update(absent)
+        self.cleanly_stopped.intersection_update(absent)
         self.has_failing_disk = any(host.disk_fails for host in self.hosts)
-        if before != (self.working_since, self.connected_since):
-            self.changed_at = now
         if not all(host.replicates for host in self.hosts):
             self.upgraded_at = math.inf
         else:
@@ -62,12 +59,23 @@ class Availability:
         for host in working:
             self.declared_down_at.pop(host.number, None)
 
+    def _note_connections(self, working: list[DdhcpHost]) -> None:
+        """Update ``working_since`` and ``connected_since``, and ``changed_at`` if either has changed."""
+        now = self._engine.now
+        pairs = [(a.number, b.number) for a, b in itertools.permutations(working, 2) if self._can_replicate(a, b)]
+        before = self.working_since, self.connected_since
+        self.working_since = {host.number: self.working_since.get(host.number, now) for host in working}
+        self.connected_since = {pair: self.connected_since.get(pair, now) for pair in pairs}
+        if before != (self.working_since, self.connected_since):
+            self.changed_at = now
+
     def _note_clean_stops(self) -> None:
-        if self.is_settled and self.is_all_current:
-            self.stopped = {host.number for host in self.hosts if host.is_stopping}
-        if self.is_settled:
-            self.unsynchronised.clear()
-        self.unsynchronised.update(host.number for host in self.hosts if host.is_stopping)
+        """Record the servers that begin to stop. A stop counts as clean only if all servers were synchronised."""
+        if self.are_all_synchronised and self.is_all_current:
+            self.cleanly_stopped = {host.number for host in self.hosts if host.is_stopping}
+        if self.are_all_synchronised:
+            self.stopped_since_sync.clear()
+        self.stopped_since_sync.update(host.number for host in self.hosts if host.is_stopping)
 
     def _can_replicate(self, a: DdhcpHost, b: DdhcpHost) -> bool:
         is_cut = self._network.is_cut(a.number, b.number) or self._network.is_cut(b.number, a.number)
@@ -78,7 +86,7 @@ class Availability:
         since = self.working_since.get(number, math.inf)
         return self._engine.now - since >= STARTUP_S
 
-    def is_current(self, number: int) -> bool:
+    def runs_current_release(self, number: int) -> bool:
         """Return whether a simulated server runs the current release. The mistakes of older ones are not violations."""
         return self.hosts[number].release is None
 
@@ -92,10 +100,11 @@ class Availability:
         return all(host.release is None for host in self.hosts)
 
     @property
-    def failed_until(self) -> float:
-        """When a server or link had last failed, rather than being stopped cleanly."""
-        is_failing = not self.is_connected or len(self.working_since) + len(self.stopped) < len(self.hosts)
-        return self._engine.now if is_failing else self._failed_until
+    def last_failure_at(self) -> float:
+        """The last moment at which a server or link was out of order; now, if one still is. Clean stops are ignored."""
+        has_failed_server = len(self.working_since) + len(self.cleanly_stopped) < len(self.hosts)
+        is_failing = has_failed_server or not self.are_working_servers_connected
+        return self._engine.now if is_failing else self._last_failure_at
 
     @property
     def stable_s(self) -> float:
@@ -103,17 +112,17 @@ class Availability:
         return self._engine.now - self.changed_at
 
     @property
-    def is_connected(self) -> bool:
+    def are_working_servers_connected(self) -> bool:
         """Whether all working servers can reach each other."""
         working = len(self.working_since)
         return len(self.connected_since) == working * (working - 1)
 
     @property
-    def is_settled(self) -> bool:
+    def are_all_synchronised(self) -> bool:
         """Whether all servers work, and have had time to synchronise."""
-        return self.is_complete and self.stable_s >= self.sync_s
+        return self.are_all_connected and self.stable_s >= self.sync_s
 
     @property
-    def is_complete(self) -> bool:
+    def are_all_connected(self) -> bool:
         """Whether all servers work and can reach each other."""
-        return len(self.working_since) == len(self.hosts) and self.is_connected
+        return len(self.working_since) == len(self.hosts) and self.are_working_servers_connected

@@ -35,9 +35,9 @@ class _Grant:
     until: float
     is_full_length: bool  # whether it has the configured lease time
     known_since: dict[int, float]  # the granter, and the servers that have had time to receive the lease
-    knew_before: set[int]  # the servers that knew earlier ACKs of this address to this client
-    ignored: int = 0  # the client's requests since the ACK that should have been answered
-    is_left: bool = False  # the client has accepted an offer of another address
+    knew_earlier_ack: set[int]  # the servers that knew earlier ACKs of this address to this client
+    ignored_requests: int = 0  # the client's requests since the ACK that should have been answered
+    has_chosen_other_address: bool = False  # the client has accepted an offer of another address
 
 
 class ContinuityChecker:
@@ -52,71 +52,88 @@ class ContinuityChecker:
         self._availability = availability
         self._configurations = configurations
         self._grants: dict[int, _Grant] = {}
-        self._granted_at: dict[tuple[int, bytes], float] = {}  # by server and client: its last ACK
-        self._released: dict[int, tuple[bytes, int, float]] = {}  # by address: client, server, time
+        self._last_ack_at: dict[tuple[int, bytes], float] = {}  # by server and client: its last ACK
+        self._released: dict[int, tuple[bytes, int, float]] = {}  # by address: hardware address, server, time
         observer.on_ack.append(self._on_ack)
 
     def _on_ack(self, number: int, message: Message, granter: int) -> None:
         self._released.pop(message.yiaddr, None)
         if message.yiaddr:
-            self._granted_at[number, message.chaddr] = self._observer.engine.now
+            self._last_ack_at[number, message.chaddr] = self._observer.engine.now
 
     def requested(self, client: Client, servers: list[int]) -> None:
-        """Count a simulated client's request that reaches these servers."""
-        if self._responsible(client, servers) or self._must_rebind_without_record(client, servers):
-            self._grants[client.number].ignored += 1
+        """Count a request that these servers should answer. It stays counted as ignored unless an ACK follows."""
+        if self._responsible(client, servers) or self._must_believe_rebind(client, servers):
+            self._grants[client.number].ignored_requests += 1
 
-    def _must_rebind_without_record(self, client: Client, servers: list[int]) -> bool:
-        """Return whether a rebinding client must keep its address even if none of these servers has a record of it."""
+    def _must_believe_rebind(self, client: Client, servers: list[int]) -> bool:
+        """Return whether a rebinding client must keep its address even if none of these servers has a record of it.
+
+        Example: A grants a lease and loses power before B has stored it. When the client rebinds, B must take its word.
+        """
         availability = self._availability
-        setup = self._observer.setup
         grant = self._grants.get(client.number)
         if client.state is not ClientState.REBINDING or grant is None or grant.chaddr != client.chaddr:
             return False
-        lost_at = max([availability.upgraded_at, *availability.disk_lost_at.values()])
-        working = list(availability.working_since)
+        if not availability.is_all_current:
+            return False
+        working = set(availability.working_since)
+        reaches_all_working = bool(working) and working <= set(servers)
+        are_synchronised = availability.are_working_servers_connected and availability.stable_s >= availability.sync_s
+        if not reaches_all_working or not are_synchronised:
+            return False
         # Servers that are back from a clean stop, and have not synchronised, must not grant an address on the client's
         # word alone. The server that granted it may be running beyond a partition, and reuse the address.
-        are_back_from_stop = set(working) <= availability.unsynchronised
-        return (
-            bool(working)
-            and (not are_back_from_stop or grant.granter in availability.declared_down_at)
-            and availability.is_all_current
-            and set(working) <= set(servers)
-            and availability.is_connected
-            and availability.stable_s >= availability.sync_s
-            and self._observer.engine.now - lost_at > setup.longest_lease_s
-        )
+        are_back_from_stop = working <= availability.stopped_since_sync
+        if are_back_from_stop and grant.granter not in availability.declared_down_at:
+            return False
+        # Nothing is demanded while leases from before a lost disk, or from a release before 0.3, may still run.
+        data_lost_at = max([availability.upgraded_at, *availability.disk_lost_at.values()])
+        return self._observer.engine.now - data_lost_at > self._observer.setup.longest_lease_s
 
     def selected(self, client: Client, address: int) -> None:
         """Record that a client accepts an offer. If the address differs, the server may end the old lease already."""
         if (grant := self._grants.get(client.number)) is not None and grant.address != address:
-            grant.is_left = True
+            grant.has_chosen_other_address = True
 
-    def packet_lost(self, client: Client) -> None:
+    def excuse_ignored_requests(self, client: Client) -> None:
         """Start counting a simulated client's unanswered requests again."""
         if (grant := self._grants.get(client.number)) is not None:
-            grant.ignored = 0
+            grant.ignored_requests = 0
 
     def acknowledged(self, client: Client, granter: int, servers: list[int], share: float) -> None:
         """Check and record an ACK for ``share`` of the configured lease time."""
         now = self._observer.engine.now
         last = self._grants.get(client.number)
         responsible = self._responsible(client, servers)
-        if last is not None and last.until > now and responsible and self._availability.is_current(granter):
+        if last is not None and last.until > now and responsible and self._availability.runs_current_release(granter):
             if last.address != client.address:
-                if self._can_know(granter, last) and not self._configurations.may_be_moved(client.number, last.address):
-                    self._report_lost_lease(client, f"is moved to {as_text(client.address)} by n{granter}", responsible)
-            elif last.is_full_length and share < FULL_LENGTH and granter in responsible:
-                text = f"n{granter} renews {as_text(last.address)} for only {share:.1%} of the lease time"
-                if not self._is_interim(client, granter):
-                    self._observer.violation("I16", text, address=last.address)
+                self._check_move(client, last, granter, responsible)
+            elif granter in responsible:
+                self._check_renewal_length(client, last, granter, share)
         is_full = share >= FULL_LENGTH
         grant = self._grants[client.number] = _Grant(
-            client.address, granter, client.chaddr, client.lease_ends_at, is_full, {granter: now}, set()
+            client.address,
+            granter,
+            client.chaddr,
+            until=client.lease_ends_at,
+            is_full_length=is_full,
+            known_since={granter: now},
+            knew_earlier_ack=set(),
         )
         if last is not None and last.address == client.address:
-            grant.knew_before = {*last.known_since, *last.knew_before}
+            grant.knew_earlier_ack = {*last.known_since, *last.knew_earlier_ack}
+
+    def _check_move(self, client: Client, last: _Grant, granter: int, responsible: list[int]) -> None:
+        """Report that a client with a valid lease got another address, unless ignorance or an edit excuses that."""
+        if self._can_know(granter, last) and not self._configurations.may_be_moved(client.number, last.address):
+            self._report_lost_lease(client, f"is moved to {as_text(client.address)} by n{granter}", responsible)
+
+    def _check_renewal_length(self, client: Client, last: _Grant, granter: int, share: float) -> None:
+        """Report that a lease of full length was renewed for a smaller ``share`` of the lease time."""
+        if last.is_full_length and share < FULL_LENGTH and not self._is_interim(client, granter):
+            text = f"n{granter} renews {as_text(last.address)} for only {share:.1%} of the lease time"
+            self._observer.violation("I16", text, address=last.address)
 
     def _is_interim(self, client: Client, granter: int) -> bool:
         """Return whether a client got a short lease while its server claims the block of its reserved address."""
@@ -129,15 +146,15 @@ class ContinuityChecker:
         A server that is cut off from the lease cannot be blamed for offering the client another address.
         """
         is_connected = any((source, server) in self._availability.connected_since for source in grant.known_since)
-        return is_connected or server in grant.known_since or server in grant.knew_before
+        return is_connected or server in grant.known_since or server in grant.knew_earlier_ack
 
     def refused(self, client: Client, sender: int, servers: list[int]) -> None:
         """Check whether a NAK for an unexpired lease violates an invariant."""
         responsible = self._responsible(client, servers)
-        is_entitled = responsible or self._must_rebind_without_record(client, servers)
-        if is_entitled and self._availability.is_current(sender) and not self._is_edited_away(client, sender):
+        is_entitled = responsible or self._must_believe_rebind(client, servers)
+        if is_entitled and self._availability.runs_current_release(sender) and not self._is_edited_away(client, sender):
             self._report_lost_lease(client, f"gets a NAK from n{sender}", responsible)
-        self.released(client)
+        self.stop_checking(client)
 
     def _is_edited_away(self, client: Client, sender: int) -> bool:
         """Return whether an edit of the configuration justifies a NAK from ``sender``.
@@ -148,13 +165,11 @@ class ContinuityChecker:
         grant = self._grants[client.number]
         configurations = self._configurations
         availability = self._availability
-        last_at = grant.known_since.get(grant.granter, -math.inf)
-        has_sender_granted = self._granted_at.get((sender, grant.chaddr), -math.inf) > last_at - SAME_REQUEST_S
-        if has_sender_granted:
-            return configurations.may_be_moved(client.number, grant.address)
+        granted_at = grant.known_since.get(grant.granter, -math.inf)
+        has_sender_granted_too = self._last_ack_at.get((sender, grant.chaddr), -math.inf) > granted_at - SAME_REQUEST_S
         settled_at = max(availability.connected_since.get((grant.granter, sender), math.inf), configurations.edited_at)
         have_synchronised = self._observer.engine.now > settled_at + availability.sync_s
-        if have_synchronised:
+        if have_synchronised and not has_sender_granted_too:
             granters_segment = configurations.on_node(grant.granter, client.number)
             if granters_segment.is_first_choice(client.number, grant.address):
                 return False
@@ -163,11 +178,11 @@ class ContinuityChecker:
     def expired(self, client: Client, servers: list[int]) -> None:
         """Check a lease that expired while its client was trying to renew it."""
         grant = self._grants.get(client.number)
-        if grant is not None and grant.ignored >= IGNORED_REQUESTS:
+        if grant is not None and grant.ignored_requests >= IGNORED_REQUESTS:
             self._report_lost_lease(
-                client, f"sees it expire after {grant.ignored} requests", self._responsible(client, servers)
+                client, f"sees it expire after {grant.ignored_requests} requests", self._responsible(client, servers)
             )
-        self.released(client)
+        self.stop_checking(client)
 
     def release_sent(self, client: Client, servers: list[int]) -> None:
         """Record a RELEASE that reaches a server which knows the lease."""
@@ -176,8 +191,8 @@ class ContinuityChecker:
         for server in self._responsible(client, servers):
             self._released[client.address] = (client.chaddr, server, self._observer.engine.now)
 
-    def released(self, client: Client) -> None:
-        """Stop checking the lease that a simulated client released."""
+    def stop_checking(self, client: Client) -> None:
+        """Stop checking a client's lease, which has ended or was given up."""
         self._grants.pop(client.number, None)
 
     def disk_lost(self, number: int) -> None:
@@ -185,7 +200,7 @@ class ContinuityChecker:
         self._released.clear()
         for grant in self._grants.values():
             grant.known_since.pop(number, None)
-            grant.knew_before.discard(number)
+            grant.knew_earlier_ack.discard(number)
 
     def check_replicas(self) -> None:
         """Check that each lease is on every disk that it has had time to reach. Call before connectivity changes."""
@@ -195,7 +210,7 @@ class ContinuityChecker:
         is_mixed = now < self._availability.upgraded_at + self._availability.sync_s
         for number, grant in self._grants.items():
             self._propagate(grant)
-            if grant.until <= now or grant.is_left or is_mixed:
+            if grant.until <= now or grant.has_chosen_other_address or is_mixed:
                 continue
             stored = [host.number for host in hosts if host.disk.has_lease(grant.address, grant.chaddr)]
             expected = [n for n in grant.known_since if self._availability.is_ready(n)]
@@ -208,9 +223,11 @@ class ContinuityChecker:
         availability = self._availability
         now = self._observer.engine.now
         for address, (chaddr, server, at) in list(self._released.items()):
-            if now < at + STARTUP_S and availability.working_since.get(server, math.inf) > at:
+            has_failed_since = availability.working_since.get(server, math.inf) > at
+            had_time_to_synchronise = min(availability.stable_s, now - at) >= availability.sync_s
+            if has_failed_since and now < at + STARTUP_S:
                 del self._released[address]  # the server may have failed before its commit
-            elif availability.is_complete and min(availability.stable_s, now - at) >= availability.sync_s:
+            elif availability.are_all_connected and had_time_to_synchronise:
                 del self._released[address]
                 if listing := [host.number for host in availability.hosts if host.disk.has_lease(address, chaddr)]:
                     text = f"{as_text(address)} was released at {at:.1f}, but is stored as leased by {_names(listing)}"

@@ -49,8 +49,9 @@ def _misreported_peers(view: RedundancyView, connected: list[int], availability:
     reported = sorted(by_identity[identity] for identity in shown_up if identity in by_identity)
     if reported != connected:
         return f"reports the peers {reported} as up, but can replicate to {connected}"
-    existing = availability.replaced.union(host.identity for host in availability.hosts) - availability.retired
-    ghosts = [peer.address for peer in view.peers if peer.address not in existing]
+    ever_existing = availability.replaced_identities.union(host.identity for host in availability.hosts)
+    may_be_listed = ever_existing - availability.retired
+    ghosts = [peer.address for peer in view.peers if peer.address not in may_be_listed]
     if ghosts and availability.is_all_current:
         return f"lists {describe(ghosts)}, which is retired or never was another server"
     return ""
@@ -58,10 +59,11 @@ def _misreported_peers(view: RedundancyView, connected: list[int], availability:
 
 def _false_alarm(view: RedundancyView, availability: Availability, excused: int) -> str:
     """Describe what a server reports as wrong although all servers work, or return ""."""
-    if availability.is_complete and view.unreplicated > excused:
+    if availability.are_all_connected and view.unreplicated > excused:
         return f"reports {view.unreplicated} leases without replicas, although all servers work"
-    is_intact = availability.is_complete and availability.is_all_current and not availability.disk_lost_at
-    if is_intact and (view.recovering_s or view.takeover_s or any(peer.phase != "normal" for peer in view.peers)):
+    is_intact = availability.are_all_connected and availability.is_all_current and not availability.disk_lost_at
+    reports_wait = view.recovering_s or view.takeover_s or any(peer.phase != "normal" for peer in view.peers)
+    if is_intact and reports_wait:
         return "reports a wait, although all servers have compared their intact disks"
     return ""
 
@@ -71,9 +73,10 @@ def _missing_alarm(view: RedundancyView, availability: Availability) -> str:
 
     A server need not warn if it rightly expects no partner, because all are retired or have been gone for very long.
     """
-    is_forgotten = availability.changed_at + availability.stable_s > FORGOTTEN_AFTER_S
+    now = availability.changed_at + availability.stable_s
+    may_be_forgotten = now > FORGOTTEN_AFTER_S  # the run is long enough for a server to forget a partner
     are_retired = bool(availability.retired) and len(availability.declared_down_at) == len(availability.hosts) - 1
-    is_single = not view.peers and (is_forgotten or are_retired)
-    if not is_single and view.unreplicated < view.leases:
+    expects_no_partner = not view.peers and (may_be_forgotten or are_retired)
+    if not expects_no_partner and view.unreplicated < view.leases:
         return f"is alone, but reports only {view.unreplicated} of {view.leases} leases without replicas"
     return ""

@@ -69,21 +69,26 @@ class LanSimulation(Site):
     # --- servers --------------------------------------------------------------------------------
 
     def connectivity_changed(self) -> None:
+        """Check the period that ends now, while ``Availability`` still describes it. Then record the new state."""
         self._check_redundancy()
         self._continuity.check_releases()
         for checker in self._allocation.values():
             checker.checkpoint()
         self._availability.update(self.unplugged)
+        self._note_crashes()
+        for number in self._lost_disks.intersection(self._availability.working_since):
+            self._availability.disk_lost_at[number] = self.now
+            self._lost_disks.remove(number)
+
+    def _note_crashes(self) -> None:
+        """Record which servers are off without a clean stop, and tell the checkers when such a server is back."""
         for host in self._servers:
             if not host.is_up and not host.has_exited:
                 self._crashed.add(host.number)
             elif host.is_up and host.number in self._crashed:
                 self._crashed.remove(host.number)
                 for checker in self._allocation.values():
-                    checker.recovered(host)
-        for number in self._lost_disks.intersection(self._availability.working_since):
-            self._availability.disk_lost_at[number] = self.now
-            self._lost_disks.remove(number)
+                    checker.restarted_after_crash(host)
 
     def _check_redundancy(self) -> None:
         self._continuity.check_replicas()
@@ -96,7 +101,7 @@ class LanSimulation(Site):
         self._availability.thawed_at = self.now
 
     def replace_disk(self, number: int, disk: Disk) -> None:
-        self._availability.replaced.add(self.hosts[number].identity)
+        self._availability.replaced_identities.add(self.hosts[number].identity)
         super().replace_disk(number, disk)
 
     def disk_lost(self, number: int) -> None:
@@ -104,6 +109,7 @@ class LanSimulation(Site):
         self._lost_disks.add(number)
 
     def declare_down(self, number: int) -> None:
+        """Run peer-down, but only for a server that really is off or cannot write."""
         if not self.hosts[number].is_up or self.hosts[number].disk_fails:
             super().declare_down(number)
             self._availability.declared_down_at[number] = self.now
@@ -128,7 +134,7 @@ class LanSimulation(Site):
         """Keep the checks from blaming the servers for a packet that the client network lost."""
         self.observer.trace.log(f"c{client.number} . a packet is lost")
         self.service_reports.forget(client)
-        self._continuity.packet_lost(client)
+        self._continuity.excuse_ignored_requests(client)
         self._allocation[self._segments[client.number]].packet_lost(client)
 
     def answer(self, host: Host, message: Message, granter: int) -> None:
@@ -168,12 +174,12 @@ class LanSimulation(Site):
         if message.message_type == c.RELEASE:
             self._continuity.release_sent(client, servers)
         if message.message_type in (c.RELEASE, c.DECLINE):
-            self._continuity.released(client)
+            self._continuity.stop_checking(client)
         elif message.message_type == c.INFORM:
             return
-        elif client.holds_address and not self._seeks_another_address(client):
+        elif client.holds_address and not self._seeks_another_address(client):  # it wants to keep its lease
             self._continuity.requested(client, servers)
-        elif client.waiting_since is not None:
+        elif client.waiting_since is not None:  # it needs a new lease
             self._allocation[segment].waiting(client, servers)
             if self.now - client.waiting_since > CLIENT_TIMEOUT_S:
                 self.engine.after(2.0, self._pause_unserved, client)
@@ -194,14 +200,15 @@ class LanSimulation(Site):
         if client.address == segment.static_address:
             text = f"{as_text(client.address)} is held by c{client.number} and a device that answers probes"
             self.observer.violation("I1", text, address=client.address)
-        share = (client.lease_ends_at - self.now) / min(x.lease_s for x in self.configurations.in_force(client.number))
+        configured_s = min(version.lease_s for version in self.configurations.in_force(client.number))
+        share = (client.lease_ends_at - self.now) / configured_s
         self._continuity.acknowledged(client, granter, self._reachable(client), share)
         self._allocation[segment].acknowledged(client)
 
     def confirmed(self, client: Client) -> None:
         super().confirmed(client)
         # A Confirm asks for no renewal, so it must not count as an ignored request.
-        self._continuity.packet_lost(client)
+        self._continuity.excuse_ignored_requests(client)
 
     def refused(self, client: Client, address: int, host: Host, is_valid: bool) -> None:
         super().refused(client, address, host, is_valid)

@@ -50,7 +50,7 @@ def play(stage: Stage, name: str) -> None:
     event()
     stage.connectivity_changed()
     stage.run_for(NOTICED_S)
-    stage.exercise()
+    stage.let_clients_act()
 
 
 # --- servers ----------------------------------------------------------------------------------------
@@ -94,7 +94,7 @@ def _start_blocked(stage: Stage, host: DdhcpHost) -> None:
     stage.run_for(BLOCKED_S)
     stage.unplugged = frozenset()
     stage.connectivity_changed()
-    stage.exercise()
+    stage.let_clients_act()
 
 
 def _start_behind(stage: Stage, host: DdhcpHost) -> None:
@@ -113,7 +113,7 @@ def _replace_disk(stage: Stage, host: DdhcpHost, disk: Disk) -> None:
     host.disk = disk
     has_evidence = disk.is_damaged or (disk.node is None and bool(host.routed_address))
     stage.judge.disk_lost(host.number, has_evidence=has_evidence)
-    stage.foreign_disks.add(host.number)
+    stage.with_replaced_disk.add(host.number)
     stage.are_disks_intact = False
 
 
@@ -142,8 +142,8 @@ def _start_before_visitors(stage: Stage, host: DdhcpHost) -> None:
     stage.connectivity_changed()
     stage.run_for(NOTICED_S)
     # Beside a reachable partner, visitors would test nothing: that partner may always answer first.
-    if not stage.is_whole():
-        stage.fill()
+    if not stage.can_all_synchronise():
+        stage.fill_ranges()
 
 
 def _revert(stage: Stage, host: DdhcpHost) -> None:
@@ -151,7 +151,7 @@ def _revert(stage: Stage, host: DdhcpHost) -> None:
 
     Visitors come before and after the revert.
     """
-    stage.wave()
+    stage.visit_all_networks()
     stage.run_for(NOTICED_S)
     # A compiled core cannot be copied. Runs are deterministic, so a second stage provides the snapshot.
     beginning = Stage(stage.layout)
@@ -161,9 +161,9 @@ def _revert(stage: Stage, host: DdhcpHost) -> None:
     host.revert_to(snapshot)
     stage.version_at[host.number] = 0
     stage.connectivity_changed()
-    stage.wave()
+    stage.visit_all_networks()
     stage.run_for(NOTICED_S)
-    if stage.is_whole():
+    if stage.can_all_synchronise():
         _expect_partners(stage, "after a revert")
 
 
@@ -191,8 +191,8 @@ def _pass_time(stage: Stage) -> None:
         parts = math.ceil(seconds / LEAD_S)
         for _ in range(parts):
             stage.run_for(seconds / parts)
-            stage.look_at_status()
-        is_served = any(network.lease_s == LEASE_S for network in stage.fill())
+            stage.report_status_to_judge()
+        is_served = any(network.lease_s == LEASE_S for network in stage.fill_ranges())
     _check_waits(stage, is_served=is_served, were_all_down=were_all_down)
 
 
@@ -203,8 +203,9 @@ def _check_waits(stage: Stage, *, is_served: bool, were_all_down: bool) -> None:
     regarded all their partners as down before that time passed.
     """
     views = [stage.status(host) for host in stage.running()]
-    left_s = 4 * (stage.setup.lease_s - LEASE_S)  # of four lease times; 0 unless the layout has long leases
-    if any(view.recovering_s > left_s or view.unconfirmed_s > 0 for view in views):
+    # Four short lease times have passed. Only a layout with longer leases may have some of a wait left.
+    allowed_left_s = 4 * (stage.setup.lease_s - LEASE_S)
+    if any(view.recovering_s > allowed_left_s or view.unconfirmed_s > 0 for view in views):
         stage.judge.report_wait("a server waits for more than four lease times")
     if any(view.takeover_s > 4 * stage.setup.lease_s for view in views):
         stage.judge.report_wait("a takeover is more than four lease times away")
@@ -238,7 +239,7 @@ def _declare_absent(
 ) -> None:
     """Run the command ``peer-down`` or ``retire`` on ``host`` for a missing partner, which may in fact be running."""
     host.feed(command(peer.address))
-    stage.judge.overruled(host.number)
+    stage.judge.stop_expecting_partner(host.number)
     stage.judge.misled.update(other.number for other in stage.servers if other.identity == peer.address)
 
 
@@ -247,7 +248,8 @@ def _reserve(stage: Stage, host: DdhcpHost) -> None:
     segment = stage.versions[-1]
     device = stage.reserved_hosts.pop(0)
     unused = sorted(segment.open_addresses().difference(stage.had_lease))
-    address = unused[len(unused) // 2] if unused else RANGES[-1].stop + len(segment.reservations)
+    beyond_ranges = RANGES[-1].stop + len(segment.reservations)
+    address = unused[len(unused) // 2] if unused else beyond_ranges
     status = stage.status(host)
     phases = {peer.phase for peer in status.peers}
     # A partner that counts as stopped may be running again beyond a cut, where it does not learn of the reservation.
@@ -283,7 +285,7 @@ def finish(stage: Stage) -> None:
     """Fill the range after the short waits. Then repair everything: the servers must become partners again."""
     stage.observer.trace.log("### the ending")
     stage.run_for(BOOT_WAIT_S)
-    stage.fill()
+    stage.fill_ranges()
     stage.observer.trace.log("### everything is repaired")
     stage.cuts.clear()
     stage.deaf.clear()
@@ -291,8 +293,8 @@ def finish(stage: Stage) -> None:
     for host in stage.servers:
         stage.start(host)
     stage.run_for(NOTICED_S)
-    stage.exercise()
-    stage.fill()
+    stage.let_clients_act()
+    stage.fill_ranges()
     _expect_partners(stage, "although everything is repaired")
     for host in stage.servers:
         view = stage.status(host)

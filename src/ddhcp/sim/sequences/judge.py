@@ -25,25 +25,27 @@ PARTNER_WAIT_S = 105.0  # for which a server that knows of its data loss must wa
 class Promise:
     """A lease as its client knows it.
 
-    ``stored_until``: its expiry at each server that acknowledged it, or said that it had all leases.
-    ``witnesses``: the servers that can know of it and have kept their disks.
+    ``stored_until``, for P1: the servers that certainly store the lease, each with the expiry that it has.
+    ``could_know``, for P2: the servers that had a chance to learn of the lease. A lost disk removes a server from both.
     """
 
     chaddr: bytes
     until: float
     granted_at: float
     stored_until: dict[int, float]
-    witnesses: set[int]
+    could_know: set[int]
 
 
 class Judge:
     """Records leases, and reports broken promises.
 
     ``misled``: the servers that were declared down, have lost their disk, or counted as stopped when an address was
-    reserved. ``is_blind``: see :meth:`note_blind`; for the rest of the run, breaches of P1 and P2 are excused.
-    ``excused``: the number of breaches that were not reported.
+    reserved. ``is_blind``: breaches of P1 and P2 are excused for the rest of the run. ``excused``: their number.
 
-    A server has *evidence* of a data loss if its disk is damaged, or is empty although a partner is configured.
+    A server has *evidence* of a data loss if its disk is damaged, or is empty although a partner is configured. Such a
+    server knows that it may be wrong, so it has no excuse until it has waited ``PARTNER_WAIT_S`` for a partner.
+    Example: A starts with a damaged disk at 0 s, and sees a client choose B at 50 s. If A answers alone before 155 s,
+    a duplicate is a violation. An answer after that makes the run blind.
     """
 
     def __init__(self, observer: Observer) -> None:
@@ -54,46 +56,42 @@ class Judge:
         self.is_blind = False
         # The servers with evidence that they have forgotten leases, and until when each has to expect a partner.
         self._must_wait_until: dict[int, float] = {}
-        self._unstarted: set[int] = set()  # the servers that will find such evidence at their next start
+        self._will_find_evidence: set[int] = set()  # at their next start
 
-    def note_blind(self, server: int) -> None:
-        """Record that a misled server has answered a client without hearing a partner.
-
-        From now on, both new and running leases may be duplicated. A server with evidence of its data loss is excused
-        only after it has waited for ``PARTNER_WAIT_S``, and has seen no partner serve in that time.
-        """
+    def answered_while_misled(self, server: int) -> None:
+        """Record an answer without hearing a partner. The run becomes blind, unless the server had to wait."""
         if self._observer.engine.now >= self._must_wait_until.get(server, 0.0):
             self.is_blind = True
 
     def started(self, server: int) -> None:
         """Record a start, at which a server finds any evidence of a loss."""
-        if server in self._unstarted:
-            self._unstarted.remove(server)
+        if server in self._will_find_evidence:
+            self._will_find_evidence.remove(server)
             self._must_wait_until[server] = self._observer.engine.now + PARTNER_WAIT_S
 
-    def partner_served(self, servers: set[int]) -> None:
+    def saw_partner_serve(self, servers: set[int]) -> None:
         """Record that these servers could see a client choose another server. Their wait for a partner restarts."""
         for server in servers & self._must_wait_until.keys():
             self._must_wait_until[server] = self._observer.engine.now + PARTNER_WAIT_S
 
-    def overruled(self, server: int) -> None:
+    def stop_expecting_partner(self, server: int) -> None:
         """Record that the operator has told a server to expect no partner."""
         self._must_wait_until.pop(server, None)
 
-    def acknowledged(self, address: int, chaddr: bytes, until: float, server: int, witnesses: set[int]) -> None:
-        """Record an ACK, and check that no other client holds the address. ``witnesses``: the servers that can know."""
+    def acknowledged(self, address: int, chaddr: bytes, until: float, server: int, could_know: set[int]) -> None:
+        """Record an ACK, and check that no other client holds the address."""
         held = self.leases.get(address)
         now = self._observer.engine.now
         stored_until = {server: until}
         if held is not None and held.until > now:
-            if held.chaddr == chaddr:
+            if held.chaddr == chaddr:  # a renewal
                 stored_until = held.stored_until | stored_until
-                witnesses = held.witnesses | witnesses
-            elif not held.witnesses:  # to the servers, the address looks like one that was never leased
+                could_know = held.could_know | could_know
+            elif not held.could_know:  # to the servers, the address looks like one that was never leased
                 self.excused += 1
             else:
                 self._breach("P2", f"{as_text(address)} is leased to two clients", address)
-        self.leases[address] = Promise(chaddr, until, now, stored_until, witnesses)
+        self.leases[address] = Promise(chaddr, until, now, stored_until, could_know)
 
     def dropped(self, address: int, chaddr: bytes) -> None:
         """Record that a client has stopped using an address."""
@@ -105,20 +103,21 @@ class Judge:
         self.misled.clear()
         self._must_wait_until.clear()
         for lease in self.leases.values():
-            if lease.stored_until and self._observer.engine.now > lease.granted_at + REPLICATED_S:
+            had_time_to_replicate = self._observer.engine.now > lease.granted_at + REPLICATED_S
+            if lease.stored_until and had_time_to_replicate:  # a lease that no server stores cannot spread
                 lease.stored_until = dict.fromkeys(servers, lease.until)
-                lease.witnesses = set(servers)
+                lease.could_know = set(servers)
 
     def disk_lost(self, server: int, *, has_evidence: bool) -> None:
         """Record that a server no longer stores what it has acknowledged."""
         self.misled.add(server)
         self._must_wait_until.pop(server, None)
-        self._unstarted.discard(server)
+        self._will_find_evidence.discard(server)
         if has_evidence:
-            self._unstarted.add(server)
+            self._will_find_evidence.add(server)
         for lease in self.leases.values():
             lease.stored_until.pop(server, None)
-            lease.witnesses.discard(server)
+            lease.could_know.discard(server)
 
     def unanswered(self, address: int, chaddr: bytes, servers: Iterable[int]) -> None:
         """Check a client whose request for its running lease has reached these servers in vain."""

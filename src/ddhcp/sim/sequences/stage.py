@@ -40,7 +40,7 @@ class Stage(Site):
     """A LAN in which a cut link separates the last server from the others.
 
     Each side has a client that stays awake. A sleeper wakes now and then, a roamer changes sides, and visitors take a
-    lease and vanish. Visitors do not answer probes; the other clients do.
+    lease and vanish. Only the clients that stay awake answer probes.
     """
 
     def __init__(self, layout: Layout, trace: Sink | None = None) -> None:
@@ -56,8 +56,8 @@ class Stage(Site):
         self.versions = [segment]  # of the first network in the shared configuration
         self.version_at = [0] * layout.servers  # by server: the index of its version
         self.off_since = [math.inf] * layout.servers
-        self.foreign_disks: set[int] = set()  # the servers whose disk was lost or copied, until they synchronise
-        self._sides = self.servers[0], self.servers[-1]
+        self.with_replaced_disk: set[int] = set()  # the servers whose disk was lost or copied, until they synchronise
+        self._sides = self.servers[0], self.servers[-1]  # a client's side of a cut is named by a server there
         # In each further network, the first client stays awake, the second sleeps, and the others are visitors.
         groups = [network.clients for network in self._further_networks if network.clients]
         self._roamer = self.clients[layouts.ROAMER]
@@ -69,8 +69,8 @@ class Stage(Site):
         self.are_disks_intact = True
         self.had_lease: set[int] = set()  # the addresses that were ever leased
         self._devices = 0  # counts the visitors, so that each gets a new MAC
-        self._steps = 0  # counts the calls of :meth:`exercise`
-        self.network.cuts["links"] = lambda sender, receiver: not self._can_send(sender, receiver)
+        self._rounds = 0  # counts the calls of :meth:`let_clients_act`
+        self.network.cuts["links"] = lambda sender, receiver: not self._passes_server_link(sender, receiver)
 
     def _numbered(self, *numbers: int) -> list[Client]:
         return [self.clients[number] for number in numbers]
@@ -90,7 +90,7 @@ class Stage(Site):
         for client in self._sleepers:
             client.go_off()
         self.run_for(NOTICED_S)
-        self.look_at_status()
+        self.report_status_to_judge()
 
     def start(self, host: DdhcpHost) -> None:
         """Start a server unless it runs."""
@@ -105,28 +105,35 @@ class Stage(Site):
         """The links that can be cut."""
         return (LAN,) if self.layout.topology == ONE_LINK else (LAN, SERVER_LINK)
 
-    def _can_send(self, one: int, other: int) -> bool:
-        is_across = (one == self._sides[1].number) != (other == self._sides[1].number)
-        is_cut = is_across and self.links[-1] in self.cuts
-        return not is_cut and not self.unplugged & {one, other} and other not in self.deaf
+    def _passes_server_link(self, sender: int, receiver: int) -> bool:
+        """Return whether a datagram between servers arrives, in this direction."""
+        far_side = self._sides[1].number
+        is_across = (sender == far_side) != (receiver == far_side)
+        server_link = self.links[-1]  # with only one link, the servers use the LAN
+        is_cut = is_across and server_link in self.cuts
+        return not is_cut and not self.unplugged & {sender, receiver} and receiver not in self.deaf
 
     def _passes_beacon(self, sender: int, receiver: int) -> bool:
         return super()._passes_beacon(sender, receiver) and receiver not in self.deaf
 
     def send_to_server(self, host: Host, datagram: SendDhcp) -> bool:
         needs_arp = datagram.mac is None and datagram.address in self._by_address
-        return (needs_arp and host.number in self.network.without_neighbours) or super().send_to_server(host, datagram)
+        if needs_arp and host.number in self.network.without_neighbours:
+            return True  # addressed to a server, but lost, since a deaf sender gets no ARP reply
+        return super().send_to_server(host, datagram)
 
     def _can_synchronise(self, one: DdhcpHost, other: DdhcpHost) -> bool:
-        is_open = self._can_send(one.number, other.number) and self._can_send(other.number, one.number)
+        is_open = self._passes_server_link(one.number, other.number) and self._passes_server_link(
+            other.number, one.number
+        )
         return one.is_up and other.is_up and is_open
 
-    def _hears(self, one: DdhcpHost, other: DdhcpHost) -> bool:
-        """Return whether server ``one`` gets any sign of life from ``other``, on the server link or as a beacon."""
-        if one.number in self.foreign_disks:  # after a change of disk, ``one`` may have forgotten the sender
+    def _gets_sign_of_life(self, one: DdhcpHost, other: DdhcpHost) -> bool:
+        """Return whether anything from ``other`` reaches server ``one``, on the server link or as a beacon."""
+        if one.number in self.with_replaced_disk:  # after a change of disk, ``one`` may have forgotten the sender
             return self._can_synchronise(one, other)
         has_beacons = self.layout.topology != ROUTED and self._passes_beacon(other.number, one.number)
-        return other.is_up and (has_beacons or self._can_send(other.number, one.number))
+        return other.is_up and (has_beacons or self._passes_server_link(other.number, one.number))
 
     def connectivity_changed(self) -> None:
         """Apply the cuts, and pass the shared configuration on between servers that reach each other."""
@@ -162,19 +169,19 @@ class Stage(Site):
         """Return the servers that run."""
         return [host for host in self.servers if host.is_up]
 
-    def is_whole(self) -> bool:
+    def can_all_synchronise(self) -> bool:
         """Return whether all servers run and can synchronise."""
         return all(self._can_synchronise(one, other) for one, other in itertools.combinations(self.servers, 2))
 
-    def look_at_status(self) -> None:
+    def report_status_to_judge(self) -> None:
         """Read the servers' status, and record in the judge which are declared down, or that all are synchronised."""
         views = [self.status(host) for host in self.running()]
         down = {peer.address for view in views for peer in view.peers if peer.state == "down"}
         self.judge.misled.update(host.number for host in self.servers if host.identity in down)
-        up = [sum(peer.state == "up" and peer.phase != "unconfirmed" for peer in view.peers) for view in views]
-        if self.is_whole() and min(up) == len(self.servers) - 1:
+        partner_counts = [sum(x.state == "up" and x.phase != "unconfirmed" for x in view.peers) for view in views]
+        if self.can_all_synchronise() and min(partner_counts) == len(self.servers) - 1:
             self.judge.synchronised({host.number for host in self.servers})
-            self.foreign_disks.clear()
+            self.with_replaced_disk.clear()
 
     def transmit(self, client: Client, message: Message, destination: int) -> None:
         segment = self._segments[client.number]
@@ -188,18 +195,21 @@ class Stage(Site):
             self._carry(client, message, destination, servers)
 
     def acknowledged(self, client: Client, host: Host, granter: int, client_state: str) -> None:
+        """Tell the judge of an ACK: whether its server was misled, and which other servers could know of it."""
         server = self.servers[granter]
-        unheard = [other for other in self.servers if other is not server and not self._hears(server, other)]
+        unheard = [
+            other for other in self.servers if other is not server and not self._gets_sign_of_life(server, other)
+        ]
         if unheard and (granter in self.judge.misled or self._has_crossed_partition(client, server, unheard)):
-            self.judge.note_blind(granter)
+            self.judge.answered_while_misled(granter)
         # A DHCPv4 client broadcasts the REQUEST that selects a server, so the other servers see that a partner serves.
         if client_state == "requesting" and not isinstance(client, Client6):
             onlookers = {other.number for other in self.running() if other is not host and self.reaches(client, other)}
-            self.judge.partner_served(onlookers)
+            self.judge.saw_partner_serve(onlookers)
         # Every server must allow for unknown leases of up to one lead time, so all count as knowing such a lease.
         is_short = client.lease_ends_at <= self.now + LEAD_S
-        witnesses = {other.number for other in self.servers if is_short or other not in unheard}
-        self.judge.acknowledged(client.address, client.chaddr, client.lease_ends_at, granter, witnesses)
+        could_know = {other.number for other in self.servers if is_short or other not in unheard}
+        self.judge.acknowledged(client.address, client.chaddr, client.lease_ends_at, granter, could_know)
         self.had_lease.add(client.address)
 
     def _has_crossed_partition(self, client: Client, server: DdhcpHost, unheard: list[DdhcpHost]) -> bool:
@@ -210,7 +220,7 @@ class Stage(Site):
         """
         if not self.layout.has_timer or client is not self._roamer:
             return False
-        is_partitioned = any(other.is_up and not self._hears(other, server) for other in unheard)
+        is_partitioned = any(other.is_up and not self._gets_sign_of_life(other, server) for other in unheard)
         return is_partitioned and not self._is_stop_known()
 
     def _is_stop_known(self) -> bool:
@@ -237,13 +247,15 @@ class Stage(Site):
 
     # --- clients ----------------------------------------------------------------------------------
 
-    def exercise(self) -> None:
+    def let_clients_act(self) -> None:
         """Let the roamer change sides, the residents ask for their leases, and a few visitors come."""
-        self._steps += 1
-        self.look_at_status()
-        self._roamer.host = self._sides[self._steps % 2]
-        self.renew([*self._awake, *self._sleepers] if self._steps % 2 == 0 else self._awake)
-        self.visit(self._visitors[::WAVE] + self._further_visitors)
+        self._rounds += 1
+        self.report_status_to_judge()
+        self._roamer.host = self._sides[self._rounds % 2]
+        do_sleepers_wake = self._rounds % 2 == 0
+        self.renew([*self._awake, *self._sleepers] if do_sleepers_wake else self._awake)
+        two_visitors = self._visitors[::WAVE]
+        self.visit(two_visitors + self._further_visitors)
 
     def renew(self, clients: list[Client]) -> None:
         """Let clients ask all servers for their leases, and those that get no answer ask their own server."""
@@ -252,10 +264,14 @@ class Stage(Site):
             for client in asking:
                 client.begin(state, self.now)
             self.run_for(ANSWERED_S / 2 if asking else 0.0)
-            asking = [client for client in asking if client.state is state]
+            asking = [client for client in asking if client.state is state]  # those that got no answer
         for client in asking:
             self._unanswered(client)
-        without_lease = [client for client in self._sleepers if client in clients and not client.holds_address]
+        self._rejoin_sleepers(clients)
+
+    def _rejoin_sleepers(self, awake: list[Client]) -> None:
+        """Let the sleepers among ``awake`` get a new lease if they have none. Then put all sleepers to sleep."""
+        without_lease = [client for client in self._sleepers if client in awake and not client.holds_address]
         for client in without_lease:
             client.join(self._sides[1])
         self.run_for(ANSWERED_S if without_lease else 0.0)
@@ -276,19 +292,20 @@ class Stage(Site):
             client.go_off()
         return [self._segments[client.number] for client in visitors if client.holds_address]
 
-    def wave(self) -> list[Segment]:
+    def visit_all_networks(self) -> list[Segment]:
         """Let visitors come to every network, like :meth:`visit`."""
         return self.visit(self._visitors + self._further_visitors)
 
     def address_in_use(self, client: Client) -> int:
+        """Return an address in the client's network that has been leased, preferring later ones; or 0."""
         usable = self._segments[client.number].usable(len(self.servers))
         return next((address for address in reversed(self.judge.leases) if address in usable), 0)
 
-    def fill(self) -> set[Segment]:
+    def fill_ranges(self) -> set[Segment]:
         """Let visitors come until they get no more leases. Returns the networks in which any visitor got a lease."""
-        self.look_at_status()
+        self.report_status_to_judge()
         networks: set[Segment] = set()
-        while self.running() and (served := self.wave()):
+        while self.running() and (served := self.visit_all_networks()):
             networks.update(served)
             if len(served) < WAVE:
                 break
