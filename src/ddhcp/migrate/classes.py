@@ -59,9 +59,10 @@ class Classes:
         self._labels = {declared: "declared hosts"} | {self.simplify(x): name for x, name in labels.items()}
         self._names: dict[Condition, str] = {KNOWN: policy.KNOWN}
         self._taken = {policy.KNOWN, *taken}
-        # The classes that have ranges. The order of classes decides which range is tried first, so two subnets share a
-        # class only if their ranges have the same conditions in the same order. That sequence is the key.
-        self._with_ranges: dict[tuple[Condition, ...], Table] = {}
+        # The classes that have ranges. The order of classes decides which range is tried first, so the key is a class's
+        # condition with all that precede it in the subnet. Subnets with ranges for (A, B) and for (A, C) share the
+        # class for A. A subnet with (B, A) needs classes of its own.
+        self._by_range_sequence: dict[tuple[Condition, ...], Table] = {}
         self.tables: list[Table] = []
         self.tags: dict[str, str] = {}
         self.tests_known = False
@@ -76,20 +77,20 @@ class Classes:
 
         return substitute(condition, replace)
 
-    def name_of(self, condition: Condition) -> str:
+    def find_or_add(self, condition: Condition) -> str:
         """Return the name of a client class with this condition, adding one if necessary."""
         self.tests_known |= condition == KNOWN
         return self._names.get(condition) or str(self.add(condition)["name"])
 
     def add(self, condition: Condition) -> Table:
-        """Append a client class to the generated configuration and return its TOML table."""
+        """Append a new class, even if one has this condition, and return its table for the caller to add settings."""
         criteria: Table = {}
         tag = str(condition.field) if isinstance(condition, Atom) and condition.test is Test.TAG else None
         if condition in self._names:  # a class with this condition exists, so the new class just refers to it
-            criteria = {"all-of": [self.name_of(condition)]}
+            criteria = {"all-of": [self.find_or_add(condition)]}
         elif condition == ALWAYS:  # written as "known or not known"
-            criteria = {"any-of": [policy.KNOWN, self.name_of(negate(KNOWN))]}
-        elif tag is None:
+            criteria = {"any-of": [policy.KNOWN, self.find_or_add(negate(KNOWN))]}
+        elif tag is None:  # a tag's class has no criteria, since its reservations list it
             for part in operands(condition, "and"):
                 self._require(part, criteria)
         name = self._unique(self._label(condition))
@@ -108,35 +109,39 @@ class Classes:
         table: Table = {"ranges": ranges.pop(ALWAYS, [])}
         if len(ranges) == 1 and not table["ranges"]:
             condition, table["ranges"] = ranges.popitem()
-            table["only"] = [self.name_of(condition)]
+            table["only"] = [self.find_or_add(condition)]
         sequence: tuple[Condition, ...] = ()
         for condition, spans in ranges.items():
             sequence += (condition,)
-            if sequence not in self._with_ranges:
-                self._with_ranges[sequence] = self.add(condition)
-            self._with_ranges[sequence].setdefault("ranges", []).extend(spans)
+            if sequence not in self._by_range_sequence:
+                self._by_range_sequence[sequence] = self.add(condition)
+            self._by_range_sequence[sequence].setdefault("ranges", []).extend(spans)
         return table if table["ranges"] else {"reservations-only": True}
 
     def _require(self, part: Condition, criteria: Table) -> None:
         """Add one operand of an "and" to a class's ``criteria``, directly or by naming a helper class."""
         if is_negation(part):
-            criteria.setdefault("none-of", []).append(self.name_of(negate(part)))
-            return
+            criteria.setdefault("none-of", []).append(self.find_or_add(negate(part)))
+        elif not self._require_directly(part, criteria):
+            criteria.setdefault("all-of", []).append(self.find_or_add(part))
+
+    def _require_directly(self, part: Condition, criteria: Table) -> bool:
+        """Write ``part`` as one key of ``criteria``. Return False if no key fits, or if that key is in use already."""
         groups = _by_field(operands(part, "or"))
-        # Choose the criterion's key, and the table that gets the key: the class itself, or its ``sends``.
-        table = criteria
-        values = list[object]()
-        if len(groups) > 1:
-            key = "any-of"
-        elif comparisons := [each for each in groups[0] if isinstance(each, Atom) and _is_comparison(each)]:
-            key, values, is_option = _criterion(comparisons)
-            table = criteria.setdefault("sends", {}) if is_option else criteria
-        else:
-            key = "all-of"
-        if key == "all-of" or key in table:  # a key can appear only once, so a second use needs a helper class
-            criteria.setdefault("all-of", []).append(self.name_of(part))
-        else:
-            table[key] = values or [self.name_of(any_of(group)) for group in groups]
+        if len(groups) > 1:  # alternatives that test different things: each group gets a helper class
+            if "any-of" in criteria:
+                return False
+            criteria["any-of"] = [self.find_or_add(any_of(group)) for group in groups]
+            return True
+        comparisons = [each for each in groups[0] if isinstance(each, Atom) and _is_comparison(each)]
+        if not comparisons:
+            return False
+        key, values, belongs_in_sends = _criterion(comparisons)
+        table = criteria.setdefault("sends", {}) if belongs_in_sends else criteria
+        if key in table:
+            return False
+        table[key] = values
+        return True
 
     def _label(self, condition: Condition) -> str:
         """Suggest a class name: the old server's name, or else a description such as "not iPXE"."""
@@ -187,8 +192,9 @@ def _criterion(atoms: list[Atom]) -> tuple[str, list[object], bool]:
             needs_no_wildcard = field == MAC or (atom.test is Test.EQUALS and not atom.offset)
             values.append(atom.value.hex(":") if needs_no_wildcard else match_value(atom))
         return str(field), values, False
-    prefixes = [atom.value.decode("latin-1") for atom in atoms if atom == Atom(Test.STARTS, field, atom.value)]
+    prefixes = [atom.value.decode("latin-1") for atom in atoms if atom.test is Test.STARTS and not atom.offset]
     are_text_prefixes = len(prefixes) == len(atoms) and all(x and x.isascii() and x.isprintable() for x in prefixes)
     if field == VENDOR_CLASS and are_text_prefixes:
         return "vendor-class", list(prefixes), False
-    return option_key(field) if isinstance(field, int) else field, list(map(match_value, atoms)), True
+    key = option_key(field) if isinstance(field, int) else field
+    return key, list(map(match_value, atoms)), True

@@ -37,28 +37,30 @@ class _Family(Protocol[S]):
 class _Interfaces(Generic[S]):
     """Chooses the client ``interfaces`` for one address family. ``wanted``, from ``-c``, overrides the choice.
 
-    ``subnets`` are those that ddhcp will serve. ``given`` has all imported subnets and the old server's interface
-    lists. ``here`` names this machine's interfaces.
+    ``subnets`` are those that ddhcp will serve. ``imported`` has all imported subnets and the old server's interface
+    lists. ``local_interfaces`` names this machine's interfaces.
     """
 
     def __init__(
         self, model: ImportModel, host_network: HostNetwork, subnets: list[S], wanted: Sequence[str], *,
-        given: _Family[S], here: list[str],
+        imported: _Family[S], local_interfaces: list[str],
     ) -> None:  # fmt: skip
         self._model = model
         self._host_network = host_network
-        self._local_interfaces = here
-        self._imported: _Family[S] = given
+        self._local_interfaces = local_interfaces
+        self._imported: _Family[S] = imported
         self._subnets_by_link: dict[str, list[S]] = {}
-        for subnet in given.subnets:
+        for subnet in imported.subnets:
             self._subnets_by_link.setdefault(subnet.link, []).append(subnet)
         attached: dict[S, str] = {subnet: self._interface_of(subnet) for subnet in subnets}
-        self.interfaces = (list(dict.fromkeys(wanted)) or self._choose(attached)) if subnets else []
+        self.interfaces: list[str] = []
+        if subnets:
+            self.interfaces = list(dict.fromkeys(wanted)) or self._choose(attached)
         # Whether this machine has an interface in an imported subnet that is not among the chosen interfaces.
         self.leaves_out_interface = False
         for subnet, name in attached.items():
             if name and name not in self.interfaces and not wanted:
-                self.leaves_out_interface |= name in here
+                self.leaves_out_interface |= name in local_interfaces
                 cause = "the subnet's interface is not in client-interfaces, so only relayed clients are served"
                 model.note(subnet.location, f"{subnet.network} on {name}", cause, Severity.SERVICE)
         if subnets and not self.interfaces:
@@ -77,25 +79,37 @@ class _Interfaces(Generic[S]):
 
     def _choose(self, attached: dict[S, str]) -> list[str]:
         """Return the interfaces to listen on. ``attached`` has each served subnet's interface, or ""."""
-        given = self._imported
-        here = self._local_interfaces
-        listed: list[str] = [name for name in here if _matches(name, given.interfaces)]
+        old_patterns = self._imported.interfaces  # where the old server listened; may contain wildcards
+        matching_here: list[str] = [name for name in self._local_interfaces if _matches(name, old_patterns)]
         names = [name for name in attached.values() if name]
         # The old server's list restricts the choice, unless the files are from a machine with other interface names.
-        if set(names) & set(listed):
-            names = [name for name in names if _matches(name, given.interfaces)]
-        # A subnet without an interface is relayed, and its requests may arrive wherever the old server listened.
-        if not all(attached.values()):
-            in_subnets: list[str] = [self._host_network.interface_in(subnet.network) for subnet in given.subnets]
-            trusts_old_names = listed or not names
-            old_names: list[str] = [name for name in given.interfaces if "*" not in name] if trusts_old_names else []
-            names += [*(listed or filter(None, in_subnets)), *old_names]
+        if set(names) & set(matching_here):
+            names = [name for name in names if _matches(name, old_patterns)]
+        has_relayed_subnet = not all(attached.values())
+        if has_relayed_subnet:
+            names += self._for_relayed_requests(matching_here, has_attached_subnet=bool(names))
+        return self._valid_only(names)
+
+    def _for_relayed_requests(self, matching_here: list[str], *, has_attached_subnet: bool) -> list[str]:
+        """Return the interfaces on which relayed requests may arrive, which is wherever the old server listened.
+
+        ``matching_here``: this machine's interfaces that the old server's list matches.
+        """
+        old_names: list[str] = [name for name in self._imported.interfaces if "*" not in name]
+        if matching_here:
+            return [*matching_here, *old_names]
+        # The old names mean nothing on this machine. Go by its addresses, and keep the names only as a last resort.
+        by_address: list[str] = [self._host_network.interface_in(subnet.network) for subnet in self._imported.subnets]
+        return [*filter(None, by_address), *([] if has_attached_subnet else old_names)]
+
+    def _valid_only(self, names: list[str]) -> list[str]:
+        """Drop repeated and excluded interfaces. Drop and report those that ddhcp would reject."""
         chosen: list[str] = []
         for name in dict.fromkeys(name.partition(":")[0] for name in names):  # the alias eth0:1 is eth0
             if not _NAME.fullmatch(name) or len(chosen) >= MAX_CLIENT_INTERFACES:
                 cause = f"not an interface name, or beyond the limit of {MAX_CLIENT_INTERFACES} interfaces"
                 self._model.note(Location(""), name, cause, Severity.SERVICE)
-            elif not _matches(name, given.excluded_interfaces):
+            elif not _matches(name, self._imported.excluded_interfaces):
                 chosen.append(name)
         return chosen
 
@@ -106,13 +120,14 @@ class ClientInterfaces(_Interfaces[Subnet]):
     def __init__(
         self, model: ImportModel, host_network: HostNetwork, subnets: list[Subnet], wanted: Sequence[str]
     ) -> None:
-        super().__init__(model, host_network, subnets, wanted, given=model, here=host_network.interfaces)
+        super().__init__(model, host_network, subnets, wanted, imported=model, local_interfaces=host_network.interfaces)
         self._relay_links = {IPv4Network(relay): subnet.link for subnet in subnets for relay in subnet.relays}
 
     def unserved_networks(self, served: list[Subnet]) -> list[IPv4Network]:
         """Return the networks on client interfaces that the imported server did not serve.
 
-        ddhcp would serve such a network by default, so the caller gives each a subnet that leases nothing.
+        ddhcp would serve such a network by default, so the caller gives each a subnet that leases nothing. If an
+        interface's addresses are unknown, add a next step that asks the operator to check them.
         """
         candidates = [network for name in self.interfaces for network in self._host_network.networks_on(name)]
         if unknown := [name for name in self.interfaces if not self._host_network.networks_on(name)]:
@@ -122,7 +137,7 @@ class ClientInterfaces(_Interfaces[Subnet]):
             )
             self._model.next_steps[step] = ["reservations-only = true"]
         taken = dict.fromkeys(subnet.network for subnet in served)
-        if unknown or not self.interfaces:
+        if unknown or not self.interfaces:  # any subnet in the old files might then be attached
             candidates += (subnet.network for subnet in self._model.subnets)
         for network in candidates:
             is_new = network not in taken and not any(map(network.overlaps, taken))
@@ -137,15 +152,17 @@ class ClientInterfaces(_Interfaces[Subnet]):
         """
         members = self._subnets_by_link[subnet.link]
         networks = [each.network for each in members]
-        for relay, link in self._relay_links.items():
-            # If the old server sends this relay agent's clients to another link, cut its address out of the networks.
-            for network in [each for each in networks if link != subnet.link and relay[0] in each]:
+        # If the old server sends a relay agent's clients to another link, cut that agent's address out of the networks.
+        for_other_links = [relay for relay, link in self._relay_links.items() if link != subnet.link]
+        for relay in for_other_links:
+            for network in [each for each in networks if relay[0] in each]:
                 networks.remove(network)
                 networks += sorted(network.address_exclude(relay))
         relays = [*(relay for each in members for relay in each.relays), *networks]
         table: Table = {"relays": list(dict.fromkeys(map(str, relays)))}
         name = self._interface_of(subnet)
-        if name in self.interfaces and name != self._host_network.interface_in(subnet.network):
+        is_evident_from_address = name == self._host_network.interface_in(subnet.network)
+        if name in self.interfaces and not is_evident_from_address:
             table["interface"] = name
         return table
 
@@ -156,7 +173,9 @@ class ClientInterfaces6(_Interfaces[Subnet6]):
     def __init__(
         self, model: ImportModel, host_network: HostNetwork, subnets: list[Subnet6], wanted: Sequence[str]
     ) -> None:
-        super().__init__(model, host_network, subnets, wanted, given=model.dhcp6, here=host_network.interfaces6)
+        super().__init__(
+            model, host_network, subnets, wanted, imported=model.dhcp6, local_interfaces=host_network.interfaces6
+        )
 
     def subnet_settings(self, subnet: Subnet6, part: IPv6Network) -> Table:
         """Return the ``relays`` and ``interface`` settings of the [[subnet]] table for ``part``.
@@ -170,7 +189,8 @@ class ClientInterfaces6(_Interfaces[Subnet6]):
         table: Table = {"relays": list(dict.fromkeys(map(str, relays)))} if relays != [part] else {}
         if subnet.interface_ids:
             table["interface-id"] = subnet.interface_ids
-        if name in self.interfaces and name != self._host_network.interface_in(part):
+        is_evident_from_address = name == self._host_network.interface_in(part)
+        if name in self.interfaces and not is_evident_from_address:
             table["interface"] = name
         return table
 

@@ -67,6 +67,11 @@ class Field:
     digits: str = "02x"
     width: int = 1
 
+    @property
+    def is_whole(self) -> bool:
+        """Whether the field is neither sliced nor formatted."""
+        return self == Field(self.name)
+
 
 @dataclass(frozen=True)
 class Template:
@@ -77,13 +82,23 @@ class Template:
 
 @dataclass(frozen=True)
 class Truth:
-    """The conditions under which an expression is true and false. In ISC dhcpd's three-valued logic it may be null."""
+    """The conditions under which an expression is true and false. In ISC dhcpd's three-valued logic it may be null.
+
+    So ``false`` is not always the negation of ``true``. In dhcpd, ``A and B`` is null if A is false, and
+    ``not (A and B)`` therefore holds only if A is true and B is false.
+    """
 
     true: Condition
     false: Condition
 
 
-# A str is an unquoted literal, whose type depends on the context. A tuple is pick-first-value().
+# What an expression, or a part of one, evaluates to:
+#   Condition, Truth    a test, such as: exists user-class
+#   Field               a value from the request: option user-class
+#   tuple of Field      the first of them that the request has: pick-first-value(...)
+#   Template            a text that depends on other settings: config-option domain-name
+#   bytes               a constant: "PXEClient"
+#   str                 an unquoted literal, whose type depends on the context: 10, 0a:0b or 10.0.0.1
 Value = Condition | Truth | Field | Template | bytes | str | tuple[Field, ...]
 
 
@@ -106,7 +121,7 @@ class Dialect:
 
     def condition(self, text: str) -> Condition:
         """Evaluate a Boolean ISC dhcpd or Kea expression. Raises ValueError."""
-        return _boolean(self.evaluate(text)).true
+        return _as_truth(self.evaluate(text)).true
 
     def data(self, value: Value) -> bytes:
         """Return the bytes of a constant expression. Raises ValueError if the value depends on the request."""
@@ -129,7 +144,7 @@ class Dialect:
         if isinstance(right, Field | tuple):
             left, right = right, left
         if isinstance(left, Field):
-            is_number = left.digits == "d" and isinstance(right, str)  # as extract-int() is compared
+            is_number = left.digits == "d" and isinstance(right, str)  # extract-int() = 7 is treated as the text "7"
             data = str(right).encode() if is_number else self.data(right)
             return _field_equals(left, data, is_kea=self.is_kea)
         if not isinstance(left, tuple):
@@ -167,7 +182,12 @@ class _Parser:
         return self._tokens.pop()
 
     def _expression(self) -> Value:
-        """Read comparisons that are joined by "and" and "or"."""
+        """Read comparisons that are joined by "and" and "or".
+
+        Kea gives "and" precedence over "or". dhcpd gives neither precedence, and groups to the right from an
+        unbracketed comparison on. So with comparisons A, B and C, ``A and B or C`` is ``(A and B) or C`` in Kea, but
+        ``A and (B or C)`` in dhcpd.
+        """
         self._nesting += 1
         if self._nesting > MAX_NESTING:
             raise ValueError("the expression is nested too deeply")
@@ -175,15 +195,14 @@ class _Parser:
         pending: list[tuple[Truth, str]] = []  # left operands and operators whose right side is not complete yet
         while operator := self._accept("and", "or"):
             right, is_comparison = self._comparison()
-            # dhcpd gives "and" no precedence over "or", and groups to the right from an unbracketed comparison on.
             groups_to_the_right = operator == "or" if self._dialect.is_kea else is_comparison
             if groups_to_the_right:
-                pending.append((_boolean(value), operator))
+                pending.append((_as_truth(value), operator))
                 value = right
             else:
-                value = self._join(_boolean(value), operator, _boolean(right))
+                value = self._join(_as_truth(value), operator, _as_truth(right))
         for left, operator in reversed(pending):
-            value = self._join(left, operator, _boolean(value))
+            value = self._join(left, operator, _as_truth(value))
         self._nesting -= 1
         return value
 
@@ -199,20 +218,19 @@ class _Parser:
         elif operator:
             value = self._dialect.equals(value, self._operand())
         if is_negated != (operator == "!="):  # "not" and "!=" cancel each other
-            value = Truth(_boolean(value).false, _boolean(value).true)
+            value = Truth(_as_truth(value).false, _as_truth(value).true)
         return value, bool(operator)
 
     def _join(self, left: Truth, operator: str, right: Truth) -> Truth:
         """Apply "and" or "or": in Kea with two truth values, and in dhcpd with null as a third."""
         true = all_of(left.true, right.true) if operator == "and" else any_of((left.true, right.true))
         if self._dialect.is_kea:
-            return _boolean(true)
+            return _as_truth(true)
         if operator == "and":  # null unless the left side is true (tree.c, evaluate_boolean_expression)
             return Truth(true, all_of(left.true, right.false))
         # dhcpd's "or" is null only if both sides are null.
-        is_never_null = left == _boolean(left.true) or right == _boolean(right.true)
-        if is_never_null:
-            return _boolean(true)
+        if _is_never_null(left) or _is_never_null(right):
+            return _as_truth(true)
         return Truth(true, all_of(negate(true), any_of((left.false, right.false))))
 
     def _operand(self) -> Value:
@@ -255,14 +273,15 @@ class _Parser:
     def _kea_option(self, keyword: str) -> Value:
         """Read what follows the keyword of option[43].option[1].hex, relay4[1].hex or vendor[4491].exists."""
         outer = {"relay4": RELAY_AGENT, **_VENDOR_IDENTIFYING}.get(keyword)
-        steps = [str(outer)] if outer else []
+        steps = [str(outer)] if outer else []  # the codes or names, from the outermost option inwards
         suffix = ".option"
         while suffix == ".option":
             self._next("[")
             steps.append(self._next().lower())
             self._next("]")
             suffix = self._next()
-        if steps[1:] in (["*"], ["0"]) and keyword in _VENDOR_IDENTIFYING and suffix == ".exists":  # any enterprise
+        is_any_enterprise = keyword in _VENDOR_IDENTIFYING and steps[1:] in (["*"], ["0"])
+        if is_any_enterprise and suffix == ".exists":
             del steps[1]
         code = self._dialect.option_code(steps[0])
         inner = steps[1:]
@@ -311,13 +330,17 @@ class _Parser:
         raise ValueError(_UNSUPPORTED)
 
 
-def _boolean(value: Value) -> Truth:
+def _as_truth(value: Value) -> Truth:
     """Return a Boolean value as a :class:`Truth`; a plain condition is never null. Raises ValueError."""
     if isinstance(value, Atom | Compound):
         return Truth(value, negate(value))
     if not isinstance(value, Truth):
         raise ValueError(_UNSUPPORTED)
     return value
+
+
+def _is_never_null(truth: Truth) -> bool:
+    return truth.false == negate(truth.true)
 
 
 def _integer(number: int, bits: int) -> bytes:
@@ -350,20 +373,24 @@ def _is_tail(start: str, length: str) -> bool:
 
 def _suffix(field: Field, length: int) -> Field:
     """Select the last ``length`` bytes of a whole field. If the field has a fixed size, count from its start."""
-    if field != Field(field.name):
+    if not field.is_whole:
         raise ValueError(_UNSUPPORTED)
     size = {MAC: _MAC_SIZE, _HARDWARE: len(_ETHERNET) + _MAC_SIZE}.get(str(field.name))
-    return Field(field.name, -length if size is None else max(0, size - length), length)
+    start = -length if size is None else max(0, size - length)
+    return Field(field.name, start, length)
 
 
 def _as_numbers(field: Field, base: str, bits: str, separator: bytes) -> Field:
     """Apply dhcpd's ``binary-to-ascii(BASE, BITS, SEPARATOR, FIELD)``. Raises ValueError."""
-    if base not in _DIGITS or bits not in ("8", "16", "32") or not (separator or field.length == int(bits) // 8):
-        raise ValueError(_UNSUPPORTED)  # without a separator, different values give the same text
-    return replace(field, separator=separator, digits=_DIGITS[base], width=int(bits) // 8)
+    if base not in _DIGITS or bits not in ("8", "16", "32"):
+        raise ValueError(_UNSUPPORTED)
+    width = int(bits) // 8
+    if not separator and field.length != width:
+        raise ValueError(_UNSUPPORTED)  # several numbers without a separator are ambiguous: 1, 11 reads like 11, 1
+    return replace(field, separator=separator, digits=_DIGITS[base], width=width)
 
 
-def _unformatted(field: Field, text: str, separator: str) -> bytes | None:
+def _parse_formatted(field: Field, text: str, separator: str) -> bytes | None:
     """Convert ``text`` back to the bytes that ``field`` would format so. Return None if no bytes give that text."""
     if separator:
         words = text.split(separator)
@@ -383,13 +410,14 @@ def _field_equals(field: Field, given: bytes, *, is_kea: bool) -> Condition:
     """Return the condition that a field, after any slicing and formatting, equals ``given``."""
     data: bytes | None = given
     if field.separator is not None and given:
-        data = _unformatted(field, given.decode("latin-1"), field.separator.decode("latin-1"))
+        data = _parse_formatted(field, given.decode("latin-1"), field.separator.decode("latin-1"))
     if data is None or (field.length is not None and len(data) > field.length):
         return NEVER
     name = field.name
     start = field.start
+    # If the data fill the selected part, the field may go on. Shorter data can match only where the field ends.
     is_prefix = len(data) == field.length
-    if name == _HARDWARE:
+    if name == _HARDWARE:  # convert to a test of the MAC address, which begins at its second byte
         if not start and data[:1] != _ETHERNET:
             return NEVER
         name = MAC
@@ -426,11 +454,12 @@ def _bytes_test(name: int | str, start: int, data: bytes, *, is_prefix: bool, is
 
 def _matches(field: Value, pattern: bytes) -> Condition:
     """Translate dhcpd's ``FIELD ~= "^PXE|iPXE"`` into a condition. Each alternative must be a literal text."""
+    if not isinstance(field, Field) or not field.is_whole or field.name in (MAC, _HARDWARE):
+        raise ValueError(_UNSUPPORTED)
     tests = []
     for alternative in pattern.split(b"|"):
         parts = _LITERAL_PATTERN.fullmatch(alternative)
-        is_whole = isinstance(field, Field) and field == Field(field.name) and field.name not in (MAC, _HARDWARE)
-        if parts is None or not isinstance(field, Field) or not is_whole:
+        if parts is None:
             raise ValueError(_UNSUPPORTED)
         at_start = parts["start"] and not parts["any_before"]
         at_end = parts["end"] and not parts["any_after"]

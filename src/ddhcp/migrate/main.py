@@ -144,7 +144,12 @@ def main(arguments: Sequence[str] | None = None) -> int:
 
 
 def _run(given: argparse.Namespace, progress: output.Progress) -> int:
-    """Do the import that the arguments ask for, print its result, and return the exit status."""
+    """Do the import that the arguments ask for, print its result, and return the exit status.
+
+    The files decide what happens. An old configuration is converted and saved; otherwise ``--output`` is loaded.
+    Captures are compared with that configuration. Leases are stored, unless there is a capture. ``--dry-run`` writes
+    nothing, and without a capture prints the converted configuration instead of the result.
+    """
     files = list(map(Path, given.files))
     captures = list(filter(is_capture, files))
     host_network = _host_network(given)
@@ -160,13 +165,7 @@ def _run(given: argparse.Namespace, progress: output.Progress) -> int:
         elif given.output.exists() or given.keep_config:
             settings = load(given.output)
         else:
-            if lease_count:
-                what = "only leases"
-            elif captures:
-                what = "only captures"
-            else:
-                what = "neither a configuration nor leases"
-            raise ImportFailed(f"the files have {what}, and {given.output} does not exist; pass the configuration too")
+            raise _no_configuration(given.output, has_leases=bool(lease_count), has_captures=bool(captures))
         config = with_leased_prefixes(_config(settings), model.dhcp6.leases.values())
     server = NewServer(settings, config.policy, host_network, _overrides(given).client_interfaces)
     result = Result(model, config, server, given.output, is_converted=generated is not None)
@@ -186,6 +185,16 @@ def _run(given: argparse.Namespace, progress: output.Progress) -> int:
             result.counts = import_leases(model.leases.values(), model.dhcp6.leases.values(), config, result.store)
     print(json.dumps(result.document()) if given.json else "\n".join(result.lines()))
     return 1 if result.comparison is not None and result.comparison.differences else 0
+
+
+def _no_configuration(path: Path, *, has_leases: bool, has_captures: bool) -> ImportFailed:
+    if has_leases:
+        what = "only leases"
+    elif has_captures:
+        what = "only captures"
+    else:
+        what = "neither a configuration nor leases"
+    return ImportFailed(f"the files have {what}, and {path} does not exist; pass the configuration too")
 
 
 def _host_network(given: argparse.Namespace) -> HostNetwork:

@@ -74,15 +74,20 @@ class Levels(ABC, Generic[S]):
         self._without_reservation: dict[S, Parameters] = {subnet: self._evaluate(subnet, None) for subnet in subnets}
         self._inherited_scopes = {id(scope) for subnet in subnets for scope in subnet.scopes}
         self._host_results: dict[object, _HostResult] = {}
+        # The last matching class wins, so the order of these steps is the precedence of the classes that they add.
+        # 1. Set aside who is denied service, which is not inherited like an option.
         denials = {subnet: when_true(each.pop(DENY, UNSET)) for subnet, each in self._without_reservation.items()}
+        # 2. The first decision of each option goes to the subnet, and the others to classes.
         self.subnets: dict[S, Profile] = {subnet: self._subnet_profile(subnet) for subnet in subnets}
         conditional = {
             subnet: {key: decisions[1:] for key, decisions in parameters.items()}
             for subnet, parameters in self._without_reservation.items()
         }
         self._add_classes(conditional, ALWAYS)
+        # 3. Each reservation gets the values in which it differs, and classes for those that are conditional.
         self.hosts = {host: self._host_profile(host, applies) for host, applies in hosts.items()}
-        self._deny(denials)
+        # 4. Add the denials, and move what most subnets share to the global level.
+        self._add_denials(denials)
         self.global_settings = self._extract_global_settings()
 
     @abstractmethod
@@ -90,16 +95,16 @@ class Levels(ABC, Generic[S]):
         """Return the parameters of a subnet, or of one reservation in it."""
 
     @abstractmethod
-    def _check(self, parameters: Parameters, subnet: S) -> None:
-        """Report the imported values that ddhcp cannot reproduce."""
+    def _report_and_trim(self, parameters: Parameters, subnet: S) -> None:
+        """Report the imported values that ddhcp cannot reproduce, and remove from ``parameters`` what it cannot use."""
 
     @abstractmethod
     def _with_defaults(self, profile: Profile, subnet: S) -> Profile:
         """Adapt a subnet's values to ddhcp's defaults."""
 
     @abstractmethod
-    def _reserved(self, host: Host) -> object:
-        """Return what is reserved for a host, or None."""
+    def _reserved_address(self, host: Host) -> object:
+        """Return the address or prefix that is reserved for a host, or None."""
 
     @abstractmethod
     def _pool_key(self, host: Host, subnets: list[S]) -> Hashable:
@@ -112,7 +117,7 @@ class Levels(ABC, Generic[S]):
     def _subnet_profile(self, subnet: S) -> Profile:
         """Return the values that a subnet gives to clients that meet no condition."""
         parameters = self._without_reservation[subnet]
-        self._check(parameters, subnet)
+        self._report_and_trim(parameters, subnet)
         unconditional = {key: decisions[0][1] for key, decisions in parameters.items()}
         return self._with_defaults({key: value for key, value in unconditional.items() if value is not None}, subnet)
 
@@ -120,6 +125,9 @@ class Levels(ABC, Generic[S]):
         """Generate client classes for options that depend on the request. Subnets with equal values share a class.
 
         ``guard`` is a further condition that each of these classes gets.
+
+        Options share a class where their order allows. If the boot file has decisions for A, then B, and the router for
+        B, then A, the classes are A, B and a second A, so that A still wins for the router.
         """
         sharing: dict[tuple[Key, Decisions], list[S]] = {}
         for subnet, parameters in conditional.items():
@@ -127,17 +135,17 @@ class Levels(ABC, Generic[S]):
                 sharing.setdefault(item, []).append(subnet)
         classes: list[ClassSettings[S]] = []
         for (key, decisions), subnets in sharing.items():
-            start = 0  # the last matching class wins, so no decision may use a class before the previous decision's
+            position = 0  # only moves forward, so that the classes of an option are in the order of its decisions
             for condition, value in decisions:
                 wanted = all_of(guard, condition), subnets
-                while start < len(classes) and (classes[start].condition, classes[start].subnets) != wanted:
-                    start += 1
-                if start == len(classes):
+                while position < len(classes) and (classes[position].condition, classes[position].subnets) != wanted:
+                    position += 1
+                if position == len(classes):
                     classes.append(ClassSettings(*wanted))
-                classes[start].profile[key] = value
+                classes[position].profile[key] = value
         self.classes += classes
 
-    def _deny(self, denials: dict[S, Condition]) -> None:
+    def _add_denials(self, denials: dict[S, Condition]) -> None:
         """Deny service to the clients that meet each subnet's condition, with ``only = ["known"]`` or with a class."""
         for subnet, condition in list(denials.items()):
             if condition == negate(KNOWN):  # written as: only = ["known"]
@@ -151,36 +159,44 @@ class Levels(ABC, Generic[S]):
 
     def _host_profile(self, host: Host, subnets: list[S]) -> Profile:
         """Return the values that a reservation must set itself, and tag it for the classes that it needs."""
+        result = self._shared_result(host, subnets)
+        host.tags = host.tags | {result.tag}
+        denials = {substitute(each, lambda atom: _decide_mac_test(atom, host)) for each in result.denials}
+        if denials == {ALWAYS}:
+            return result.profile | {DENY: True}
+        if denials != {NEVER}:  # the denial depends on the request or on the subnet
+            cause = "a host with a reservation is served even if its class or subnet is denied"
+            self._model.note(host.location, self._reserved_address(host) or "", cause, Severity.SERVICE)
+        return dict(result.profile)
+
+    def _shared_result(self, host: Host, subnets: list[S]) -> _HostResult:
+        """Evaluate a host, or return the result of an earlier one that is configured alike, as most are."""
         pool = self._pool_key(host, subnets)
         # The rules that a host shares with its subnets are compared by identity, and its own rules by content.
         scopes = tuple(id(each) if id(each) in self._inherited_scopes else tuple(each) for each in host.scopes)
-        signature = tuple(subnets), pool, frozenset(host.tags), scopes  # most hosts are configured alike
+        signature = tuple(subnets), pool, frozenset(host.tags), scopes
         if signature not in self._host_results:
             self._host_results[signature] = self._evaluate_host(host, subnets)
-        result = self._host_results[signature]
-        host.tags = host.tags | {result.tag}
-        denials = {substitute(each, lambda atom: _decide_mac_test(atom, host)) for each in result.denials}
-        if denials not in ({ALWAYS}, {NEVER}):  # the denial depends on the request or on the subnet
-            cause = "a host with a reservation is served even if its class or subnet is denied"
-            self._model.note(host.location, self._reserved(host) or "", cause, Severity.SERVICE)
-        return result.profile | ({DENY: True} if denials == {ALWAYS} else {})
+        return self._host_results[signature]
 
     def _evaluate_host(self, host: Host, subnets: list[S]) -> _HostResult:
-        """Compute the settings in which a reservation differs from its subnets and classes."""
-        result = _HostResult({}, f"hosts {len(self._host_results) + 1}", set())
+        """Compute the settings in which a reservation differs, and add classes for those that do not fit into it."""
+        result = _HostResult(profile={}, tag=f"hosts {len(self._host_results) + 1}", denials=set())
         with_reservation = {subnet: self._evaluate(subnet, host) for subnet in subnets}
         differences: dict[S, Parameters] = {subnet: {} for subnet in subnets}
         for subnet, parameters in with_reservation.items():
-            self._check(parameters, subnet)
-            excluded = negate(resolve(subnet.guard, host)) if self._reserved(host) else NEVER
+            self._report_and_trim(parameters, subnet)
+            # A subnet's guard otherwise moves into the conditions of its ranges, which a reserved address bypasses.
+            excluded = negate(resolve(subnet.guard, host)) if self._reserved_address(host) else NEVER
             result.denials.add(any_of((when_true(parameters.pop(DENY, UNSET)), excluded)))
             general = self._without_reservation[subnet]
             for key in parameters | general:
                 decisions = parameters.get(key, UNSET)
                 if key in result.profile or decisions == specialise(general.get(key, UNSET), host):
-                    continue
-                # A value fits into the reservation only if it is unconditional, and the same in all subnets.
-                if len(decisions) == 1 and all(each.get(key, UNSET) == decisions for each in with_reservation.values()):
+                    continue  # the reservation has the value already, or inherits it
+                is_unconditional = len(decisions) == 1
+                is_same_in_all_subnets = all(each.get(key, UNSET) == decisions for each in with_reservation.values())
+                if is_unconditional and is_same_in_all_subnets:
                     result.profile[key] = decisions[0][1]
                 else:
                     differences[subnet][key] = decisions
@@ -192,7 +208,9 @@ class Levels(ABC, Generic[S]):
         profiles = list(self.subnets.values())
         global_settings = Profile()
         local = self._local_keys()
-        for key in [key for key in profiles[0] if key not in local and all(key in each for each in profiles)]:
+        # A subnet that lacks a value would inherit the global one, so all subnets must have the key.
+        candidates = [key for key in profiles[0] if key not in local and all(key in each for each in profiles)]
+        for key in candidates:
             value, count = Counter(each[key] for each in profiles).most_common(1)[0]
             if count > len(profiles) // 2 and not any(isinstance(each[key], IncompleteAddresses) for each in profiles):
                 global_settings[key] = value
@@ -227,7 +245,7 @@ class Levels4(Levels[Subnet]):
     def _evaluate(self, subnet: Subnet, host: Host | None) -> Parameters:
         return evaluate(self._model, subnet, host)
 
-    def _check(self, parameters: Parameters, subnet: Subnet) -> None:
+    def _report_and_trim(self, parameters: Parameters, subnet: Subnet) -> None:
         """Report an unknown address of dnsmasq, routes without a default route, and a differing DDNS domain."""
         note = self._model.note
         location = subnet.location
@@ -240,10 +258,8 @@ class Levels4(Levels[Subnet]):
         routes = [value for code in (ROUTES, MICROSOFT_ROUTES) for _, value in parameters.get(code, ()) if value]
         if ROUTERS in parameters and not all(map(default_gateway, routes)):
             note(location, subnet.network, "ddhcp adds the default route to the classless static routes (RFC 3442)")
-        ddns_domains, option_domains = [
-            {(value or b"").strip(b".").lower() for _, value in decisions}
-            for decisions in (parameters.pop(DNS_DOMAIN, UNSET), parameters.get(DOMAIN_NAME, UNSET))
-        ]
+        ddns_domains = _domains(parameters.pop(DNS_DOMAIN, UNSET))  # removed, since ddhcp has no such setting
+        option_domains = _domains(parameters.get(DOMAIN_NAME, UNSET))
         if self._model.ddns.enabled_at and ddns_domains != option_domains:
             cause = "ddhcp registers names under the option domain-name, which differs from the DDNS domain here"
             note(location, subnet.network, cause, Severity.OPERATION)
@@ -253,7 +269,7 @@ class Levels4(Levels[Subnet]):
         given = {key: value for key, value in profile.items() if value != derived.get(key)}
         return {ROUTERS: None, DNS_SERVERS: None} | given  # else ddhcp would supply defaults
 
-    def _reserved(self, host: Host) -> object:
+    def _reserved_address(self, host: Host) -> object:
         return host.address
 
     def _pool_key(self, host: Host, subnets: list[Subnet]) -> Hashable:
@@ -262,7 +278,9 @@ class Levels4(Levels[Subnet]):
     def _local_keys(self) -> set[Key]:
         """Return the options that must stay in their subnets. A router may be global if it suits every subnet."""
         first = next(iter(self.subnets.values()))[ROUTERS]
-        is_shared = all(each[ROUTERS] == first and _is_on_link(first, subnet) for subnet, each in self.subnets.items())
+        is_shared = all(
+            each[ROUTERS] == first and _suits_subnet(first, subnet) for subnet, each in self.subnets.items()
+        )
         return {key for key in _PER_SUBNET if key != ROUTERS or not is_shared}
 
     def _report_reserved_routers(self) -> None:
@@ -282,7 +300,12 @@ class Levels4(Levels[Subnet]):
                 self._model.note(host.location, host.address, cause, Severity.SERVICE)
 
 
-def _is_on_link(routers: bytes | None, subnet: Subnet) -> bool:
+def _domains(decisions: Decisions) -> set[bytes]:
+    return {(value or b"").strip(b".").lower() for _, value in decisions}
+
+
+def _suits_subnet(routers: bytes | None, subnet: Subnet) -> bool:
+    """Return whether a routers option is empty, or is a single address in the subnet."""
     return not routers or (len(routers) == 4 and IPv4Address(routers) in subnet.network)
 
 

@@ -67,19 +67,20 @@ def derived_options(subnet: Subnet) -> dict[Key, bytes]:
 
 def evaluate(model: ImportModel, subnet: Subnet, host: Host | None = None) -> Parameters:
     """Return the options and lease times of an imported subnet, or of one reservation in it. Raises ValueError."""
-    # ddhcp tries the ranges of classes before those of the subnet.
-    pools = [(index, pool.condition) for index, pool in enumerate(subnet.pools) if pool.ranges]
-    pools.sort(key=lambda pair: pair[1] == ALWAYS)
+    in_pool = partial(_in_pool, model, subnet, host)
+    dynamic_pools = [(index, pool.condition) for index, pool in enumerate(subnet.pools) if pool.ranges]
     reserved = host.address if host else None
-    if not reserved and not pools:  # only clients with a reserved address are served here
-        reserved = subnet.network[0]
+    if reserved or not dynamic_pools:
+        # A subnet without ranges serves only reserved addresses, for which its network address stands in.
+        pools = model.pools_of_reserved(subnet, reserved or subnet.network[0])
+        return across_pools(pools, host, in_pool, note=lambda index, cause: None)
 
-    def note(at: int, cause: str) -> None:
-        if not reserved:
-            model.note(subnet.pools[at].location, "-".join(map(str, subnet.pools[at].ranges[0])), cause)
+    def note(index: int, cause: str) -> None:
+        model.note(subnet.pools[index].location, "-".join(map(str, subnet.pools[index].ranges[0])), cause)
 
-    pools = model.pools_of_reserved(subnet, reserved) if reserved else pools
-    return across_pools(pools, host, partial(_in_pool, model, subnet, host), note)
+    # ddhcp tries the ranges of classes before those of the subnet, which admit everyone.
+    dynamic_pools.sort(key=lambda pair: pair[1] == ALWAYS)
+    return across_pools(dynamic_pools, host, in_pool, note)
 
 
 def across_pools(
@@ -90,14 +91,18 @@ def across_pools(
 
     ``pools``: each pool's index and admission condition. ``in_pool(index)`` returns a pool's parameters. ``note(index,
     cause)`` is called if two pools with different parameters may admit the same client.
+
+    Example: the first pool admits only phones and sets the router r1, and the second admits all and sets r2. The merged
+    router is ``((ALWAYS, r2), (is_phone, r1))``: the pools appear in reverse, since the last match wins.
     """
-    usable = [(at, condition) for at, each in pools if (condition := resolve(each, host)) != NEVER]
+    resolved = [(at, resolve(admission, host)) for at, admission in pools]
+    usable = [(at, admission) for at, admission in resolved if admission != NEVER]
     if not usable:
         return in_pool(None)
     results = {at: in_pool(at) for at, _ in usable}
-    for (one, first), (other, second) in combinations(usable, 2):
-        if results[one] != results[other] and not excludes(first, second):
-            note(other, "a client that may also use another range gets the options and lease time of that range")
+    for (earlier, earlier_admission), (later, later_admission) in combinations(usable, 2):
+        if results[earlier] != results[later] and not excludes(earlier_admission, later_admission):
+            note(later, "a client that may also use another range gets the options and lease time of that range")
     # A client that no pool admits gets no address, so the last pool's values can serve as the default for everyone.
     usable[-1] = usable[-1][0], ALWAYS
     merged: Parameters = {}
@@ -110,7 +115,7 @@ def across_pools(
     return merged
 
 
-def applying(inherited: list[list[Rule]], host: Host | None, pool: int | None) -> Parameters:
+def apply_rules(inherited: list[list[Rule]], host: Host | None, pool: int | None) -> Parameters:
     """Return the parameters that the rules set for a client with the reservation ``host`` and an address in ``pool``.
 
     The subnet's scopes (``inherited``) are applied first, then the reservation's scopes. A scope that encloses both,
@@ -123,21 +128,21 @@ def applying(inherited: list[list[Rule]], host: Host | None, pool: int | None) -
 
 def _in_pool(model: ImportModel, subnet: Subnet, host: Host | None, pool: int | None) -> Parameters:
     """Return the parameters of a client in one pool, including the old server's derived and default values."""
-    parameters = applying(subnet.scopes, host, pool)
+    parameters = apply_rules(subnet.scopes, host, pool)
     model.derive(parameters)
     defaults: dict[Key, object] = {**derived_options(subnet)}
     given = {key for key, decisions in parameters.items() if decisions != UNSET}
-    if BOOT_FILE in given or (BOOT_FILE_NAME in given and given & {TFTP_SERVER_NAME, SERVER_NAME}):
-        # Otherwise ddhcp would choose siaddr.
+    is_booting = BOOT_FILE in given or (BOOT_FILE_NAME in given and given & {TFTP_SERVER_NAME, SERVER_NAME})
+    if is_booting:  # write the old server's default for siaddr, since ddhcp would otherwise choose its own
         defaults[NEXT_SERVER] = subnet.default_next_server or IncompleteAddresses()
     for key, value in defaults.items():
         parameters[key] = first_set(parameters.get(key, UNSET), ((ALWAYS, value),))
     if not model.ddns.enabled_at:
         parameters.pop(DNS_DOMAIN, None)
-    return sent(parameters, host, OWN_OPTIONS)
+    return to_configure(parameters, host, OWN_OPTIONS)
 
 
-def sent(parameters: Parameters, host: Host | None, own: Collection[int]) -> Parameters:
+def to_configure(parameters: Parameters, host: Host | None, own: Collection[int]) -> Parameters:
     """Return the parameters that belong in ddhcp's configuration.
 
     Left out are unset parameters, sub-options (which are packed into their options by now), and the options in ``own``,
@@ -155,4 +160,6 @@ def sent(parameters: Parameters, host: Host | None, own: Collection[int]) -> Par
 
 def specialise(decisions: Decisions, host: Host | None) -> Decisions:
     """Simplify an imported option's conditional values for the client with the reservation ``host``."""
-    return prune([(resolve(condition, host), value) for condition, value in decisions]) if decisions[1:] else decisions
+    if len(decisions) <= 1:  # the same for all clients
+        return decisions
+    return prune([(resolve(condition, host), value) for condition, value in decisions])

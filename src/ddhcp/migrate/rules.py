@@ -88,11 +88,17 @@ def collect(rules: Iterable[Rule], resolve: Callable[[Condition], Condition]) ->
 
 
 def prune(entries: list[tuple[Condition, Any]]) -> Decisions:
-    """Remove unreachable and redundant entries from a list of (match condition, value) pairs. The last match wins."""
+    """Shorten a list of (condition, value) pairs, of which the last match wins, without changing any client's value.
+
+    Example: ``(ALWAYS, a), (X, b), (X, c), (Y, c)`` loses ``(X, b)``, which the next pair overrides. If Y implies X,
+    it loses ``(Y, c)`` too, which changes nothing.
+    """
+    # From the last pair to the first, drop the pairs that a later one overrides for all their clients.
     reachable: list[tuple[Condition, Any]] = []
     for condition, value in reversed(entries):
         if condition != NEVER and not any(implies(condition, later) for later, _ in reachable):
             reachable.append((_widen(condition, [later for later, _ in reachable]), value))
+    # From the first pair to the last, drop the pairs whose clients have that value already.
     needed: list[tuple[Condition, Any]] = []
     for condition, value in reversed(reachable):
         if not _is_redundant(condition, value, needed):
@@ -116,16 +122,17 @@ def _is_redundant(condition: Condition, value: object, earlier: list[tuple[Condi
         if its_value == value and implies(condition, other):
             return True
         if its_value != value and not excludes(condition, other):
-            break
+            break  # this entry may give some of the clients another value
     return False
 
 
 def combine(function: Callable[..., Any], *inputs: Decisions) -> Decisions:
     """Derive a client-dependent parameter from others, calling ``function`` on each combination of their values.
 
+    Example: ``combine(min, ((ALWAYS, 600), (X, 60)), ((ALWAYS, 300),))`` is ``((ALWAYS, 300), (X, 60))``.
     Raises ValueError if there are too many combinations.
     """
-    combinations: Decisions = ((ALWAYS, ()),)
+    combinations: Decisions = ((ALWAYS, ()),)  # each value is a tuple of the arguments for ``function`` so far
     for decisions in inputs:
         pairs = [(all_of(one, other), (*values, value)) for one, values in combinations for other, value in decisions]
         if sum(condition != NEVER for condition, _ in pairs) > MAX_COMBINATIONS:

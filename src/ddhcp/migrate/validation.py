@@ -39,15 +39,18 @@ def select_subnets(model: ImportModel, within: IPv4Network | IPv6Network | None)
     common_options = set.intersection(*map(_options, model.subnets)) if model.subnets else set()
     assigning = set[Subnet]()
     chosen: list[Subnet] = []
+    # In this order, a subnet that overlaps a chosen one lies inside the one that was chosen last.
     for subnet in sorted(model.subnets, key=lambda each: each.network):
         network = subnet.network
         if within is not None and not (isinstance(within, IPv4Network) and network.subnet_of(within)):
             continue
-        _check_pools(subnet, model)
+        _trim_pools(subnet, model)
         if subnet in with_hosts or any(pool.ranges for pool in subnet.pools):
             assigning.add(subnet)
-        elif _options(subnet) <= common_options or _encloses_another(subnet, model):
-            continue
+        elif _options(subnet) <= common_options:
+            continue  # it has neither addresses nor options of its own
+        elif _encloses_another(subnet, model):
+            continue  # it has no addresses, and would displace the subnet inside it
         if not is_servable(network):
             model.note(subnet.location, network, "not served; a subnet is a unicast /8 to /30", Severity.SERVICE)
         elif chosen and network.subnet_of(chosen[-1].network):
@@ -85,7 +88,7 @@ def is_servable(network: IPv4Network) -> bool:
     return MIN_PREFIX_LEN <= network.prefixlen <= MAX_PREFIX_LEN and is_host_address(int(network[0]))
 
 
-def _check_pools(subnet: Subnet, model: ImportModel) -> None:
+def _trim_pools(subnet: Subnet, model: ImportModel) -> None:
     """Remove the ranges that are invalid or that no client may use, and the parts that earlier ranges cover."""
     taken: list[Range] = []
     for pool in subnet.pools:
@@ -104,7 +107,9 @@ def _check_pools(subnet: Subnet, model: ImportModel) -> None:
                 free = without((first, last), taken)
                 pool.ranges += free
                 taken += free
-                if free != [(first, last)] and len({each.condition for each in subnet.pools}) > 1:
+                was_trimmed = free != [(first, last)]
+                # If all pools admit the same clients, it does not matter which of them has an address.
+                if was_trimmed and len({each.condition for each in subnet.pools}) > 1:
                     cause = "addresses that are also in another range are left to that one"
                 elif UNSUPPORTED in atoms(condition):
                     cause = "the range is now open to more clients, as ddhcp cannot evaluate its class"
@@ -130,8 +135,8 @@ def select_hosts(
     claimed = set[tuple[str, object, str]]()
     for host, host_subnets in _located_hosts(model, subnets, within):
         if host_subnets:
-            is_local = host.subnets is not None or len(host_subnets) == 1
-            validate_identifiers(host, host_subnets[0].link if is_local else "", claimed, model)
+            applies_everywhere = host.subnets is None and len(host_subnets) > 1
+            claim_identifiers(host, "" if applies_everywhere else host_subnets[0].link, claimed, model)
         if len(selected) >= MAX_RESERVATIONS:
             model.note(host.location, "", f"the limit is {MAX_RESERVATIONS} reservations", Severity.SERVICE)
         elif host_subnets and host.identity != NEVER:
@@ -167,7 +172,7 @@ def _is_part_of_a_link(subnets: list[Subnet], links: Counter[str]) -> bool:
     return any(count < links[link] for link, count in counts.items())
 
 
-def validate_identifiers(host: Host, link: str, claimed: set[tuple[str, object, str]], model: ImportModel) -> None:
+def claim_identifiers(host: Host, link: str, claimed: set[tuple[str, object, str]], model: ImportModel) -> None:
     """Remove and report the identifiers of a host that are invalid, or that another reservation on ``link`` has.
 
     ``claimed`` collects the identifiers in use, as (kind, value, link). A ``link`` of "" means all links.
@@ -180,13 +185,7 @@ def validate_identifiers(host: Host, link: str, claimed: set[tuple[str, object, 
         usable = []
         for value in dict.fromkeys(getattr(host, kind)):
             text = value.lower() if isinstance(value, str) else value.hex(":")
-            if kind == "called":
-                is_valid = is_name(value)
-            elif kind == "macs":
-                is_valid = _is_mac(value)
-            else:
-                is_valid = 0 < len(value) < 256
-            if not is_valid:
+            if not _is_valid_identifier(kind, value):
                 model.note(host.location, text, "not a valid identifier for a host", Severity.SERVICE)
             elif (kind, text, link) in claimed or (model.last_host_wins and (kind, text, "") in claimed):
                 model.note(host.location, text, "dropped; another reservation has this identifier", Severity.SERVICE)
@@ -194,6 +193,12 @@ def validate_identifiers(host: Host, link: str, claimed: set[tuple[str, object, 
                 claimed.add((kind, text, link))
                 usable.append(value)
         setattr(host, kind, usable)
+
+
+def _is_valid_identifier(kind: str, value: bytes | str) -> bool:
+    if isinstance(value, str):
+        return is_name(value)
+    return _is_mac(value) if kind == "macs" else 0 < len(value) < 256
 
 
 def _merge_by_address(hosts: list[Host], model: ImportModel) -> list[Host]:
@@ -222,6 +227,7 @@ def select_switches(model: ImportModel, subnets: list[Subnet], subnets6: list[Su
                 model.note(subnet.location, subnet.network, f"{key} is now {str(value).lower()} for all subnets")
         if value != ddhcp_default:
             settings[key] = value
+    # DHCPv4 decides on rapid-commit, and DHCPv6 only if there is no IPv4 subnet.
     if not subnets and Counter(subnet6.rapid_commit for subnet6 in subnets6).most_common(1)[0][0]:
         settings[_RAPID_COMMIT] = True
     is_on = _RAPID_COMMIT in settings

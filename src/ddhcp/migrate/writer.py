@@ -77,14 +77,17 @@ def write(model: ImportModel, host_network: HostNetwork, overrides: Overrides) -
     links = ClientInterfaces(model, host_network, subnets, overrides.client_interfaces)
     links6 = ClientInterfaces6(model, host_network, subnets6, overrides.client_interfaces)
     try:
-        global_settings, entries = _policy(model, subnets, subnets6, links, links6, overrides)
+        global_settings, entries = _build_tables(model, subnets, subnets6, links, links6, overrides)
     except ValueError as error:
         raise ImportFailed(f"{error}; simplify the classes, or import fewer subnets with --network") from None
     top_level = _interface_settings(links, links6, overrides)
     options = global_settings.pop("options", {})
     options6 = global_settings.pop("options6", {})
-    model.advise(overrides.network if subnets6 else overrides.network or _ALL_IPV4)
-    model.next_steps |= model.dhcp6.next_steps if subnets6 else {}
+    if subnets6:
+        model.advise(overrides.network)
+        model.next_steps |= model.dhcp6.next_steps
+    else:
+        model.advise(overrides.network or _ALL_IPV4)  # the old server keeps any IPv6 ranges
     name_resolution.add_steps(model, subnets, entries["subnet"], options)
     ddns_table, key = ddns.convert(model, overrides.key_file)
     tables = [
@@ -101,7 +104,7 @@ def write(model: ImportModel, host_network: HostNetwork, overrides: Overrides) -
     return Output("\n".join([comment, *(title + _assignments(table) for title, table in tables if table)]), key)
 
 
-def _policy(
+def _build_tables(
     model: ImportModel, subnets: list[Subnet], subnets6: list[Subnet6], links: ClientInterfaces,
     links6: ClientInterfaces6, overrides: Overrides,
 ) -> tuple[Table, dict[str, list[Table]]]:  # fmt: skip
@@ -136,11 +139,12 @@ def _policy(
 def _server_settings(model: ImportModel, entries: dict[str, list[Table]]) -> Table:
     """Return the [dhcp] settings that the generated subnets, classes and reservations need."""
     keys = {key for tables in entries.values() for table in tables for key in (*table, *table.get("sends", ()))}
+    has_ipv6 = any(":" in table["network"] for table in entries["subnet"])
     settings = {
         # The old servers also match the port that a switch has added without relaying.
         "trust-option-82": any(key in (CIRCUIT_ID, REMOTE_ID) or key.startswith(f"{RELAY_AGENT}.") for key in keys),
         "route-prefixes": model.dhcp6.routes_prefixes and "prefix-pools" in keys,
-        "server-duid": any(":" in table["network"] for table in entries["subnet"]) and model.dhcp6.server_duid,
+        "server-duid": has_ipv6 and model.dhcp6.server_duid,
     }
     return {key: value for key, value in settings.items() if value}
 
@@ -173,10 +177,10 @@ class _Builder:
         self._subnets = subnets
         self._hosts = hosts
         self._levels = levels = Levels4(model, subnets, hosts)
-        self._has_one_link = len({subnet.link for subnet in subnets}) == 1
         # ddhcp's class "known" covers only the reservations that apply in the client's subnet. Where the old server
         # tests for a reservation in any subnet, the hosts that may be reserved elsewhere must be listed too.
-        elsewhere = [host for host in model.hosts if host.address and not (self._has_one_link and host in hosts)]
+        known_everywhere = hosts if len({subnet.link for subnet in subnets}) == 1 else {}
+        elsewhere = [host for host in model.hosts if host.address and host not in known_everywhere]
         declared = any_of((KNOWN, *(host.identity for host in elsewhere)))
         self._classes = Classes(model.class_names, declared, {tag for host in hosts for tag in host.tags})
         self._global_times = _times([levels.global_settings])
@@ -228,7 +232,7 @@ class _Builder:
     def _restriction(self, subnets: list[Subnet], *, is_needed: bool = False) -> Table:
         """Return the key that limits a class or reservation to ``subnets``.
 
-        If those are all, it is usually left out.
+        If those are all subnets, return nothing unless the key ``is_needed``.
         """
         is_needed = is_needed or len(subnets) < len(self._subnets)
         return {"subnets": [str(each.network) for each in subnets]} if is_needed else {}
@@ -251,7 +255,8 @@ class _Builder:
         settings = host_settings(host, self._classes.tags, self._model)
         settings |= self._table(self._levels.hosts[host], self._all_times, host.location)
         # A reservation that only fixes an address has no effect in other subnets, so it needs no list of subnets.
-        if settings or self._classes.tables or self._classes.tests_known or not host.address:
+        may_affect_classes = self._classes.tables or self._classes.tests_known
+        if settings or may_affect_classes or not host.address:
             table |= self._restriction(self._hosts[host])
         return label_table(host) | table | settings
 

@@ -68,8 +68,8 @@ class DhcpdSection:
             for each in record.entries("staticmap"):
                 with context.reporting(each, f"staticmap {each.text('mac')} {each.text('ipaddr')}", Severity.SERVICE):
                     self._declared_in[self._host(each, record, subnet)] = subnet
-        self._place_hosts()
-        for subnet, record in subnets.items():
+        self._extend_hosts_to_all_interfaces()
+        for subnet, record in subnets.items():  # the pools come last, since they may admit only the mapped hosts
             for each in (record, *record.entries("pool")):
                 with context.reporting(each, f"a range of {record.name}", Severity.SERVICE):
                     self._pool(each, subnet, [] if each is record else self._options.of_pool(each))
@@ -91,7 +91,7 @@ class DhcpdSection:
         if not self._firewall.can_serve(record.name):
             raise ValueError("the firewall does not serve an interface that is off, or has no static IPv4 address")
         has_address = record.name in self._firewall.addresses
-        network, implied = self._link(record) if has_address else self._guess_link(record)
+        network, implied = self._network_and_defaults(record) if has_address else self._guess_network(record)
         first_interface = self._interfaces[0]  # pfSense keeps the settings of the whole server there
         if is_set(first_interface, "alwaysbroadcast") and not self._is_kea:
             implied.append(Rule(BROADCAST, True))
@@ -103,7 +103,7 @@ class DhcpdSection:
         scopes = [common, implied, self._options.of_interface(record)]
         return Subnet(record.location, network, scopes=scopes, switches=switches)
 
-    def _link(self, record: Record) -> tuple[IPv4Network, list[Rule]]:
+    def _network_and_defaults(self, record: Record) -> tuple[IPv4Network, list[Rule]]:
         """Return an interface's network, and the router and DNS servers that the firewall implies there."""
         firewall = self._firewall
         address = self._firewall.addresses[record.name]
@@ -120,7 +120,7 @@ class DhcpdSection:
                 self._context.note(record, address.network, cause)
         return address.network, rules
 
-    def _guess_link(self, record: Record) -> tuple[IPv4Network, list[Rule]]:
+    def _guess_network(self, record: Record) -> tuple[IPv4Network, list[Rule]]:
         """If the file lacks an interface's address, guess its network from the range, and report the guess."""
         first, last = _range(record)
         network = self._context.host_network.network_of(first, last)
@@ -158,16 +158,29 @@ class DhcpdSection:
         mode = record.text("denyunknown")
         if mode == "disabled" or not is_set(record, "denyunknown"):
             return passes_lists
-        # The mappings without an address on other interfaces. Those without ``subnets`` count as KNOWN in every subnet.
-        mapped_elsewhere = [host for host, home in self._declared_in.items() if home is not subnet and not host.address]
-        known_anywhere = any_of((DECLARED, *(host.identity for host in mapped_elsewhere if host.subnets)))
+        known_anywhere = self._mapped_on_any_interface(subnet)
         if mode != "class":
             return all_of(passes_lists, known_anywhere)
-        known_here = all_of(KNOWN, negate(any_of(host.identity for host in mapped_elsewhere if not host.subnets)))
+        known_here = self._mapped_on_interface(subnet)
         if self._is_kea:
             return all_of(passes_lists, known_here)
         # dhcpd admits a client that matches any one of the pool's "allow" statements.
         return all_of(not_denied, any_of((known_here, all_of(any_of(allowed), known_anywhere))))
+
+    def _mapped_on_any_interface(self, subnet: Subnet) -> Condition:
+        """Return the condition, for use in ``subnet``, that a client has a static mapping on some interface."""
+        # DECLARED misses a mapping that has no address and applies only on another interface.
+        missed = [host for host in self._addressless_elsewhere(subnet) if host.subnets]
+        return any_of((DECLARED, *(host.identity for host in missed)))
+
+    def _mapped_on_interface(self, subnet: Subnet) -> Condition:
+        """Return the condition that a client has a static mapping on the interface of ``subnet``."""
+        # KNOWN also holds for another interface's mapping that was extended to all interfaces.
+        extended = [host for host in self._addressless_elsewhere(subnet) if not host.subnets]
+        return all_of(KNOWN, negate(any_of(host.identity for host in extended)))
+
+    def _addressless_elsewhere(self, subnet: Subnet) -> list[Host]:
+        return [host for host, home in self._declared_in.items() if home is not subnet and not host.address]
 
     def _host(self, record: Record, interface: Record, subnet: Subnet) -> Host:
         """Convert a ``<staticmap>``. With Kea, its client identifier counts only if it has no MAC address."""
@@ -182,7 +195,7 @@ class DhcpdSection:
         self._note_unsupported(record)
         return host
 
-    def _place_hosts(self) -> None:
+    def _extend_hosts_to_all_interfaces(self) -> None:
         """If a device's only static mapping has no address, apply the mapping on all interfaces, as dhcpd does."""
         mappings = Counter(host.identity for host in self._declared_in)
         for host in self._declared_in:

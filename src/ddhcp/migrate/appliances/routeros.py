@@ -88,14 +88,14 @@ class RouterOs:
         model = self._context.model
         for server in self._servers:
             with context.reporting(server.record, f"server {server.record.text('name')}", Severity.SERVICE):
-                self._server(server)
+                self._add_server(server)
         for record in self._export.entries[LEASES]:
             model.progress(f"{record.location.file}: line {record.location.line}")
             what = f"lease {record.text('address')} {record.text('mac-address')}"
             with context.reporting(record, what, Severity.SERVICE):
                 model.hosts.append(self._host(record))
         for server in self._servers:
-            self._finish(server)
+            self._finish_server(server)
         for network in self._options.networks:
             if not any(network.addresses.overlaps(subnet.network) for subnet in self._subnets):
                 cause = "left out, as no enabled server leases addresses there"
@@ -107,7 +107,7 @@ class RouterOs:
 
     # --- servers ---
 
-    def _server(self, server: _Server) -> None:
+    def _add_server(self, server: _Server) -> None:
         """Add a server's subnets and pools. Raises ValueError."""
         if server.record.text("interface")[:1] in ("", "*"):  # an export shows a deleted interface as an ID such as *A
             raise ValueError("the server has no interface, so RouterOS does not run it")
@@ -134,16 +134,18 @@ class RouterOs:
     def _ranges(self, server: _Server) -> Iterator[tuple[Range, Condition]]:
         """Yield each range of a server, with the condition that a client must meet to use the range.
 
-        Most clients use the server's own pool. A static lease or a matcher may send its clients to another pool.
+        Most clients use the server's own pool. A static lease or a matcher may send its clients to another pool, and
+        those clients then no longer use the server's. A static lease with a pool is tagged with that pool's name.
         """
         ranges = self._export.ranges
         usual = self._export.ranges(server.record, "address-pool")
-        leases = {_pool_of(each): each for each in self._pooled_leases if server.is_named_by(each)}
+        lease_by_pool = {_pool_of(each): each for each in self._pooled_leases if server.is_named_by(each)}
         special: list[tuple[list[Range], Condition]] = [
-            *((ranges(each, "address"), Atom(Test.TAG, pool)) for pool, each in leases.items()),
+            *((ranges(each, "address"), Atom(Test.TAG, pool)) for pool, each in lease_by_pool.items()),
             *((ranges(each, "address-pool"), condition) for each, condition in server.matchers),
         ]
         special = [(spans, condition) for spans, condition in special if spans and spans != usual]
+        # For each range, the conditions of which any one admits a client.
         clients = {span: [negate(any_of(condition for _, condition in special))] for span in usual}
         for spans, condition in special:
             for span in spans:
@@ -162,7 +164,7 @@ class RouterOs:
         network = self._options.network_at(address)
         return network.addresses.prefixlen if network else address.max_prefixlen
 
-    def _finish(self, server: _Server) -> None:
+    def _finish_server(self, server: _Server) -> None:
         """Put a server's subnets into one shared network, and report the server's settings that ddhcp lacks."""
         record = server.record
         subnets = [subnet for subnet, origin in self._subnets.items() if origin.server is server]
@@ -237,7 +239,8 @@ class RouterOs:
         origin = self._subnets[subnet]
         if self._options.network_at(address) == self._options.network_at(origin.address):
             return []
-        return [*(Rule(rule.key, None) for rule in subnet.scopes[0]), *self._rules_at(origin.server, address)]
+        unset_all = [Rule(rule.key, None) for rule in subnet.scopes[0]]
+        return unset_all + self._rules_at(origin.server, address)
 
     def _default_lease_s(self, server: Record) -> int:
         """Return the default lease time of this RouterOS version. Report it if it is uncertain and in use."""
@@ -268,7 +271,7 @@ class RouterOs:
         elif record.text("address") not in ("", "0.0.0.0"):
             host.address = IPv4Address(record.text("address"))
             rules = self._overriding_rules(self._subnet_of_lease(host.address, servers), host.address) + rules
-        if servers != self._servers:
+        if servers != self._servers:  # the lease is for only some servers
             host.subnets = [subnet for subnet, origin in self._subnets.items() if origin.server in servers]
         host.scopes = [rules]
         self._note_unsupported(record)

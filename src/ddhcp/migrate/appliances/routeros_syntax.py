@@ -68,8 +68,10 @@ def parse(text: str, name: str) -> Iterator[Command]:
         is_absolute = words[0].startswith("/") or head[:1] in (["ip"], ["ipv6"])
         path = (head[:verb_at] if is_absolute else menu + head[:verb_at])[:_MAX_MENU]
         is_scripting = words[0].startswith(":") or words[-1].endswith(("do=", "else=", "error="))
-        if verb or (first_property < len(words) and not is_scripting):
+        has_properties = first_property < len(words)
+        if verb or (has_properties and not is_scripting):
             yield Command(" ".join(path), verb, properties(words[first_property:], location, variables), is_nested)
+        # A path without a verb selects the menu. A path with a verb does so only if no menu is selected yet.
         if is_absolute and (not verb or not menu):
             menu = path
 

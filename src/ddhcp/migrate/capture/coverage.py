@@ -35,7 +35,8 @@ class Coverage:
             return
         self._classes.update(each.name for each in applied.classes)
         host = applied.reservation
-        # A request from another subnet than that of the reserved address does not test the reservation.
+        # ``applied.reserved`` is None if the request is from another subnet than that of the reserved address. Such a
+        # request does not test the reservation.
         if host is not None and host.address == applied.reserved:
             self._reservations.add(host)
         if not applied.denied:

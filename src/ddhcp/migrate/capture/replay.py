@@ -171,8 +171,10 @@ class _Server:
         discover = replace(request, ciaddr=NO_ADDRESS, options=options)
         subnet = self._links.subnet_at(exchange.address)
         is_attached = subnet is not None and (server_address in subnet.network or subnet.interface == link.name)
-        if not request.giaddr and not exchange.is_on_link and not is_attached:
-            discover.giaddr = request.ciaddr  # in place of the relay agent, which a routed renewal does not name
+        is_routed_renewal = not request.giaddr and not exchange.is_on_link and not is_attached
+        if is_routed_renewal:
+            # The DISCOVER would come through a relay agent, whose address is unknown. The client's own stands in.
+            discover.giaddr = request.ciaddr
         return self._ask(discover, link.name, server_address if discover.giaddr else c.BROADCAST_ADDRESS)
 
     def _ask(self, request: Message, link: str, destination: int) -> Outcome:
@@ -182,16 +184,18 @@ class _Server:
         data = replace(request, xid=self._xid).encode()
         asked_at = self._now
         subnet = self._links.subnet_at(request.giaddr)
-        place = (link, subnet and subnet.network)
+        place = (link, subnet and subnet.network)  # the link, and the relay agent's subnet if there is one
         for _ in range(_ATTEMPTS):
             event = events.DhcpReceived(link, data, request.giaddr or request.ciaddr, destination)
             reply = self._reply_among(self._node.handle(event, self._now))
             outcome, reason = self._decision(request, asked_at)
-            if reply is not None or outcome == "ignored" or (place, reason) in self._in_vain:
+            is_hopeless = outcome == "ignored" or (place, reason) in self._in_vain
+            if reply is not None or is_hopeless:
                 break
-            if (reply := self._wait(self._patience_s)) is not None:
+            reply = self._wait(self._patience_s)  # the node may answer once it has claimed a block
+            if reply is not None:
                 break
-        else:
+        else:  # no attempt was answered
             self._in_vain.add((place, reason))
         _, reason = self._decision(request, asked_at)
         self._coverage.note(self._node.inspect.client_policy(request, link, is_unicast(destination)))

@@ -141,7 +141,7 @@ class Dnsmasq:
         wanted = tuple(value[1:] for value in values[1:] if value[:1] == "*")
         unwanted = tuple(value for value in values[1:] if value[:1] not in ("", "*"))
         path = locate(values[0], location.file)
-        if not values[0] or path.name == "trust-anchors.conf":
+        if not values[0] or path.name == "trust-anchors.conf":  # that file has only DNSSEC keys
             return
         for each in in_directory(path) if path.is_dir() else [path]:
             if each == path or (each.name.endswith(wanted or "") and not each.name.endswith(unwanted)):
@@ -185,7 +185,7 @@ class Dnsmasq:
         if ":" in rest[0]:
             self._service6.ranges.append(parse_range(location, f"dhcp-range={','.join(values)}", sets, requires, rest))
             return
-        first, last, *more = [*rest, ""][: max(2, len(rest))]  # pads a lone address with an empty ``last``
+        first, last, *more = rest if len(rest) > 1 else [*rest, ""]
         if last == "proxy":
             self.switch_off.keeps_port = True
             self.switch_off.services.add("a PXE proxy")
@@ -285,18 +285,19 @@ class Dnsmasq:
                 mac_patterns.append(_mac_pattern(value))
             elif value[0] == "[":
                 addresses6 += self._host_address6(location, value)
-            elif not _host_field(host, value):
+            elif not _apply_host_field(host, value):
                 not_ethernet.append(value)
         for value in not_ethernet:  # dnsmasq still finds the host by its other identifiers
             severity = Severity.OPERATION if host.macs or host.client_ids else Severity.SERVICE
             self.model.note(location, value, 'not an Ethernet address; a client identifier needs "id:"', severity)
-        if mac_patterns:
+        if mac_patterns:  # a client's own dhcp-host takes precedence over a wildcard
             self._wildcard_host(host, all_of(any_of(mac_patterns), negate(KNOWN)))
         # Without a MAC address or client identifier, dnsmasq recognises the host by the name that it sends.
         if host.identity == NEVER and host.hostname:
             host.called = [host.hostname]
             host.hostname = ""
-        if host.identity != NEVER or not mac_patterns:
+        has_only_wildcards = bool(mac_patterns) and host.identity == NEVER
+        if not has_only_wildcards:
             self._hosts[host] = addresses6
             for tag in host.tags:
                 # A client has the tag if the reservation that applies to it has the tag.
@@ -367,7 +368,8 @@ class Dnsmasq:
             raise ValueError("wildcards in option values are not supported")
         data, kind = value_of(code, values[2:]) if any(values[2:]) else (b"", Kind.BYTES)
         test = Atom(Test.STARTS if kind is Kind.BYTES else Test.EQUALS, code, data)
-        is_anywhere = kind is Kind.STRING or (kind is Kind.U32 and len(data) == 1)  # dhcp-common.c, match_bytes
+        # dnsmasq finds a text, or a number of one byte, anywhere in the option (dhcp-common.c, match_bytes).
+        is_anywhere = kind is Kind.STRING or (kind is Kind.U32 and len(data) == 1)
         self._service.tags.set(tag_of(values[0]), _contains(code, data) if is_anywhere else test)
 
     def _name_match(self, location: Location, values: list[str]) -> None:
@@ -388,7 +390,7 @@ class Dnsmasq:
 
         ``key`` is the parameter to switch on.
         """
-        if any(values) or key == BROADCAST:
+        if any(values) or key == BROADCAST:  # only dhcp-broadcast applies to all clients if it names no tag
             flag = Tagged(location, [tag_of(value) for value in values if value], [Rule(key, True)])
             self._service.flags.append(flag)
             self._service6.flags += [flag] if key == DENY else []
@@ -507,7 +509,7 @@ class Dnsmasq:
             host.scopes.insert(0, [Rule(DEFAULT_DOMAIN, self.domain_at(host.address).encode() or None)])
 
 
-def _host_field(host: Host, value: str) -> bool:
+def _apply_host_field(host: Host, value: str) -> bool:
     """Apply a field of a dhcp-host line. Return False if it is a hardware address of another kind than Ethernet."""
     # A MAC address has five colons or five hyphens. Before the form with colons, "01-" is the hardware type Ethernet.
     looks_like_mac = value.count(":") == 5 or value.count("-") == 5

@@ -51,6 +51,7 @@ DEFAULT_LEASE_S = 3600
 MIN_LEASE_S = 120
 OWN_ADDRESS = IPv4Address(0)  # in an option, 0.0.0.0 stands for dnsmasq's address
 PROTOCOL_TAG = "dhcpv6"  # dnsmasq sets it for every DHCPv6 request
+_NO_ROLE = 0  # in place of an option code
 DEFAULT_DOMAIN = "default-domain"  # the value of option 15 unless a dhcp-option sets it
 
 
@@ -126,6 +127,7 @@ class SubnetBuilder:
         for setting in (*service.options, *service.boots, *service.flags) if networks else ():
             for tag in sorted({tag.lstrip("!") for tag in setting.tags} - known_tags):
                 cause = "nothing sets this tag; if it names an interface, import on the old server"
+                # If every network's interface is known, the tag names none of them, and dnsmasq ignored the line too.
                 severity = Severity.OPERATION if all(interfaces.values()) else Severity.OPTIONS
                 model.note(setting.location, f"tag:{tag}", cause, severity)
 
@@ -159,14 +161,18 @@ class SubnetBuilder:
 
         So if a range requires a tag that no line sets, that tag is probably the name of the interface.
         """
-        listed = self._model.interfaces
-        here = self._host_network.interface_in(network)
-        required = [tag for each in ranges for tag in each.requires if tag not in self._defined_tags and tag[:1] != "!"]
-        if here and (here in listed or here in required):
-            return here
-        if required and (required[0] in listed or all(required[0] in each.requires for each in ranges)):
-            return required[0]
-        return listed[0] if len(set(listed)) == 1 and "*" not in listed[0] else here
+        listed = self._model.interfaces  # by the lines interface=
+        local = self._host_network.interface_in(network)
+        required = (tag for each in ranges for tag in each.requires if not tag.startswith("!"))
+        unset_tags = [tag for tag in required if tag not in self._defined_tags]
+        if local and (local in listed or local in unset_tags):
+            return local  # this machine and the configuration agree
+        if unset_tags:
+            tag = unset_tags[0]
+            if tag in listed or all(tag in each.requires for each in ranges):
+                return tag
+        listens_on_only_one = len(set(listed)) == 1 and "*" not in listed[0]
+        return listed[0] if listens_on_only_one else local
 
     def _subnet(self, network: IPv4Network, ranges: list[Range], interface: str) -> Subnet:
         """Build the subnet of one network, with a pool for each range and the rules that apply on ``interface``."""
@@ -174,28 +180,35 @@ class SubnetBuilder:
         subnet = Subnet(ranges[0].location, network, switches=service.switches)
         ranges = ranges[::-1]  # dnsmasq tries the last one first
         pools = [(each, Atom(Test.POOL, at)) for at, each in enumerate(ranges)]
-        # A client's tags before dnsmasq has chosen its range (early), and with the tags that the range sets (late).
-        early = service.tags.evaluate([(interface, ALWAYS)])
-        late = service.tags.evaluate([(interface, ALWAYS), *((tag, pool) for each, pool in pools for tag in each.sets)])
+        # dnsmasq chooses a range by the client's tags, and the range then adds tags of its own.
+        tags_before_range = service.tags.evaluate([(interface, ALWAYS)])
+        tags_with_range = service.tags.evaluate(
+            [(interface, ALWAYS), *((tag, pool) for each, pool in pools for tag in each.sets)]
+        )
         for each in ranges:
             subnet.pools.append(
-                Pool(each.location, [(each.first, each.last)] if each.last else [], matches(each.requires, early))
+                Pool(
+                    each.location,
+                    [(each.first, each.last)] if each.last else [],
+                    matches(each.requires, tags_before_range),
+                )
             )
         own_roles = (ROUTERS, DNS_SERVERS) if service.has_dns else (ROUTERS,)
         defaults = [Rule(code, OWN_ADDRESS.packed) for code in own_roles]
         defaults.append(Rule(BROADCAST_ADDRESS, subnet.network[-1].packed))
         settings = [Tagged(subnet.location, [], defaults, has_own_address=True), *service.options]
         options = [self._with_own_address(each, network) for each in settings]
-        subnet.default_next_server = self._own_address(network, DNS_SERVERS if service.has_dns else 0)
+        # This machine's address counts as dnsmasq's only if, like dnsmasq, it answers DNS queries there.
+        subnet.default_next_server = self._own_address(network, DNS_SERVERS if service.has_dns else _NO_ROLE)
         subnet.scopes = [
             [Rule(LEASE_TIME, each.lease_s, pool) for each, pool in pools],
             [Rule(DEFAULT_DOMAIN, self._domain(each), pool) for each, pool in pools],
             [Rule(DOMAIN_NAME, DEFAULT_DOMAIN)],  # a marker, which ``_derive`` replaces with the domain
-            select(options, late),
+            select(options, tags_with_range),
             # An option that matches without the range's tags wins over an option that needs them.
-            select([each for each in options if each.tags], late, early),
-            select(service.boots, late),
-            select(service.flags, early),
+            select([each for each in options if each.tags], tags_with_range, tags_before_range),
+            select(service.boots, tags_with_range),
+            select(service.flags, tags_before_range),
         ]
         return subnet
 
@@ -209,7 +222,10 @@ class SubnetBuilder:
         return None
 
     def _own_address(self, network: IPv4Network, role: int) -> IPv4Address | None:
-        """Return dnsmasq's own address for use in option ``role`` (such as routers), or None if it is unknown."""
+        """Return dnsmasq's own address for use in option ``role``, such as routers.
+
+        Return None if the address is unknown, or is that of this machine, which does not provide that service.
+        """
         own = self._host_network.address_in(network)
         return own if own and role not in self._host_network.missing_roles(own) else None
 
@@ -219,7 +235,7 @@ class SubnetBuilder:
         def fill(rule: Rule) -> Rule:
             if not isinstance(rule.value, bytes):
                 return rule
-            own = self._own_address(network, rule.key if isinstance(rule.key, int) else 0)
+            own = self._own_address(network, rule.key if isinstance(rule.key, int) else _NO_ROLE)
             parts = [rule.value[at : at + 4] for at in range(0, len(rule.value), 4)]
             replacement = own.packed if own else b""
             data = b"".join(part if any(part) else replacement for part in parts)

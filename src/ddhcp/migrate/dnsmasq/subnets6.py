@@ -87,25 +87,30 @@ class SubnetBuilder6:
 
     def _place(self, given: Range6) -> None:
         """Record a range under its network. A range with ``constructor:`` is recorded once for each prefix it gets."""
-        note = self._model.note
-        expanded = self._constructed(given) if given.constructor else [(given, "")]
+        expanded = self._expand_constructor(given) if given.constructor else [(given, "")]
         for each, interface in expanded:
             network = IPv6Network((each.first, each.length), strict=False)
             self._networks.setdefault(network, []).append(each)
             self._interfaces[network] = interface or self._interfaces.get(network) or self._interface_of(network, each)
+        if expanded:
+            self._placed.append((given, expanded[0][0].first))
+        self._report_changes(given, [interface for _, interface in expanded])
+
+    def _report_changes(self, given: Range6, interfaces: list[str]) -> None:
+        """Report what ddhcp does differently for a range. ``interfaces`` has an entry for each prefix that it got."""
+        note = self._model.note
         if given.has_slaac or self._service.advertises:
             cause = (
                 "ddhcp sends no router advertisements; leave them to dnsmasq where it serves no DHCPv6, or run radvd"
             )
             note(given.location, given.text, cause, Severity.SERVICE if given.serves_dhcp else Severity.OPERATION)
-        self._placed += [(given, each.first) for each, _ in expanded[:1]]
         if not given.serves_dhcp:
             return
-        if not expanded:
+        if not interfaces:
             cause = "not imported, as the interface has no known IPv6 prefix; pass --address ADDRESS%IFACE/64"
             note(given.location, given.text, cause, Severity.SERVICE)
             return
-        if given.constructor and not self._can_follow(given, expanded[0][1]):
+        if given.constructor and not self._can_follow(given, interfaces[0]):
             cause = "the prefix is now fixed as the interface has it today; edit the subnet if your provider changes it"
             note(given.location, given.text, cause, Severity.SERVICE)
         if given.is_deprecated:
@@ -120,7 +125,7 @@ class SubnetBuilder6:
         known = [(name, each) for name, each in self._host_network.addresses6 if not each.is_link_local]
         excluded = self._model.dhcp6.excluded_interfaces
         is_wild = "*" in template.constructor
-        listening = self._model.dhcp6.interfaces if is_wild else ["*"]
+        listening = self._model.dhcp6.interfaces if is_wild else ["*"]  # only a wildcard is limited to these
         found = [
             (name, each) for name, each in known
             if name and fnmatchcase(name, template.constructor) and _matches(name, listening)
@@ -131,7 +136,7 @@ class SubnetBuilder6:
             found = [("" if is_wild else template.constructor, each) for name, each in known if not name]
         return found
 
-    def _constructed(self, template: Range6) -> list[tuple[Range6, str]]:
+    def _expand_constructor(self, template: Range6) -> list[tuple[Range6, str]]:
         """Expand a range with ``constructor:`` into a range for each prefix, with the prefix's interface."""
         addresses = self._constructor_addresses(template)
         named_interface = "" if "*" in template.constructor else template.constructor
@@ -139,7 +144,9 @@ class SubnetBuilder6:
         if self._can_follow(template, first_interface):
             names = dict.fromkeys(name for name, _ in addresses) or [template.constructor]
             prefixes = {
-                self._followed(interface, [each for name, each in addresses if name == interface]): interface
+                self._representative_prefix(
+                    interface, [each for name, each in addresses if name == interface]
+                ): interface
                 for interface in names
             }
         else:
@@ -156,14 +163,14 @@ class SubnetBuilder6:
 
         The range must be for a /64, and the interface must have no fixed range and no prefix shorter than /64.
         """
-        own = [each for name, each in self._host_network.addresses6 if name == interface]
-        written = [each.first for each in self._service.ranges if not each.constructor]
-        is_mixed = any(first in _link_of(each) for each in own for first in written)
-        is_wider = any(each.network.prefixlen < LINK_BITS for each in own)
-        return bool(interface) and template.length == LINK_BITS and not is_mixed and not is_wider
+        addresses = [each for name, each in self._host_network.addresses6 if name == interface]
+        fixed_starts = [each.first for each in self._service.ranges if not each.constructor]
+        has_fixed_range = any(start in _link_of(address) for address in addresses for start in fixed_starts)
+        has_wider_prefix = any(address.network.prefixlen < LINK_BITS for address in addresses)
+        return bool(interface) and template.length == LINK_BITS and not has_fixed_range and not has_wider_prefix
 
-    def _followed(self, interface: str, addresses: list[IPv6Interface]) -> IPv6Network:
-        """Return the network that stands for the prefixes of an interface."""
+    def _representative_prefix(self, interface: str, addresses: list[IPv6Interface]) -> IPv6Network:
+        """Choose and record the network that stands for all prefixes of an interface, unless one is recorded."""
         for network in self._follows:
             if self._interfaces.get(network) == interface:
                 return network
@@ -191,26 +198,28 @@ class SubnetBuilder6:
         else:
             subnet.shared_network = self._host_network.interface_in(network)
         local = [(interface, ALWAYS), (PROTOCOL_TAG, ALWAYS)]
-        # A client's tags before dnsmasq has chosen its range (early), and with the tags that the range sets (late).
-        early = service.tags.evaluate(local)
+        # dnsmasq chooses a range by the client's tags, and the range then adds tags of its own.
+        tags_before_range = service.tags.evaluate(local)
         dynamic = [each for each in reversed(ranges) if each.is_dynamic]
         for each in dynamic:
-            pool = Pool6(each.location, each.first, each.last or each.first, condition=matches(each.requires, early))
+            pool = Pool6(
+                each.location, each.first, each.last or each.first, condition=matches(each.requires, tags_before_range)
+            )
             subnet.pools.append(pool)
         in_pool = [Atom(Test.POOL, at) for at in range(len(dynamic))]
         # The range that gives its lease time and tags to a client without an address from a pool.
         fallback = next((each for each in reversed(ranges) if not each.is_dynamic), ranges[-1])
         used = [(fallback, negate(any_of(in_pool))), *zip(dynamic, in_pool, strict=True)]
-        late = service.tags.evaluate([*local, *((tag, pool) for each, pool in used for tag in each.sets)])
+        tags_with_range = service.tags.evaluate([*local, *((tag, pool) for each, pool in used for tag in each.sets)])
         options = [self._with_addresses(each, network) for each in self._settings(subnet.location, ranges)]
         subnet.scopes = [
             [Rule(VALID, each.lease_s, pool) for each, pool in used],
-            select(options, late),
+            select(options, tags_with_range),
             # An option that matches without the range's tags wins over an option that needs them.
-            select([each for each in options if each.tags], late, early),
-            select(service.flags, early),
+            select([each for each in options if each.tags], tags_with_range, tags_before_range),
+            select(service.flags, tags_before_range),
         ]
-        self._note_unset_tags(set(late))
+        self._note_unset_tags(set(tags_with_range))
         return subnet
 
     def _note_unset_tags(self, evaluated: set[str]) -> None:
@@ -240,15 +249,20 @@ class SubnetBuilder6:
             keeps_placeholder = code == DNS_SERVERS and network in self._follows and not self._host_network.stated6
 
             def expand(address: IPv6Address) -> list[IPv6Address]:
-                return [address] if keeps_placeholder and address == _GLOBAL else self._expand(address, network)
+                return (
+                    [address]
+                    if keeps_placeholder and address == _GLOBAL
+                    else self._resolve_placeholder(address, network)
+                )
 
             data = rule.value.encode(code, expand)
-            is_incomplete = _GLOBAL in rule.value and not (keeps_placeholder or self._expand(_GLOBAL, network))
-            return replace(rule, value=IncompleteAddresses(data) if is_incomplete else data or None)
+            if _GLOBAL in rule.value and not expand(_GLOBAL):  # the server's address is unknown
+                return replace(rule, value=IncompleteAddresses(data))
+            return replace(rule, value=data or None)
 
         return replace(setting, rules=list(map(encode, setting.rules)))
 
-    def _expand(self, address: IPv6Address, network: IPv6Network) -> list[IPv6Address]:
+    def _resolve_placeholder(self, address: IPv6Address, network: IPv6Network) -> list[IPv6Address]:
         """Expand an address in an option: ::, fd00:: and fe80:: are placeholders for the server's own addresses."""
         known = self._host_network.addresses6
         interface = self._interfaces[network]
@@ -257,7 +271,9 @@ class SubnetBuilder6:
             return [each for each in on_link if each in network][:1]
         if address == _UNIQUE_LOCAL:
             return [each for each in on_link if each.packed[0] == _UNIQUE_LOCAL.packed[0]][:1]
-        return [each for each in on_link if each.is_link_local][:1] if address == _LINK_LOCAL else [address]
+        if address == _LINK_LOCAL:
+            return [each for each in on_link if each.is_link_local][:1]
+        return [address]
 
     def _advise_radvd(self) -> bool:
         """If ddhcp takes over a range that dnsmasq advertises, add a radvd.conf to the next steps and return True."""
@@ -271,19 +287,27 @@ class SubnetBuilder6:
             "dnsmasq stops its router advertisements for the ranges that you remove, and IPv6 clients then lose "
             "their prefix and default route. Install radvd first, with this in /etc/radvd.conf:"
         )
-        self._model.dhcp6.next_steps[step] = [line for each in links.items() for line in radvd_lines(self._link(*each))]
+        self._model.dhcp6.next_steps[step] = [
+            line for each in links.items() for line in radvd_lines(self._advertised_link(*each))
+        ]
         return True
 
     def _advertised_resolvers(self, values: Mapping[Key, object], network: IPv6Network) -> list[IPv6Address]:
         """Return the DNS servers for router advertisements: those of the option, or else the server itself."""
-        own = self._expand(_LINK_LOCAL, network) or self._expand(_GLOBAL, network)
+        own = self._resolve_placeholder(_LINK_LOCAL, network) or self._resolve_placeholder(_GLOBAL, network)
         given = values.get(DNS_SERVERS, Addresses(own if self._has_dns else ()))
-        servers = [x for each in given for x in self._expand(each, network)] if isinstance(given, Addresses) else []
-        if network in self._follows:  # radvd has no way to name the router's address in a changing prefix
-            servers = [own[0] if own and [each] == self._expand(_GLOBAL, network) else each for each in servers]
+        servers = (
+            [x for each in given for x in self._resolve_placeholder(each, network)]
+            if isinstance(given, Addresses)
+            else []
+        )
+        if network in self._follows and own:
+            # radvd cannot name the router's address in a changing prefix, so prefer its link-local address.
+            changing = self._resolve_placeholder(_GLOBAL, network)
+            servers = [own[0] if each in changing else each for each in servers]
         return servers
 
-    def _link(self, interface: str, networks: _Ranges) -> Link:
+    def _advertised_link(self, interface: str, networks: _Ranges) -> Link:
         """Describe the advertisements on an interface. They carry the DNS options of clients without tags."""
         network, ranges = next(iter(networks.items()))
         names = (interface, *(tag for each in networks.values() for one in each for tag in one.sets))

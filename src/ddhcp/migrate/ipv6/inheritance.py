@@ -15,7 +15,7 @@ from ..conditions import ALWAYS, Condition
 from ..model import ADDRESS_BITS, Host, Host6, Subnet6
 from ..option_inheritance import Levels, Profile
 from ..report import Severity
-from ..rule_evaluation import across_pools, applying, sent
+from ..rule_evaluation import across_pools, apply_rules, to_configure
 from ..rules import DNS_DOMAIN, TIMES, UNSET, IncompleteAddresses, Key, Parameters, Suboption
 from .options import DNS_SERVERS, DOMAIN_SEARCH, VENDOR_OPTIONS, enterprise_of
 
@@ -25,12 +25,12 @@ class Levels6(Levels[Subnet6]):
 
     def _evaluate(self, subnet: Subnet6, host: Host | None) -> Parameters:
         def in_pool(pool: int | None) -> Parameters:
-            parameters = applying(subnet.scopes, host, pool)
+            parameters = apply_rules(subnet.scopes, host, pool)
             self._check_vendors(parameters, subnet)
             self._model.dhcp6.derive(parameters)
             if not self._model.ddns.enabled_at:
                 parameters.pop(DNS_DOMAIN, None)
-            return sent(parameters, host, OWN_OPTIONS6)
+            return to_configure(parameters, host, OWN_OPTIONS6)
 
         if isinstance(host, Host6) and (host.addresses or host.prefixes):
             return in_pool(_pool_of(host, subnet))
@@ -51,7 +51,7 @@ class Levels6(Levels[Subnet6]):
             cause = f"ddhcp sends the options of one vendor (option {VENDOR_OPTIONS}); give each a class with options6"
             self._model.note(subnet.location, subnet.network, cause)
 
-    def _check(self, parameters: Parameters, subnet: Subnet6) -> None:
+    def _report_and_trim(self, parameters: Parameters, subnet: Subnet6) -> None:
         if any(isinstance(value, IncompleteAddresses) for each in parameters.values() for _, value in each):
             cause = "dnsmasq named itself in an option, and its IPv6 address is unknown; pass --address ADDRESS/LENGTH"
             self._model.note(subnet.location, subnet.network, cause)
@@ -66,11 +66,11 @@ class Levels6(Levels[Subnet6]):
     def _with_defaults(self, profile: Profile, subnet: Subnet6) -> Profile:
         return {DNS_SERVERS: None, DOMAIN_SEARCH: None} | profile  # else ddhcp would supply defaults
 
-    def _reserved(self, host: Host) -> object:
+    def _reserved_address(self, host: Host) -> object:
         return next(iter([*host.addresses, *host.prefixes]), None) if isinstance(host, Host6) else None
 
     def _pool_key(self, host: Host, subnets: list[Subnet6]) -> Hashable:
-        if isinstance(host, Host6) and self._reserved(host):
+        if isinstance(host, Host6) and self._reserved_address(host):
             return tuple(_pool_of(host, subnet) for subnet in subnets)
         return ""
 

@@ -88,7 +88,7 @@ class Builder6:
             yield table | self._links.subnet_settings(subnet, part) | settings
 
     def _only(self, condition: Condition) -> Table:
-        return {} if condition == ALWAYS else {"only": [self._classes.name_of(condition)]}
+        return {} if condition == ALWAYS else {"only": [self._classes.find_or_add(condition)]}
 
     def _domain(self, subnet: Subnet6, name: bytes | None) -> str:
         """Return the DDNS domain as text. Return "" if there is none, or if it is invalid, which is reported."""

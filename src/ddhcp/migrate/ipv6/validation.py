@@ -20,7 +20,7 @@ from ...settings.value_types import BadValue
 from ..conditions import NEVER, UNSUPPORTED, all_of, any_of, assume, atoms
 from ..model import ADDRESS_BITS, Host6, ImportModel, Pool6, Subnet6
 from ..report import Severity
-from ..validation import IDENTIFIERS, validate_identifiers, without
+from ..validation import IDENTIFIERS, claim_identifiers, without
 
 _LINK_BITS = 64
 _SMALLEST_PART = 120  # the longest prefix length of a part of a subnet
@@ -66,9 +66,9 @@ def select_subnets(model: ImportModel, within: IPv4Network | IPv6Network | None)
     served = set(chosen)
     subnets = [subnet for subnet in model.dhcp6.subnets if subnet in served]
     for subnet in subnets:
-        _check_pools(subnet, model)
-    _divide(subnets, model)
-    _check_prefix_pools(subnets, model)
+        _set_spans(subnet, model)
+    _set_parts(subnets, model)
+    _split_prefix_pools(subnets, model)
     return subnets
 
 
@@ -85,7 +85,7 @@ def cover(first: IPv6Address, last: IPv6Address, longest: int = ADDRESS_BITS) ->
     return IPv6Network((first, min(longest, ADDRESS_BITS - (int(first) ^ int(last)).bit_length())), strict=False)
 
 
-def _check_pools(subnet: Subnet6, model: ImportModel) -> None:
+def _set_spans(subnet: Subnet6, model: ImportModel) -> None:
     """Set the spans of a subnet's pools. An invalid range gets none, and an overlap goes to the earlier range."""
     taken: list[tuple[IPv6Address, IPv6Address]] = []
     for pool in subnet.pools:
@@ -97,13 +97,13 @@ def _check_pools(subnet: Subnet6, model: ImportModel) -> None:
         if pool.condition == NEVER:
             cause = "the range is left out, as no DHCP client may use it"
         elif pool.length != ADDRESS_BITS:
-            pool.spans = [given]
+            pool.spans = [given]  # a prefix pool is checked later, once the subnets' parts are known
         elif not subnet.network[0] <= pool.first <= pool.last <= subnet.network[-1] or pool.last == subnet.network[0]:
             cause = "the range is not inside its subnet"
         elif len(taken) >= MAX_LIST:
             cause = f"the limit is {MAX_LIST} ranges in a subnet"
         else:
-            pool.spans = [_used_part(pool, *span, model) for span in without(given, taken)]
+            pool.spans = [_span_to_use(pool, *span, model) for span in without(given, taken)]
             taken += pool.spans
         if pool.spans and UNSUPPORTED in atoms(condition):
             cause = "the range is now open to more clients, as ddhcp cannot evaluate its class"
@@ -111,7 +111,7 @@ def _check_pools(subnet: Subnet6, model: ImportModel) -> None:
             model.note(pool.location, pool, cause, Severity.SERVICE)
 
 
-def _used_part(
+def _span_to_use(
     pool: Pool6, first: IPv6Address, last: IPv6Address, model: ImportModel
 ) -> tuple[IPv6Address, IPv6Address]:
     """Return the span to configure for a range, and report a range with more addresses than ddhcp uses."""
@@ -143,10 +143,13 @@ def _delegated_inside(
     return inside
 
 
-def _divide(subnets: list[Subnet6], model: ImportModel) -> None:
+def _set_parts(subnets: list[Subnet6], model: ImportModel) -> None:
     """If a subnet contains delegated prefixes, reduce the subnet to the networks around its ranges and reservations.
 
     ddhcp does not allow delegated prefixes inside a subnet. The networks are stored in ``Subnet6.parts``.
+
+    Example: 2001:db8::/48 has the range 2001:db8::100-2001:db8::1ff, and delegates from 2001:db8:0:8000::/49. Its only
+    part is 2001:db8::/64.
     """
     index = Networks(each.network for each in subnets)
     hosts = model.dhcp6.hosts
@@ -161,13 +164,15 @@ def _divide(subnets: list[Subnet6], model: ImportModel) -> None:
             continue
         prefixes = Networks(collapse_addresses(inside[network]))
         spans = [span for pool in subnet.pools if pool.length == ADDRESS_BITS for span in pool.spans]
-        spans = [*spans, *reserved.get(network, ())] or [(network[0], network[0])]
-        subnet.parts = list(collapse_addresses(_part(span, network, prefixes) for span in spans))
+        spans += reserved.get(network, ())
+        if not spans:  # the subnet only delegates, but still needs a network
+            spans = [(network[0], network[0])]
+        subnet.parts = list(collapse_addresses(_network_around(span, network, prefixes) for span in spans))
         cause = "the subnet contains delegated prefixes, so it is reduced to its parts with addresses"
         model.note(subnet.location, network, cause, Severity.OPERATION)
 
 
-def _part(span: tuple[IPv6Address, IPv6Address], network: IPv6Network, prefixes: Networks) -> IPv6Network:
+def _network_around(span: tuple[IPv6Address, IPv6Address], network: IPv6Network, prefixes: Networks) -> IPv6Network:
     """Return a network around a span: its /64 if that has no delegated prefix, and otherwise a smaller network."""
     link = cover(*span, max(_LINK_BITS, network.prefixlen))
     if prefixes.overlapping(link[0], link[-1]) is None:
@@ -177,7 +182,7 @@ def _part(span: tuple[IPv6Address, IPv6Address], network: IPv6Network, prefixes:
     return part.supernet() if span[1] == part[0] and part != network else part
 
 
-def _check_prefix_pools(subnets: list[Subnet6], model: ImportModel) -> None:
+def _split_prefix_pools(subnets: list[Subnet6], model: ImportModel) -> None:
     """Split each prefix pool into whole prefixes, and drop those that overlap a subnet or another pool."""
     links = Networks(part for subnet in subnets for part in subnet.parts)
     taken = Networks()
@@ -217,7 +222,7 @@ def _delegable(pool: Pool6, links: Networks, taken: Networks) -> Iterator[IPv6Ne
             raise ValueError("it does not consist of unicast prefixes of the delegated length")
         if link is None or not network.subnet_of(link):
             yield network
-        elif (network[0], network[-1]) == (pool.first, pool.last):
+        elif (network[0], network[-1]) == (pool.first, pool.last):  # nothing of the pool is left
             raise ValueError(f"it lies among the addresses of {link}; choose prefixes outside all subnets")
 
 
@@ -242,7 +247,7 @@ class _Hosts:
         self._subnets = subnets
         self._is_partial = is_partial
         self._subnet_of_part = {part: subnet for subnet in subnets for part in subnet.parts}
-        self._links = Networks(self._subnet_of_part)
+        self._subnet_networks = Networks(self._subnet_of_part)
         self._prefixes = Networks()
         self._served = set(subnets)
         self._claimed = set[tuple[str, object, str]]()  # the identifiers in use, as (kind, value, link)
@@ -252,10 +257,21 @@ class _Hosts:
     def add(self, given: Host6) -> None:
         """Add a reservation for each link on which a host has an address, or else one without an address."""
         applies = self._subnets if given.subnets6 is None else [x for x in given.subnets6 if x in self._served]
+        if not applies:
+            return
+        by_link = self._address_on_each_link(given)
+        for position, (address, subnet) in enumerate(by_link.values()):
+            self._add_copy(given, address, [subnet], with_prefix=position == 0)  # a prefix can be reserved only once
+        reserves_only_addresses = bool(given.addresses) and not given.prefixes
+        if not by_link and not reserves_only_addresses:
+            self._add_copy(given, None, applies, with_prefix=True)
+
+    def _address_on_each_link(self, given: Host6) -> dict[str, tuple[IPv6Address, Subnet6]]:
+        """Return a host's first address on each served link, with its subnet. Report the other addresses."""
         by_link: dict[str, tuple[IPv6Address, Subnet6]] = {}
-        for address in given.addresses if applies else ():
-            part = self._links.overlapping(address, address)
-            if part is None or address == part[0]:
+        for address in given.addresses:
+            part = self._subnet_networks.overlapping(address, address)
+            if part is None or address == part[0]:  # a network's first address is its anycast address
                 if not self._is_partial:
                     self._note(given, address, "the reserved address is in no served subnet")
                 continue
@@ -263,23 +279,17 @@ class _Hosts:
             first_on_link, _ = by_link.setdefault(subnet.link, (address, subnet))
             if first_on_link != address:
                 self._note(given, address, "dropped; ddhcp reserves one IPv6 address for a host on each link")
-        for position, (address, subnet) in enumerate(by_link.values()):
-            self._add(given, address, [subnet], with_prefix=position == 0)
-        if applies and not by_link and (given.prefixes or not given.addresses):
-            self._add(given, None, applies, with_prefix=True)
+        return by_link
 
-    def _add(self, given: Host6, address: IPv6Address | None, applies: list[Subnet6], *, with_prefix: bool) -> None:
+    def _add_copy(
+        self, given: Host6, address: IPv6Address | None, applies: list[Subnet6], *, with_prefix: bool
+    ) -> None:
         """Add a copy of a host with one address or none. If the address is reserved already, merge the two hosts."""
         host = replace(given, addresses=[address] if address else [], prefixes=[])
-        # An identifier must be unique on each link where the reservation applies, and within the address's /64, which
-        # may hold several subnets. The place "" stands for all links.
-        places = {each.link for each in applies} if address or len(applies) < len(self._subnets) else {""}
-        places |= {f"in {cover(address, address, _LINK_BITS)}"} if address else set()
-        for place in sorted(places):
-            if place == min(places) or host.identity != NEVER:
-                validate_identifiers(host, place, self._claimed, self._model)
-        if host.identity == NEVER:
-            return
+        for place in self._places_of(address, applies):
+            claim_identifiers(host, place, self._claimed, self._model)
+            if host.identity == NEVER:
+                return  # no identifier is left, which has been reported
         if address and (owner := self._by_address.get(address)):
             for kind in IDENTIFIERS:
                 getattr(owner, kind).extend(getattr(host, kind))
@@ -290,13 +300,28 @@ class _Hosts:
         elif len(self.found) >= MAX_RESERVATIONS:
             self._note(host, "", f"the limit is {MAX_RESERVATIONS} reservations")
         else:
-            self._by_address |= {address: host} if address else {}
+            if address:
+                self._by_address[address] = host
             self.found[host] = applies
             for prefix in given.prefixes if with_prefix else ():
                 self._add_prefix(host, prefix)
 
+    def _places_of(self, address: IPv6Address | None, applies: list[Subnet6]) -> list[str]:
+        """Return the names of the places in which no other reservation may have the same identifier.
+
+        These are the links where the reservation applies, and its address's /64, which may hold several subnets.
+        """
+        if address is None and len(applies) >= len(self._subnets):
+            return [""]  # all links
+        places = {each.link for each in applies}
+        if address is not None:
+            places.add(f"in {cover(address, address, _LINK_BITS)}")
+        return sorted(places)
+
     def _add_prefix(self, host: Host6, prefix: IPv6Network) -> None:
-        other = self._prefixes.overlapping(prefix[0], prefix[-1]) or self._links.overlapping(prefix[0], prefix[-1])
+        other = self._prefixes.overlapping(prefix[0], prefix[-1]) or self._subnet_networks.overlapping(
+            prefix[0], prefix[-1]
+        )
         if host.prefixes:
             self._note(host, prefix, "dropped; ddhcp reserves one prefix for a host")
         elif other or not _is_leasable(prefix):

@@ -146,12 +146,14 @@ class Isc4(Reader):
         variables = self._dialect.variables
         try:
             self._set(VARIABLE + name, self._computed(statement, 3))
+            # The value is known only if every assignment, and the condition around each, can be evaluated.
             variables[name] = variables.get(name, True) and UNSUPPORTED not in atoms(self._condition)
         except ValueError:
             variables[name] = False
 
     def _parameter_list(self, statement: Statement) -> None:
         """Import ``option dhcp-parameter-request-list``, which is how dhcpd sends unrequested options."""
+        # "= concat(option dhcp-parameter-request-list, 42)" appends to the client's list. Keep only what it appends.
         expression, appends = re.subn(r"option dhcp-parameter-request-list", '""', statement.expression(3))
         if statement.words[2] == "=":
             codes = self._dialect.data(self._dialect.evaluate(expression))
@@ -286,6 +288,14 @@ class Isc4(Reader):
         model.hosts += (host for scope in self._hosts for host in scope.reservations())
         classes = {each: each.condition() for each in self._classes.values()}
         model.class_names |= {condition: each.name for each, condition in reversed(classes.items())}
+        self._report_unused_settings()
+        pools = self._pools_by_subnet()
+        for subnet, scope in self._subnets.items():
+            scopes.fill_subnet(subnet, scope, list(pools.get(subnet, ())), classes)
+
+    def _report_unused_settings(self) -> None:
+        """Report the option spaces that reach no client, and the DHCPv6 statements if DHCPv6 is not imported."""
+        model = self._model
         for space, location in self._space_values.items():
             if not space or self._options.is_sent(space, self._selected_spaces):
                 continue
@@ -293,11 +303,9 @@ class Isc4(Reader):
                 self._for_dhcpv6.append((location, space))
             else:
                 model.note(location, space, "no option encapsulates this space, so it is not sent")
-        for location, text in () if model.dhcp6.subnets else self._for_dhcpv6:
-            model.note(location, text, "a DHCPv6 setting; to import it, pass dhcpd6.conf too", Severity.OPERATION)
-        pools = self._pools_by_subnet()
-        for subnet, scope in self._subnets.items():
-            scopes.fill(subnet, scope, list(pools.get(subnet, ())), classes)
+        if not model.dhcp6.subnets:
+            for location, text in self._for_dhcpv6:
+                model.note(location, text, "a DHCPv6 setting; to import it, pass dhcpd6.conf too", Severity.OPERATION)
 
     def _pools_by_subnet(self) -> dict[Subnet, dict[PoolScope, None]]:
         """Assign pools to subnets by their ranges, since a pool may be declared in the shared network."""

@@ -205,7 +205,7 @@ class Isc6(Reader):
             for at, pool in enumerate(subnet.pools):
                 pool_scope = self._pool_scopes[pool]
                 pool.condition = pool_scope.condition() if isinstance(pool_scope, PoolScope) else pool.condition
-                subnet.scopes.append(restrict(pool_scope.rules_outside(chain), Atom(Test.POOL, at)))
+                subnet.scopes.append(restrict(pool_scope.rules_not_in(chain), Atom(Test.POOL, at)))
             subnet.scopes += scopes.class_scopes(scope, classes)
             dhcp6.subnets.append(subnet)
         for scope, host in self._hosts.items():

@@ -151,8 +151,10 @@ class Options:
         code = self.code(name)
         standard = _SPECIAL_TYPES.get(code) or ("string" if kind_of(code) in RAW else _TYPES.get(kind_of(code), ""))
         kind = self._defined[name][1] if name in self._defined else standard
-        if not kind or kind.startswith("domain-list"):
-            return encode(DOMAIN_SEARCH if kind else code, statement.values(2))
+        if not kind:  # a standard option that dhcpd and ddhcp write alike
+            return encode(code, statement.values(2))
+        if kind.startswith("domain-list"):
+            return encode(DOMAIN_SEARCH, statement.values(2))
         data = b""
         for field, word in typed_words(kind, statement):
             if field == "ip-address":
@@ -204,9 +206,13 @@ def typed_words(kind: str, statement: Statement) -> list[tuple[str, str]]:
             words[-1] += word
         elif isinstance(word, Quoted) or word != ",":
             words.append(word)
-    if ("array" in kind and not kind.startswith("array")) or fields[-1] == "domain-list":
+    has_array = "array" in kind
+    repeats_all_fields = kind.startswith("array")  # as in: array of { ip-address, boolean }
+    repeats_last_field = (has_array and not repeats_all_fields) or fields[-1] == "domain-list"
+    if repeats_last_field:
         fields += fields[-1:] * (len(words) - len(fields))
-    if not words or len(words) % len(fields) or ("array" not in kind and len(words) > len(fields)):
+    has_surplus = not has_array and len(words) > len(fields)
+    if not words or len(words) % len(fields) or has_surplus:
         raise ValueError("the number of values does not match the option's type; is a semicolon missing?")
     return list(zip(cycle(fields), words))
 

@@ -167,8 +167,10 @@ class Reader:
         rules = self._scope.rules
         end = len(self._scope.rules)
         self._block(statement.block, self._scope, all_of(remaining, test))
-        # Branches exclude each other, so their order is free. Reversed, "else" becomes the default value.
-        rules[start:] = rules[end:] + rules[start:end]
+        # Branches exclude each other, so their order is free. With later branches first, "if A {x} else {y}" gives the
+        # rules (not A: y), (A: x). As the last match wins, these simplify to the default y and a single class for A.
+        earlier_branches, this_branch = rules[start:end], rules[end:]
+        rules[start:] = this_branch + earlier_branches
         return all_of(remaining, negate(test))
 
     def _switch(self, statement: Statement) -> None:
@@ -177,7 +179,7 @@ class Reader:
         labelled = [_labels(each) for each in statement.block or ()]
         values = [label for labels, _ in labelled for label in labels if label]
         cases = {value: self._dialect.equals(selector, self._dialect.evaluate(value)) for value in values}
-        cases[""] = negate(any_of(cases.values()))
+        cases[""] = negate(any_of(cases.values()))  # the label "default"
         # Each run is a stretch of statements without a label or break, with the condition for reaching it.
         runs: list[tuple[Condition, list[Statement]]] = [(NEVER, [])]
         for labels, each in labelled:
@@ -266,7 +268,7 @@ class Reader:
         if statement.words[1].lower() == "if":
             scope.test = self._test(statement, 2)
             return
-        # The class remains unsupported if its selector cannot be evaluated.
+        # If an evaluation below raises, the class must remain unsupported. So its test is restored only at the end.
         test = scope.test
         scope.test = UNSUPPORTED
         scope.spawns = statement.keyword == "spawn"

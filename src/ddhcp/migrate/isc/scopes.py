@@ -3,6 +3,11 @@
 A *scope* is a block of dhcpd.conf with the *rules* in it; a rule sets one option or parameter for the clients that meet
 a condition. The readers build a tree of scopes. This module flattens the tree into a list of rule lists for each subnet
 and host, in which the last matching rule wins.
+
+The import reproduces one quirk. In a shared network, dhcpd attaches the pools to that network, and so does not see that
+it has applied the subnet's scope. If the client's host or class is declared inside the subnet, dhcpd applies the
+subnet's scope again, after the pool's. Example: a subnet sets the router r1, and its pool r2. A host that is declared
+inside that subnet and has an address from the pool gets r1. ``Scope.reapplied`` holds these rules.
 """
 
 from __future__ import annotations
@@ -49,14 +54,13 @@ class Scope:
     rules: list[Rule] = field(default_factory=list)
     interface: str = ""
     switches: dict[str, bool] = field(default_factory=dict)
-    # The rules that dhcpd applies a second time, for the hosts and classes that are declared in this block; see fill().
-    repeated: list[Rule] = field(default_factory=list)
+    reapplied: list[Rule] = field(default_factory=list)  # a subnet's rules that dhcpd applies again; see above
 
     def chain(self) -> list[Scope]:
         """Return this dhcpd.conf scope and those around it, outermost first."""
         return [*(self.parent.chain() if self.parent else ()), self]
 
-    def rules_outside(self, applied: list[Scope]) -> list[Rule]:
+    def rules_not_in(self, applied: list[Scope]) -> list[Rule]:
         """Return the rules of this dhcpd.conf scope and its parents, skipping the scopes in ``applied``."""
         return [rule for scope in self.chain() if scope not in applied for rule in scope.rules]
 
@@ -88,7 +92,7 @@ class ClassScope(Scope):
 
     test: Condition | None = None
     selector: Value | None = None
-    spawns: bool = False
+    spawns: bool = False  # "spawn with": dhcpd creates a subclass for each value, so none has to be declared
     subclasses: list[tuple[Condition, Scope]] = field(default_factory=list)
 
     def condition(self) -> Condition:
@@ -107,7 +111,7 @@ class HostScope(Scope):
 
     def reservations(self) -> list[Host]:
         """Return one reservation per fixed address of a dhcpd host declaration."""
-        host = replace(self.host, scopes=[rules for each in self.chain() for rules in (each.repeated, each.rules)])
+        host = replace(self.host, scopes=[rules for each in self.chain() for rules in (each.reapplied, each.rules)])
         host.hostname = self.name if self._is_named_by_declaration() else ""
         return [replace(host, address=address) for address in self.addresses] or [host]
 
@@ -120,7 +124,7 @@ class HostScope(Scope):
 
     def _is_named_by_declaration(self) -> bool:
         """Return whether use-host-decl-names is on here, and no ``option host-name`` overrides it."""
-        rules = self.rules_outside([])
+        rules = self.rules_not_in([])
         naming = [rule.value for rule in rules if rule.key == NAME_HOSTS]
         return bool(naming and naming[-1]) and not any(rule.key == HOST_NAME for rule in rules)
 
@@ -139,26 +143,26 @@ def class_scopes(scope: Scope, classes: dict[ClassScope, Condition]) -> list[lis
     rule_lists = list[list[Rule]]()
     # The first class wins. A class is global even if declared in a subnet, and takes that subnet's options along.
     for class_scope, condition in reversed(classes.items()):
-        repeated = scope.repeated if scope in class_scope.chain() else ()
-        rule_lists.append(restrict([*repeated, *class_scope.rules_outside(chain)], condition))
+        is_declared_in_subnet = scope in class_scope.chain()
+        reapplied = scope.reapplied if is_declared_in_subnet else ()
+        rule_lists.append(restrict([*reapplied, *class_scope.rules_not_in(chain)], condition))
         for selected, subclass in class_scope.subclasses:
             if subclass.rules:
                 rule_lists.append(restrict(subclass.rules, all_of(class_scope.test or ALWAYS, selected)))
     return rule_lists
 
 
-def fill(subnet: Subnet, scope: Scope, pools: list[PoolScope], classes: dict[ClassScope, Condition]) -> None:
+def fill_subnet(subnet: Subnet, scope: Scope, pools: list[PoolScope], classes: dict[ClassScope, Condition]) -> None:
     """Give an imported dhcpd subnet its pools and all rules that apply in it."""
     chain = scope.chain()
     subnet.scopes = [each.rules for each in chain]
     subnet.interface, subnet.shared_network = link_of(scope)
     subnet.switches = {key: value for each in chain for key, value in each.switches.items()}
     if subnet.shared_network:
-        # Here dhcpd attaches pools to the shared network, and so does not see that it has applied the subnet's scope.
-        # For a client with an address from a pool, a host or class inside the subnet then applies that scope again.
-        scope.repeated += restrict(scope.rules, any_of(Atom(Test.POOL, at) for at in range(len(pools))))
+        is_from_any_pool = any_of(Atom(Test.POOL, at) for at in range(len(pools)))
+        scope.reapplied += restrict(scope.rules, is_from_any_pool)  # in place, since the hosts share this list
     for pool in pools:
-        subnet.scopes.append(restrict(pool.rules_outside(chain), Atom(Test.POOL, len(subnet.pools))))
+        subnet.scopes.append(restrict(pool.rules_not_in(chain), Atom(Test.POOL, len(subnet.pools))))
         subnet.pools.append(
             Pool(pool.location, [ends for ends in pool.ranges if ends[0] in subnet.network], pool.condition())
         )
@@ -167,8 +171,8 @@ def fill(subnet: Subnet, scope: Scope, pools: list[PoolScope], classes: dict[Cla
 
 def derive(parameters: Parameters) -> None:
     """Compute lease times, admission and the DDNS domain from dhcpd's parameters."""
-    for key in (LEASE_TIME, NAME_HOSTS):  # dhcpd overwrites option 51
-        parameters.pop(key, None)
+    parameters.pop(LEASE_TIME, None)  # dhcpd overwrites option 51
+    parameters.pop(NAME_HOSTS, None)  # already applied to the hosts
     times = [parameters.pop(key, UNSET) for key in (*LEASE_TIMES, RENEWAL_TIME, REBINDING_TIME)]
     parameters[TIMES] = combine(_times, *times)
     unknown_clients = all_of(when_true(parameters.pop(DENY_UNKNOWN, UNSET)), negate(KNOWN))

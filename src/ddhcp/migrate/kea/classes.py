@@ -104,11 +104,12 @@ class ClientClasses:
         """Return each class with the condition for membership, in the order in which Kea assigns classes.
 
         A class appears once for each way in which a client can join. ``listings``: the shared network, subnet and
-        pools, which may name additional classes, each with the condition under which it applies.
+        pools, which may name additional classes, each with the condition under which it applies. Without
+        listings, only the classes are returned that Kea assigns before it chooses the lease.
         """
         classes = list(self._classes.values())
         assigned = [(each, _implicit_member(each.name)) for each in classes if each.name.startswith(_VENDOR_PREFIX)]
-        assigned += ((each, Atom(Test.TAG, each.name)) for each in classes)
+        assigned += ((each, Atom(Test.TAG, each.name)) for each in classes)  # listed by the client's reservation
         regular = [(each, self.member(each.name)) for each in classes]
         # Kea evaluates the tests that depend on KNOWN after the others, once it has looked for a reservation.
         assigned += sorted(regular, key=lambda pair: KNOWN in atoms(pair[1]))

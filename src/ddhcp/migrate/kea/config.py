@@ -146,9 +146,9 @@ class Kea4(KeaServer):
 
         ``levels`` has the shared network, the subnet and its pools, each with the condition under which it applies.
         """
-        classes = self._classes.memberships(levels)[::-1]
+        classes = self._classes.memberships(levels)[::-1]  # reversed, since Kea's first class wins
         # Some classes are assigned only after the lease has been allocated, and so cannot change its lifetime.
-        lifetimes = self._classes.memberships([])[::-1]
+        early_classes = self._classes.memberships([])[::-1]
         suffix = self._suffix(chain)
         sends_updates = inherited(chain, "ddns-send-updates", bool) is not False
         return [
@@ -162,7 +162,7 @@ class Kea4(KeaServer):
             *map(self._parameters, chain),
             _lifetimes(chain, _DEFAULT_LEASE_S),
             *(restrict(each.parameters, condition) for each, condition in classes),
-            *(restrict(each.lifetimes, condition) for each, condition in lifetimes),
+            *(restrict(each.lifetimes, condition) for each, condition in early_classes),
         ]
 
     def _hosts(self, chain: list[Node], subnets: list[Subnet]) -> None:
@@ -176,26 +176,22 @@ class Kea4(KeaServer):
                 if not subnets:
                     raise ValueError("not imported, as Kea ignores it; see reservations-global, reservations-in-subnet")
                 host = self._host(node)
-                if len(chain) > 2:  # in a shared network
+                if len(chain) > 2:  # in a shared network, Kea assigns a reservation's classes after choosing the lease
                     host.tags = {LATE + tag for tag in host.tags}
                 self._add_host(host, subnets, is_global=len(chain) == 1)
 
     def _add_host(self, host: Host, subnets: list[Subnet], *, is_global: bool) -> None:
-        """Import a Kea reservation, once for each FQDN that the DDNS suffixes of its subnets give it.
+        """Import a Kea reservation, as one host for each combination of name and address that its subnets give it.
 
-        A subnet's reservation overrides a global one. On other links than that of its address, a global reservation
-        still gives its name, options and classes.
+        The name varies with a subnet's DDNS suffix. A subnet's own reservation overrides a global one.
         """
         identity = host.identity
         variants = dict[tuple[str, IPv4Address | None], list[Subnet]]()
-        home = [each for each in subnets if host.address and host.address in each.network]
-        away = [each for each in subnets if home and each.link != home[0].link]
-        for subnet in [*home, *away] or subnets:
+        for subnet, address in _addresses_by_subnet(host, subnets):
             if not is_global:
                 self._reserved.add((identity, subnet))
             elif (identity, subnet) in self._reserved:
                 continue
-            address = host.address if subnet in home or not home else None
             variants.setdefault((qualified(host.hostname, self._suffixes[subnet]), address), []).append(subnet)
         self._model.hosts += (
             replace(host, hostname=name, address=address, subnets=each) for (name, address), each in variants.items()
@@ -210,6 +206,18 @@ class Kea4(KeaServer):
         host.address = IPv4Address(node.text("ip-address")) if node.text("ip-address") not in ("", "0.0.0.0") else None
         host.scopes = [self._option_data(node), self._parameters(node)]
         return host
+
+
+def _addresses_by_subnet(host: Host, subnets: list[Subnet]) -> list[tuple[Subnet, IPv4Address | None]]:
+    """Return the subnets in which a reservation applies, each with the address that it reserves there.
+
+    On other links than that of its address, a global reservation still gives its name, options and classes.
+    """
+    home = [each for each in subnets if host.address and host.address in each.network]
+    if not home:  # the host has no address, or a misplaced one, which is reported later
+        return [(each, host.address) for each in subnets]
+    on_other_links = [each for each in subnets if each.link != home[0].link]
+    return [(each, host.address if each in home else None) for each in (*home, *on_other_links)]
 
 
 def _lifetimes(chain: list[Node], default_s: int = 0) -> list[Rule]:
