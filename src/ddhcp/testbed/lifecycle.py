@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import contextlib
 import ctypes
+import math
 import socket
 import struct
 import time
@@ -168,11 +169,11 @@ def _predictions(socket_path: Path) -> tuple[float, float] | None:
     if not (isinstance(rows, list) and isinstance(timeout_s, int) and isinstance(lease_time_s, int)):
         return None
     ours = [row for row in rows if row["state_name"] == "ours"]
-    has_empty = any(not row["leased"] for row in ours)
+    has_empty_block = any(not row["leased"] for row in ours)
     count = table.get("block_count")
     in_use = table.get("blocks_in_use")
-    is_crowded = isinstance(count, int) and isinstance(in_use, int) and ABUNDANCE * (count - in_use) < count
-    crowded = has_empty and is_crowded
+    are_blocks_scarce = isinstance(count, int) and isinstance(in_use, int) and ABUNDANCE * (count - in_use) < count
+    crowded = has_empty_block and are_blocks_scarce
     return predicted_per_s(timeout_s, lease_time_s, len(ours), crowded=crowded), classic_per_s(timeout_s, len(ours))
 
 
@@ -209,17 +210,19 @@ def predicted_per_s(block_timeout_s: int, lease_time_s: int, blocks: int, *, cro
         return 0.0
     # This mirrors ``core/state/claim_lifetime.py``. A claim is refreshed several times within the part of its lifetime
     # that no lease needs, and jitter shortens each period by half of ``REFRESH_JITTER`` on average.
-    full_s = max(block_timeout_s, 2 * lease_time_s + CLAIM_SLACK_S)
-    spare_s = full_s - min(lease_time_s, full_s / 2)
-    shortest_s = min(block_timeout_s, spare_s) if crowded else spare_s
+    claim_s = max(block_timeout_s, 2 * lease_time_s + CLAIM_SLACK_S)
+    beyond_leases_s = claim_s - min(lease_time_s, claim_s / 2)
+    shortest_s = min(block_timeout_s, beyond_leases_s) if crowded else beyond_leases_s
     margin_s = min(CLAIM_MARGIN_S, block_timeout_s / 10)
-    period_s = (shortest_s - margin_s) / (LOST_REFRESHES_TOLERATED + 1) * (1 - REFRESH_JITTER / 2)
-    return -(-blocks // MAX_CLAIMS_PER_PACKET) / period_s
+    refreshes = LOST_REFRESHES_TOLERATED + 1
+    mean_period_s = (shortest_s - margin_s) / refreshes * (1 - REFRESH_JITTER / 2)
+    packets_per_refresh = math.ceil(blocks / MAX_CLAIMS_PER_PACKET)
+    return packets_per_refresh / mean_period_s
 
 
 def classic_per_s(block_timeout_s: int, blocks: int) -> float:
     """Predict the idle packet rate of a classic (ddhcpd) node with ``blocks`` blocks."""
-    return -(-blocks // CLASSIC_CLAIMS_PER_PACKET) * CLASSIC_PERIODS_IN_T / block_timeout_s
+    return math.ceil(blocks / CLASSIC_CLAIMS_PER_PACKET) * CLASSIC_PERIODS_IN_T / block_timeout_s
 
 
 def describe(traffic: IdleTraffic) -> str:

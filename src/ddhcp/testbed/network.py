@@ -44,7 +44,10 @@ class Realm:
 
 
 class Namespaces:
-    """The testbed's named network namespaces, which ``ip netns`` also lists."""
+    """The testbed's named network namespaces.
+
+    Each is mounted twice: on the testbed's *own* file in the state directory, and on a *public* one for ``ip netns``.
+    """
 
     def __init__(self, state: Path) -> None:
         self._own = state / "netns"
@@ -64,7 +67,7 @@ class Namespaces:
     def is_foreign(self, name: str) -> bool:
         """Return whether a namespace of this name exists that the testbed did not create."""
         public = NETNS_DIRECTORY / name
-        if not self.path(name).exists():
+        if not self.path(name).exists():  # the testbed creates its own file first
             return public.exists()
         bound = kernel.namespace_inode(public)
         return bound is not None and bound != self.inode(name)
