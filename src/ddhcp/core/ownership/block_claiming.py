@@ -11,7 +11,7 @@ subnets. ``spare_addresses.py`` says how many blocks are needed, and this module
 
 A block is skipped if one of its *arbiters*, the nodes that must consent to its claim, is unreachable. Blocks and
 addresses that a silent node may still be leasing are *doubted*, and come last; all others are *trusted*
-(``state/silences.py``).
+(``state/silences.py``). The *doubt* of a block or address is a number that orders them: the lower, the safer.
 
 A mesh node that has heard nobody does not know its share, and prefers the blocks nearest to its points on the ring.
 """
@@ -134,22 +134,26 @@ class BlockClaimer(Component):
 
     def _supply(self, scope: ScopeNumber, waiting: int, now: float) -> None:
         """Begin or speed up the claims that a scope needs while ``waiting`` clients have no address."""
-        # Scope 0 is supplied only if this node has clients outside the subnets.
-        has_clients = scope > 0 or (self._context.config.serves_clients and (self._demand.is_at_home or waiting > 0))
-        if not has_clients or not self._may_claim(scope, now):
+        if scope == HOME_SCOPE:  # it is supplied only if this node has clients outside the subnets
+            has_clients = self._context.config.serves_clients and (self._demand.is_at_home or waiting > 0)
+            if not has_clients:
+                return
+        if not self._may_claim(scope, now):
             return
         supply = self._supply_of(scope)
         wanted = supply.missing_blocks(waiting, now)
         if wanted:
             self._claim_best(scope, supply, wanted, waiting, now)
+        # Without new claims, the pending ones are not reviewed for every client.
         if wanted or now >= self._expedited_at + LAN_GAP_S:
             is_burst = supply.is_lan_burst(now) and self._context.assumes_partition
             if is_burst or waiting:
                 self._expedite(now, is_burst=is_burst)
         retry_at = supply.retry_at
-        if scope and waiting:
+        if scope != HOME_SCOPE and waiting:
             # A claim may be lost or yield nothing, and no other event rechecks a subnet behind a relay agent.
             retry_at = min(retry_at, now + RESCAN_AFTER_S)
+        # A subnet that had too few free blocks is searched again only for waiting clients.
         if retry_at < self._retries.at(scope) and (waiting or scope not in self._demand.full):
             self._retries.set(scope, retry_at)
 
@@ -166,7 +170,7 @@ class BlockClaimer(Component):
 
     def _note_shortage(self, scope: ScopeNumber, chosen: list[BlockIndex], wanted: int, waiting: int) -> None:
         """Record whether a scope had enough free blocks to claim. For scope 0, log once that the pool is full."""
-        if scope:
+        if scope != HOME_SCOPE:
             if len(chosen) < wanted:
                 self._demand.full.add(scope)
             else:
@@ -180,11 +184,11 @@ class BlockClaimer(Component):
             self._log_full(waiting)
 
     def awaits_safer_block(self, scope: ScopeNumber, now: float) -> bool:
-        """Return whether new clients should wait for a claim, because this node has only doubted addresses left."""
+        """If only doubted addresses are left, claim a safer block, and return whether new clients should await it."""
         least_doubt = self._leases.oldest_doubt(scope)
         if least_doubt is None or self._leases.trusted_in_scope(scope):
             return False
-        self._supply(scope, max(1, self._demand.in_scope(scope)), now)
+        self._supply(scope, max(1, self._demand.in_scope(scope)), now)  # at least the client that asks now
         for block in self._table.claiming.values():
             is_useful = block.was_free and self._leases.plan.is_useful(block.index, scope)
             if is_useful and self._doubt(block.index, now) < least_doubt and not self.supply.keeps_failing(now):
@@ -232,7 +236,7 @@ class BlockClaimer(Component):
         trusted_count = 0
         for index in self._candidates(scope, CANDIDATES * (wanted + 3), now):
             if trusted_count == wanted:
-                break
+                break  # no later candidate can be safer
             is_free = self._table.state(index) is BlockState.FREE and self._leases.plan.is_useful(index, scope)
             if is_free and index not in doubts and self._arbitration.may_choose(index, now):
                 doubts[index] = self._doubt(index, now)
@@ -260,21 +264,22 @@ class BlockClaimer(Component):
             # The simulator imitates ddhcpd, whose nodes draw the same blocks if they start within one second.
             yield from table.free.sample(random.Random(0), MAX_CANDIDATES, blocks)
             return
-        yield from reversed(self._former)
+        yield from reversed(self._former)  # step 1 of the list at the top of this file
         if self._silences.may_be_cut_off:
             yield from self._placement.nearest_blocks()
+        # Step 2. The share of the home prefix is known as ranges; elsewhere each drawn block must be tested.
         share = [part for span in blocks for part in self._placement.between(BlockIndex(span[0]), span[-1])]
-        yield from filter(self._is_new, table.free.sample(rng, count, share))
+        yield from filter(self._is_never_used, table.free.sample(rng, count, share))
         drawn = table.free.sample(rng, count, blocks)  # at random, so that nodes seldom collide
-        unused = [index for index in drawn if self._is_new(index)]
+        unused = [index for index in drawn if self._is_never_used(index)]
         for index in unused:  # mypyc would make a generator expression a list, and test all of them
             if self._placement.is_own_share(index, now):
                 yield index
-        yield from unused
-        yield from islice(table.freed, MAX_CANDIDATES)
-        yield from drawn
+        yield from unused  # step 3
+        yield from islice(table.freed, MAX_CANDIDATES)  # step 4
+        yield from drawn  # in case those all lie in other scopes
 
-    def _is_new(self, index: BlockIndex) -> bool:
+    def _is_never_used(self, index: BlockIndex) -> bool:
         """Return whether an address block has no known former owner."""
         return index not in self._table.freed
 
@@ -282,7 +287,8 @@ class BlockClaimer(Component):
 
     def _claim_free(self, indices: list[BlockIndex], now: float) -> None:
         """Begin to claim these free blocks, with shorter pauses between the inquiries if the blocks are needed soon."""
-        is_needed = self._demand.total > 0 or not self._table.ours or bool(self._peers.partners)
+        are_clients_waiting = self._demand.total > 0
+        is_needed = are_clients_waiting or not self._table.ours or bool(self._peers.partners)
         blocks = [self._table.apply(index, BlockEvent.WE_INQUIRE) for index in indices]
         gap_s = SOON_GAP_S if is_needed and self._has_listened(now) else math.inf
         self.begin(blocks, now, gap_s, were_free=True)
@@ -297,7 +303,8 @@ class BlockClaimer(Component):
         self._expedited_at = now
         # If all peers are failover partners, shares and consent prevent double claims, so inquiries can be very quick.
         is_lan = self.supply.is_lan() and context.assumes_partition
-        # A ddhcpd node stays unknown until its next announcement, but has blocks only in the home prefix (-N).
+        # A ddhcpd node stays unknown until its next announcement, and may own blocks of the home prefix (-N). Until it
+        # must have announced, only a burst of clients justifies a quick claim there.
         knows_all_owners = now >= context.link_up_at + context.config.block_timeout_s
         for block in self._table.claiming.values():
             is_quick = is_lan and (is_burst or knows_all_owners or not context.pool.is_home(block.index))

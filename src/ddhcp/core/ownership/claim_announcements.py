@@ -10,7 +10,8 @@ Two details shape the code:
   (``state/claim_lifetime.py``).
 * An announcement extends the local expiry at once, but the multicast may wait for a commit, and may fail. Each such
   *extension* is remembered, so that an ACK can wait for the multicast and a failure can restore the former expiry.
-
+  Example: a claim until 13:00 is extended to 14:00, and the multicast waits for a slow disk. The ACK of a lease until
+  13:30 must wait too, since the peers know only of 13:00. If the multicast fails, the claim ends at 13:00 again.
 ``PROMISE``, the rule that a claim outlasts its leases, is off only in the simulator.
 """
 
@@ -63,12 +64,13 @@ FIRST_OBJECTION_AFTER_S = 1.0  # between objections to a weaker claim; doubles e
 MAX_OBJECTION_AFTER_S = 3600.0
 CLAIMS_PER_MESSAGE = MAX_EXTENSION_TARGET // HEARD_CLAIM_SIZE  # in one HEARSAY
 
-# Multicasts that wait for a commit are numbered. This number, greater than all of those, marks one that does not wait.
-_UNNUMBERED: Final = 1 << 62
+# Multicasts that wait for a commit are numbered from 1. All others get this number. It is the greatest, so after a send
+# failure they always count as unsent.
+_SENT_AT_ONCE: Final = 1 << 62
 
 
 class _Extension:
-    """A later expiry of a block's claim, to be set back to ``before`` if the multicast ``number`` fails."""
+    """A change of a block's claim expiry, to be set back to ``before`` if the multicast ``number`` fails."""
 
     __slots__ = ("before", "block", "number", "sent_at")
 
@@ -105,7 +107,7 @@ class Announcer(Component):
         self._retry_s = 0.0  # current retry interval
         self._extensions: dict[BlockIndex, list[_Extension]] = {}  # possibly unsent extensions by block, oldest first
         self._last_sent_at = LONG_AGO
-        self._leasing: Block | None = None  # the block that is about to get a lease
+        self._block_being_leased: Block | None = None  # the block that is about to get a lease
         self._queued_until = LONG_AGO  # until then, announcements queue behind one that waits for a commit
 
     def deadline(self) -> float:
@@ -123,21 +125,21 @@ class Announcer(Component):
     def _is_empty(self, block: Block) -> bool:
         """Return whether no node can have a lease in an address block."""
         return (
-            block is not self._leasing
+            block is not self._block_being_leased
             and self._leases.is_unused(block.index)
             and not self._replica_sets.is_shared(block.index)
         )
 
     def prolong(self, block: Block, lease_s: int, now: float) -> None:
-        """Extend the claim on a block if it does not cover a lease of ``lease_s`` seconds."""
+        """Prepare for a lease of ``lease_s``: extend a claim that is too short, or soon announce that it has leases."""
         if not self._context.has(PROMISE):
             return
         # A claim cannot outlast its registry entry.
         needed_until = now + min(lease_s + CLAIM_MARGIN_S, self._claims.left_s(block.index, now) - 1)
         if block.expires_at < needed_until and self._can_send(now):
-            self._leasing = block
+            self._block_being_leased = block
             self.announce([block], now)
-            self._leasing = None
+            self._block_being_leased = None
         elif not signals_leases(block.timeout_s, self._context.config.block_timeout_s):
             # The peers still take the block for empty.
             self.refresh_at = min(self.refresh_at, now + SOON_S)
@@ -151,11 +153,13 @@ class Announcer(Component):
     def _can_send(self, now: float) -> bool:
         return self._context.link_up and not self._has_just_failed(now)
 
-    def _announced_s(self, block: Block, now: float) -> int:
+    def _capped_timeout_s(self, block: Block, now: float) -> int:
         """Return an address block's claim lifetime, capped by its etcd registry entry; 0 while that is unconfirmed."""
         wanted_s = self.timeout_s(block)
         left_s = self._claims.left_s(block.index, now)
-        return wanted_s if left_s >= wanted_s else max(0, int(left_s / 2) * 2)  # an even lifetime signals leases
+        if left_s >= wanted_s:
+            return wanted_s
+        return max(0, int(left_s / 2) * 2)  # rounded down to an even lifetime, which signals leases
 
     def margin_s(self, block: Block, now: float) -> float:
         """Return the margin between lease and block claim expiry, which includes clock drift while sending fails."""
@@ -170,7 +174,8 @@ class Announcer(Component):
             return 0
         until = now + lease_s + CLAIM_MARGIN_S
         for extension in reversed(self._extensions[index]):
-            if extension.before < until and extension.number < _UNNUMBERED:
+            lease_needs_it = extension.before < until
+            if lease_needs_it and extension.number < _SENT_AT_ONCE:
                 return extension.number
         return 0
 
@@ -205,31 +210,40 @@ class Announcer(Component):
 
     def _announce(self, blocks: list[Block], now: float) -> None:
         """Multicast the claims on these blocks, and extend their expiry in the block table and the store."""
-        lifetimes = [(block, self._announced_s(block, now)) for block in blocks]
+        lifetimes = [(block, self._capped_timeout_s(block, now)) for block in blocks]
         announced = [(block, timeout_s) for block, timeout_s in lifetimes if timeout_s]
         if not self._context.link_up or not announced:
             return
         if now > self._last_sent_at and now >= self._queued_until:
-            self._extensions.clear()
+            self._extensions.clear()  # all earlier announcements have left
         self._last_sent_at = now
         # Keep announcements in order: an earlier one may wait for its block to be persisted.
         waits_for_commit = now < self._queued_until or not all(block.is_saved for block, _ in announced)
         if waits_for_commit:
             self._queued_until = now + SLOW_DISK_S
-        number = self._context.durable_multicasts + 1 if waits_for_commit else _UNNUMBERED
+        number = self._context.durable_multicasts + 1 if waits_for_commit else _SENT_AT_ONCE
         for block, timeout_s in announced:
             until = now + timeout_s
-            is_unused = self._is_empty(block)
-            # For a block with leases, persist the previous expiry, since this announcement may fail.
-            stored_until = until if is_unused or not block.is_saved else block.expires_at
-            if not is_unused or not block.is_saved or block.expires_at > until:
-                self._context.effects.append(SaveBlock(StoredBlock(block.index, stored_until)))
-            if is_unused or block.expires_at < until:
+            is_empty = self._is_empty(block)
+            self._persist_claim(block, until, is_empty=is_empty)
+            if is_empty or block.expires_at < until:  # only the claim of an empty block may become shorter
                 self._note_extension(_Extension(block, number, block.expires_at, now))
                 self._table.set_expiry(block, until)
             block.timeout_s = timeout_s
             block.is_saved = True
         self._send([(block.index, timeout_s) for block, timeout_s in announced], now, durable=waits_for_commit)
+
+    def _persist_claim(self, block: Block, until: float, *, is_empty: bool) -> None:
+        """Store the expiry on which a restart may rely, for a claim that is about to be announced up to ``until``."""
+        if not block.is_saved:
+            stored_until = until  # the first announcement waits for this write
+        elif not is_empty:
+            stored_until = block.expires_at  # the previous expiry, since this announcement may fail
+        elif until < block.expires_at:
+            stored_until = until  # the claim becomes shorter, and the store must not overstate it
+        else:
+            return  # the refresh of an empty block costs no write
+        self._context.effects.append(SaveBlock(StoredBlock(block.index, stored_until)))
 
     def _note_extension(self, latest: _Extension) -> None:
         """Remember a claim extension, and forget those of the block whose failure can no longer be reported."""
@@ -262,6 +276,7 @@ class Announcer(Component):
         if not blocks:
             return longest_silence_s(context) * jitter
         empty_s = context.config.block_timeout_s
+        # The time in which a refresh must arrive: by which a claim outlasts its leases, or an empty block's lifetime.
         shortest_s = beyond_leases_s(context, full_timeout_s(context)) if context.has(PROMISE) else empty_s
         if any(self._is_empty(block) for block in blocks):
             shortest_s = min(shortest_s, empty_timeout_s(context, len(self._table.free)))
@@ -296,7 +311,7 @@ class Announcer(Component):
         The claims are not prolonged, because the other nodes would not learn of that.
         """
         context = self._context
-        remaining_s = {index: self._left_s(block, now) for index, block in self._table.ours.items()}
+        remaining_s = {index: self._reply_lifetime_s(block, now) for index, block in self._table.ours.items()}
         indices = [index for index, left_s in remaining_s.items() if left_s > 0]
 
         def encode(batch: list[BlockIndex]) -> bytes:
@@ -307,10 +322,11 @@ class Announcer(Component):
         for data, _ in self._narrow.packets(indices, ENVELOPED_CLAIMS_PER_PACKET, encode, now):
             context.multicast_to(requester, data, "updateclaim", durable=now < self._queued_until)
 
-    def _left_s(self, block: Block, now: float) -> int:
+    def _reply_lifetime_s(self, block: Block, now: float) -> int:
         """Return the remaining seconds of a block's claim, rounded down to odd if the block is empty, else to even."""
         left_s = min(MAX_TIMEOUT_S, int(block.expires_at - now))
-        return left_s - (left_s + self._is_empty(block)) % 2
+        parity = 1 if self._is_empty(block) else 0
+        return left_s if left_s % 2 == parity else left_s - 1
 
     def unicast_claims(self, blocks: Iterable[Block], peer: Peer, now: float) -> None:
         """Unicast this node's claims of ``blocks`` to a peer, since wireless links often lose multicasts."""
@@ -363,7 +379,7 @@ class Announcer(Component):
     def send_failed(self, sent_count: int, now: float) -> float:
         """After a send failure, undo the extensions of claims that were not sent, and return the retry delay.
 
-        ``sent_count``: the number of claim multicasts that did leave this machine.
+        ``sent_count``: the numbered multicasts after this one were not sent.
         """
         # A failure that is reported long after the last announcement concerns some other packet.
         is_recent = now <= max(self._last_sent_at + FAILURE_REPORTED_S, self._queued_until)
@@ -374,7 +390,7 @@ class Announcer(Component):
                     self._table.set_expiry(unsent.block, unsent.before)
         self._extensions.clear()
         self._queued_until = LONG_AGO  # a failing disk must not delay refreshes
-        if now > self._failed_at:
+        if now > self._failed_at:  # several failures at one moment count as one
             is_next_try = self._has_just_failed(now)
             self._retry_s = min(MAX_RETRY_S, 2 * self._retry_s) if is_next_try else RETRY_S
             self._failed_at = now

@@ -11,7 +11,8 @@ An arbiter consents to one node at a time and persists this before it replies. I
 Three situations need more care:
 
 * An *unmet* server is one that this node has heard of, but has never been in contact with, such as the server that it
-  replaces. That server divided the pool without this node, and may have leases in this node's share.
+  replaces. Example: A and B share the pool, B dies, and C joins A. Part of C's share was B's, and may have B's leases.
+  Only A knows which blocks those are, so C needs A's consent even in its own share.
 * After a *long pause*, such as a suspended VM, peers may have claimed blocks without asking this node. A block whose
   claim expired during the pause is *forfeited*, and needs consent again.
 * After a server is lost, its blocks are withheld for a *wait*, until its leases have ended (``authority/waits.py``).
@@ -77,7 +78,7 @@ class ClaimArbitration(Component):
         self._placement = placement
         self._persisted_claims = persisted_claims
         # By block: the node that has this node's consent, and since when.
-        self._granted: dict[BlockIndex, tuple[NodeIdentity, float]] = {}
+        self._given_consents: dict[BlockIndex, tuple[NodeIdentity, float]] = {}
         self._verified_at: dict[BlockIndex, float] = {}  # by block: when that node was last asked about it
         self._silent_until: dict[NodeIdentity, float] = {}  # arbiters that did not answer
         self._refused_until: dict[BlockIndex, float] = {}  # blocks that got no consent
@@ -123,9 +124,9 @@ class ClaimArbitration(Component):
         """
         peer = self._peers.get(address)
         if peer is None or not self._may_be_active(peer, now):
-            return address == self._context.address
+            return address == self._context.address  # this node always counts
         if peer.is_down and now >= self._waits.for_share(peer.address, index).ends_at:
-            return False
+            return False  # the peer's leases have ended
         if not peer.is_unreachable:
             return True
         alive_at = max(peer.heard_at, peer.beacon_at, self._context.link_up_at)
@@ -159,7 +160,7 @@ class ClaimArbitration(Component):
         of_version_0_1 = self._peers.older.of_version_0_1(now) if self._context.pool.is_home(index) else []
         return required + [peer for peer in of_version_0_1 if peer not in required]
 
-    # --- requesting consent -----------------------------------------------------------------------
+    # --- choosing a free block to claim -----------------------------------------------------------
 
     def is_off_limits(self, index: BlockIndex, now: float) -> bool:
         """Return whether a block that looks free is left to nodes that would not understand this node's claim.
@@ -169,47 +170,51 @@ class ClaimArbitration(Component):
         return self._narrow.is_left_to_them(index, now) or self._other_sizes.is_left_to_them(index)
 
     def may_choose(self, index: BlockIndex, now: float) -> bool:
-        """Return whether a claim of a free address block is likely to get the required consent."""
+        """Return whether a claim of a free block is likely to succeed. May query a peer whose consent is in the way."""
         if self.is_off_limits(index, now):
             return False
         if not self._requires_consent:
             return True
-        if self._refused_until.get(index, LONG_AGO) > now or self.has_granted(index, now):
+        was_just_refused = self._refused_until.get(index, LONG_AGO) > now
+        if was_just_refused or self.has_granted(index, now):
             self._verify_unused_consent(index, now)
             return False
-        return self.may_claim_alone(index, now) or not self._lacks_arbiter(index, now)
+        return self.may_claim_alone(index, now) or not self._cannot_get_consent(index, now)
 
     def may_claim_alone(self, index: BlockIndex, now: float) -> bool:
-        """Return whether a block needs no consent: it is in this node's share, and no unmet server may have used it."""
-        return self._is_own_share(index, now) and not self._waits.unmet_with_leases(index, now)
+        """Return whether a claim can do without consent: the block is in the share, and no unmet server may use it."""
+        return self._may_rely_on_share(index, now) and not self._waits.unmet_with_leases(index, now)
 
-    def _is_own_share(self, index: BlockIndex, now: float) -> bool:
-        return self._placement.is_own_share(index, now) and not self._silent_since_pause(now)
+    def _may_rely_on_share(self, index: BlockIndex, now: float) -> bool:
+        """Return whether a block is in this node's share, and no peer may have taken it during a long pause."""
+        return self._placement.is_own_share(index, now) and not self._unheard_since_pause(now)
 
-    def _claims_unasked(self, index: BlockIndex, now: float) -> bool:
-        """Return whether to claim a free block without asking for consent.
+    def _skips_consent(self, index: BlockIndex, now: float) -> bool:
+        """Return whether the claim of a free block asks nobody. This is stricter than :meth:`may_claim_alone`.
 
-        A server that has joined in another's absence may have taken part of that server's share. While the partners
-        may still wait for that server's leases, the newcomer asks even in its own share, if the arbiters can be asked.
+        This node's wait for an unmet server's leases may end before its partners' wait does. In between, this node
+        still asks the arbiters, unless they cannot answer.
         """
         if not self.may_claim_alone(index, now):
             return False
-        return not self._waits.may_others_wait(index, now) or self._lacks_arbiter(index, now)
+        return not self._waits.may_others_wait(index, now) or self._cannot_get_consent(index, now)
 
-    def _lacks_arbiter(self, index: BlockIndex, now: float) -> bool:
+    def _cannot_get_consent(self, index: BlockIndex, now: float) -> bool:
         """Return whether consent cannot be had: an arbiter is silent, or none is left to speak for an unmet server."""
         required = self._required_peers(index, now)
         if not required:
             return bool(self._waits.unmet_with_leases(index, now))
-        return any(self._is_silent(peer, now) for peer in required)
+        return any(self._is_unlikely_to_answer(peer, now) for peer in required)
 
-    def _waits_for_unmet(self, index: BlockIndex, now: float) -> bool:
+    def _has_nobody_to_ask_about_unmet(self, index: BlockIndex, now: float) -> bool:
         """Return whether a member that this node has never met may own a block, and no arbiter is left to ask."""
         return bool(self._waits.unmet_with_leases(index, now)) and not self._required_peers(index, now)
 
+    # --- explaining why a free block cannot be claimed --------------------------------------------
+
     def is_withheld(self, index: BlockIndex, now: float) -> bool:
         """Return whether no claim of a free block succeeds until a partner returns or a wait ends."""
-        if self.missing_arbiters(index, now) or self._waits_for_unmet(index, now):
+        if self.missing_arbiters(index, now) or self._has_nobody_to_ask_about_unmet(index, now):
             return True
         # A partner that has lost its store gives no consent during its wait.
         asked = self.partners_to_ask(index, now)
@@ -236,23 +241,29 @@ class ClaimArbitration(Component):
         partner_can_consent = self.partners_to_ask(index, now) and not self._placement.was_share_of(unmet, index)
         if partner_can_consent:
             return missing
-        return unmet if self._is_own_share(index, now) else missing + unmet
+        if self._may_rely_on_share(index, now):
+            return unmet  # without them, this node would need no arbiter
+        return missing + unmet
 
     def partners_to_ask(self, index: BlockIndex, now: float) -> list[NodeIdentity]:
         """Return the running partners that decide whether this node may claim a free block."""
-        if not self._requires_consent or self._claims_unasked(index, now):
+        if not self._requires_consent or self._skips_consent(index, now):
             return []
         required = self._required_peers(index, now)
-        return [peer.address for peer in required if peer.partner_address and not self._is_silent(peer, now)]
+        return [
+            peer.address for peer in required if peer.partner_address and not self._is_unlikely_to_answer(peer, now)
+        ]
 
     def is_blocked_by(self, peer: Peer, index: BlockIndex, now: float) -> bool:
         """Return whether only the silence of a peer keeps this node from claiming a free address block."""
-        if not self._is_silent(peer, now) or self._silent_since_pause(now):
+        if not self._is_unlikely_to_answer(peer, now) or self._unheard_since_pause(now):
             return False
         return not self.may_choose(index, now)
 
-    def _silent_since_pause(self, now: float) -> list[Peer]:
-        """Return the peers that have announced no claims since this node resumed from a long pause."""
+    # --- silent peers -----------------------------------------------------------------------------
+
+    def _unheard_since_pause(self, now: float) -> list[Peer]:
+        """Return the peers that have announced no claims since a long pause of this node; end the caution if none."""
         context = self._context
         if now >= context.absence.bypassed_until:
             return []
@@ -266,28 +277,31 @@ class ClaimArbitration(Component):
         """Return whether a failover partner is silent on all links, so that its clients depend on this node."""
         return bool(peer.partner_address) and peer.is_silent_everywhere(self._context.config.heartbeat_s, now)
 
-    def _is_silent(self, peer: Peer, now: float) -> bool:
+    def _is_unlikely_to_answer(self, peer: Peer, now: float) -> bool:
         """Return whether a peer is unlikely to answer: never heard, missing, or deaf to a recent consent request."""
         is_silent = peer.heard_at == LONG_AGO or peer.is_unreachable or Peers.is_missing(peer, now)
         return is_silent or self._silent_until.get(peer.address, LONG_AGO) > now
 
+    # --- requesting consent -----------------------------------------------------------------------
+
     def have_consented(self, block: Block, now: float) -> bool:
         """Return whether a block claim has the required consent. An orphaned block gets it after its adoption."""
-        if block.was_free and self._waits_for_unmet(block.index, now):  # the last arbiter has stopped during the claim
-            return False
+        if block.was_free and self._has_nobody_to_ask_about_unmet(block.index, now):
+            return False  # the last arbiter has stopped during the claim
         if block.was_free and self._other_sizes.is_left_to_them(block.index):
             return False
         is_adopted = not block.was_free and not block.is_forfeited
         if is_adopted:
             return True
+        # A consent that this node has given to another claimant binds this node too.
         return not self.missing_consents(block, now) and not self.has_granted(block.index, now)
 
     def missing_consents(self, block: Block, now: float) -> list[Peer]:
         """Return the peers yet to consent to a block claim: its arbiters, and a former owner that may be alive."""
-        if not self._requires_consent or (block.was_free and self._claims_unasked(block.index, now)):
+        if not self._requires_consent or (block.was_free and self._skips_consent(block.index, now)):
             return []
-        if block.is_forfeited and (silent := self._silent_since_pause(now)):
-            return silent
+        if block.is_forfeited and (unheard := self._unheard_since_pause(now)):
+            return unheard  # any of them may have claimed the block during the pause
         required = self._required_peers(block.index, now)
         former = self._peers.get(block.former_owner)
         if former is not None and former not in required and self._may_be_active(former, now):
@@ -300,7 +314,7 @@ class ClaimArbitration(Component):
         """Request the outstanding consent to this node's claims of these address blocks."""
         requests: dict[tuple[NodeIdentity, bool], list[BlockIndex]] = {}  # by peer and ``are_owned``
         for block in blocks:
-            self._verify_consent(block.index, now)
+            self._ask_if_still_claimed(block.index, now)
             for peer in self.missing_consents(block, now):
                 # Version 0.1 confirms ownership only while a claim is announced, so it is asked as for a free block.
                 are_owned = block.is_forfeited and uses_arbiters(peer)
@@ -331,8 +345,8 @@ class ClaimArbitration(Component):
     # --- giving consent ---------------------------------------------------------------------------
 
     def has_granted(self, index: BlockIndex, now: float) -> bool:
-        """Return whether this node's consent to a peer's claim of an address block is still in force."""
-        granted = self._granted.get(index)
+        """Return whether this node's consent to a peer's claim of a block is in force; revoke it if it has lapsed."""
+        granted = self._given_consents.get(index)
         if granted is None:
             return False
         node, since = granted
@@ -353,32 +367,41 @@ class ClaimArbitration(Component):
         """
         if not self._requires_consent:
             return True
-        is_informed = self._waits.knows_own_share(index, now) and self._has_witness(index, peer, now)
-        if self._silent_since_pause(now) or not (was_owner or is_informed):
+        # Whether the block is free of leases that neither this node nor the peer would know of.
+        is_informed = self._waits.knows_own_share(index, now) and self._claimant_knows_unmet(index, peer, now)
+        if self._unheard_since_pause(now):
+            return False  # this node may have missed a claim of the block
+        if not (was_owner or is_informed):
             return False
         arbiters = self._arbiters_of(index, now)
         if uses_arbiters(peer) and self._context.address not in arbiters:
-            return was_owner  # this node is not an arbiter of the block
+            return was_owner  # a node that is no arbiter answers only as the block's former owner
         partners = self._peers.partners.values()
         missing = [partner.address for partner in partners if partner is not peer and partner.is_unreachable]
         if not was_owner and any(self._may_use_unasked(node, index, now) for node in missing):
             return False  # the peer may never have met that partner, and would not wait for its leases
-        if self.has_granted(index, now) and self._granted[index][0] != peer.address:
-            self._verify_consent(index, now)
-            return False  # another node has the consent
-        if index not in self._granted and len(self._granted) >= MAX_GRANTED:
+        return self._record_consent(index, peer, now)
+
+    def _record_consent(self, index: BlockIndex, peer: Peer, now: float) -> bool:
+        """Give a peer the one consent for a block. Returns False if another node has it, or too many are open."""
+        if self.has_granted(index, now) and self._given_consents[index][0] != peer.address:
+            self._ask_if_still_claimed(index, now)
             return False
-        granted_at = self._granted.get(index, (b"", LONG_AGO))[1]
-        if now - granted_at > self._context.config.tentative_timeout_s:  # otherwise a retransmission
-            self._granted[index] = (peer.address, now)
+        if index not in self._given_consents and len(self._given_consents) >= MAX_GRANTED:
+            return False
+        _, granted_at = self._given_consents.get(index, (b"", LONG_AGO))
+        if now - granted_at > self._context.config.tentative_timeout_s:  # otherwise the request is a retransmission
+            self._given_consents[index] = (peer.address, now)
             until = now + self._context.silence_s
+            # In the store, the node id ``ZERO_ID`` tells a consent from a claim.
             self._persisted_claims.save_possible_owner(StoredClaim(index, ZERO_ID, peer.address, until))
         return True
 
-    def _has_witness(self, index: BlockIndex, claimant: Peer, now: float) -> bool:
+    def _claimant_knows_unmet(self, index: BlockIndex, claimant: Peer, now: float) -> bool:
         """Return False if a block may have leases of a server that neither this node nor the claimant has met.
 
         The ledger has a row for each server's store, and a row's *witnesses* are the servers that have met that store.
+        A *stand-in* is a row that this node has made up until the real one arrives, so its witnesses are unknown.
         """
         claimant_row = self._ledger.present(claimant.address)
         unmet = [row for row in self._waits.unmet_with_leases(index, now) if not row.is_stand_in]
@@ -389,8 +412,8 @@ class ClaimArbitration(Component):
     def _may_use_unasked(self, node: NodeIdentity, index: BlockIndex, now: float) -> bool:
         """Return whether a partner may be using a block without having asked this node.
 
-        A partner may use its own share. It may also use this node's share after this node's handover, and its half of
-        any block of delegated prefixes.
+        A partner may use its own share. It may also use this node's share, which this node hands over at a clean stop,
+        and its half of any block of delegated prefixes.
         """
         reaches_beyond_share = self._standing.is_back_from_stop or self.is_halved(index)
         if self._arbiters_of(index, now)[0] == node:
@@ -399,25 +422,25 @@ class ClaimArbitration(Component):
 
     def restore(self, claim: StoredClaim) -> None:
         """Load a consent to a peer's block claim that this node gave before its restart."""
-        self._granted[claim.index] = (claim.owner, claim.closed_until - self._context.silence_s)
+        self._given_consents[claim.index] = (claim.owner, claim.closed_until - self._context.silence_s)
 
-    def _verify_consent(self, index: BlockIndex, now: float) -> None:
+    def _ask_if_still_claimed(self, index: BlockIndex, now: float) -> None:
         """Ask the peer that was allowed to claim an address block whether it still claims it."""
         if self.has_granted(index, now) and now - self._verified_at.get(index, LONG_AGO) >= CONSENT_RETRY_S / 2:
             self._verified_at[index] = now
-            self._discovery.verify_claims(self._granted[index][0], (index,))
+            self._discovery.verify_claims(self._given_consents[index][0], (index,))
 
     def _verify_unused_consent(self, index: BlockIndex, now: float) -> None:
         """If a peer has had consent for a while but has not claimed the block, ask whether it still wants the block.
 
         An unused consent could otherwise close the block for days.
         """
-        granted = self._granted.get(index)
+        granted = self._given_consents.get(index)
         if granted is None:
             return
         _, granted_at = granted
         if now > max(granted_at, self._verified_at.get(index, 0.0)) + SILENT_S:
-            self._verify_consent(index, now)
+            self._ask_if_still_claimed(index, now)
 
     def disclaimed(self, blocks: Iterable[BlockIndex], now: float) -> tuple[BlockIndex, ...]:
         """Return the blocks among these that this node is sure neither to own nor to claim."""
@@ -426,13 +449,13 @@ class ClaimArbitration(Component):
 
     def note_disclaimed(self, index: BlockIndex, peer: Peer, now: float) -> None:
         """Withdraw the consent to a claim by a peer that reports not owning the address block."""
-        grantee, _ = self._granted.get(index, (b"", 0.0))
+        grantee, _ = self._given_consents.get(index, (b"", 0.0))
         if grantee == peer.address:
             self._revoke(index, now)
 
     def note_claimed(self, index: BlockIndex) -> None:
         """Discard this node's consent to a block claim, because a claim has now been announced."""
-        self._granted.pop(index, None)
+        self._given_consents.pop(index, None)
         self._verified_at.pop(index, None)
 
     def forget_owner(self, index: BlockIndex, now: float, *, is_free: bool = False) -> None:
@@ -446,5 +469,5 @@ class ClaimArbitration(Component):
 
 
 def is_late(block: Block, now: float) -> bool:
-    """Return whether reclaiming an address block that expired during a VM pause takes too long for clients to wait."""
+    """Return whether the new claim of a forfeited block takes too long for clients to wait for it."""
     return block.is_forfeited and now - block.claimed_since >= CONSENT_WITHIN_S

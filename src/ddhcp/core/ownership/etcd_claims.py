@@ -202,7 +202,7 @@ class EtcdClaims(Claims):
         self.failing_since = None
         self.problem = ""
         self._registered_until = self._requested_at + event.ttl_s * (1 - DRIFT)
-        self._registered = frozenset(event.standing)
+        self._registered = frozenset(event.standing)  # all blocks that etcd lists for this node
         self._holders = {index: holder for index, _, holder in event.refused}
         self._context.nodes = frozenset(event.nodes) - {self._context.address}
         self._context.has_node_list = True

@@ -7,6 +7,9 @@ they see another node's INQUIRE.
 
 A silent owner may also be alive beyond a partition. Its block then stays CLAIMED past the claim's expiry, and is called
 *overdue*. A *relayed* claim is one that this node has not heard in the owner's own announcement.
+
+So three times matter for a peer's block: ``claim_expires_at``, as announced; ``leases_end_at``, if the owner died after
+that announcement; and ``active_until``, if the owner runs on beyond a partition.
 """
 
 from __future__ import annotations
@@ -64,12 +67,12 @@ class Orphans(Component):
     # --- silent owners ----------------------------------------------------------------------------
 
     def is_missing(self, block: Block, now: float) -> bool:
-        """Return whether an address block's owner has missed a claim refresh while its claims are still valid."""
+        """Return whether a block is CLAIMED by an owner that has missed a refresh, but still has valid claims."""
         owner = self._peers.get(block.owner_address)
         return block.state is BlockState.CLAIMED and owner is not None and Peers.is_missing(owner, now)
 
     def is_silent(self, block: Block, now: float) -> bool:
-        """Return whether an address block's claim has expired, or its owner cannot be expected to defend its claim."""
+        """Return whether nobody would defend a block: an orphan, or one with a missing or long silent owner."""
         if block.state is BlockState.ORPHAN or self.is_missing(block, now):
             return True
         owner = self._peers.get(block.owner_address)
@@ -90,8 +93,8 @@ class Orphans(Component):
         A classic owner may have granted one just before its next refresh was due, so this can be after claim expiry.
         """
         refresh_s = classic_refresh_s(block.timeout_s)
-        left_s = self._context.longest_lease_s + refresh_s + CLAIM_MARGIN_S - block.timeout_s
-        return block.claim_expires_at + (max(0.0, left_s) if self._context.has(Safeguard.QUARANTINE) else 0.0)
+        beyond_claim_s = self._context.longest_lease_s + refresh_s + CLAIM_MARGIN_S - block.timeout_s
+        return block.claim_expires_at + (max(0.0, beyond_claim_s) if self._context.has(Safeguard.QUARANTINE) else 0.0)
 
     def active_until(self, block: Block, now: float) -> float:
         """Return until when a block's owner may go on allocating on the other side of a partition; 0 if it cannot."""
@@ -104,8 +107,10 @@ class Orphans(Component):
             max(self._context.longest_lease_s, self._times.longest_s(block.index))
         )
         until = Peers.active_until(owner, claim_lifetime_s)
+        if owner.heard_at == LONG_AGO:  # known only from the store or a third node
+            return until
         # ``until`` covers the owner's longest claim, which may be on another block with longer leases.
-        return until if owner.heard_at == LONG_AGO else min(until, owner.heard_at + claim_lifetime_s)
+        return min(until, owner.heard_at + claim_lifetime_s)
 
     def owned_until(self, block: Block, now: float) -> float:
         """Return until when a peer's block may be in use.
@@ -122,26 +127,43 @@ class Orphans(Component):
         return block.state is BlockState.CLAIMING and block.orphan_until > now
 
     def on_timed_out(self, block: Block, now: float) -> None:
-        """Handle the timeout of a peer's block: free it, quarantine it, or keep it for an owner that may be alive."""
+        """Handle the timeout of a peer's block: keep it for an owner that may be alive, free it, or quarantine it."""
         if block.state is BlockState.CLAIMED:
-            known_until = self._known_until(block.index) if self._context.has(Safeguard.GUARDIAN) else 0.0
-            block.orphan_until = max(self.leases_end_at(block), known_until)
-            had_leases = signals_leases(block.timeout_s, self._context.config.block_timeout_s)
-            has_leases = block.orphan_until > now and (had_leases or self._knows_leases(block.index, now))
-            active_until = self.active_until(block, now)
-            # The owner may go on leasing from this block beyond a partition, long after the claim's expiry.
-            outlasts_claim = active_until > block.claim_expires_at + self._context.claim_lifetime_s / 2 and had_leases
-            if active_until > now and (outlasts_claim or not has_leases):
-                if outlasts_claim or block.index not in self._awaited:
-                    # The block stays CLAIMED, since an adoption could start a dispute with a partitioned owner. Check
-                    # again soon, since the owner's next announcement may show that it released the block.
-                    self._table.set_expiry(block, min(active_until, now + self._context.config.block_timeout_s))
-                    return
-                block.orphan_until = active_until  # a client waits for the block, so it becomes an orphan
+            stored_until = self._stored_leases_end_at(block.index) if self._context.has(Safeguard.GUARDIAN) else 0.0
+            block.orphan_until = max(self.leases_end_at(block), stored_until)
+            if self._keep_for_owner(block, now):
+                return
         self._silences.note_lost_claim(block, now)
         if block.orphan_until <= now:
             self._table.apply(block.index, BlockEvent.TIMED_OUT)
-            return
+        else:
+            self._quarantine(block, now)
+
+    def _keep_for_owner(self, block: Block, now: float) -> bool:
+        """Leave a block with an expired claim CLAIMED if its owner may run beyond a partition; return whether it was.
+
+        An adoption could start a dispute with such an owner. The block is still given up if clients here need that.
+        """
+        context = self._context
+        active_until = self.active_until(block, now)
+        if active_until <= now:
+            return False
+        was_announced_with_leases = signals_leases(block.timeout_s, context.config.block_timeout_s)
+        outlasts_claim = active_until > block.claim_expires_at + context.claim_lifetime_s / 2
+        owner_may_serve_on = was_announced_with_leases and outlasts_claim  # long after the claim's expiry
+        if not owner_may_serve_on:
+            may_have_leases = was_announced_with_leases or self._stores_running_leases(block.index, now)
+            if may_have_leases and block.orphan_until > now:
+                return False  # these leases need a node that renews them
+            if block.index in self._awaited:
+                block.orphan_until = active_until  # a client waits for the block, so it becomes an orphan
+                return False
+        # Check again soon, since the owner's next announcement may show that it has released the block.
+        self._table.set_expiry(block, min(active_until, now + context.config.block_timeout_s))
+        return True
+
+    def _quarantine(self, block: Block, now: float) -> None:
+        """Make a block an orphan until ``orphan_until``, and schedule its adoption."""
         self._table.apply(block.index, BlockEvent.LAPSED)
         self._context.count("swarm.blocks_orphaned")
         self._context.log(logging.INFO, "block-orphaned", block=block.index, seconds=int(block.orphan_until - now))
@@ -149,16 +171,16 @@ class Orphans(Component):
         wait_s = REPLICA_HEAD_START_S if self._has_replicas_elsewhere(block, now) else 0.0
         self._schedule_adoption(block, now, is_urgent=self._has_clients(block.index, now), wait_s=wait_s)
 
-    def _knows_leases(self, index: BlockIndex, now: float) -> bool:
-        return self._known_until(index) > now
+    def _stores_running_leases(self, index: BlockIndex, now: float) -> bool:
+        return self._stored_leases_end_at(index) > now
 
-    def _known_until(self, index: BlockIndex) -> float:
+    def _stored_leases_end_at(self, index: BlockIndex) -> float:
         """Return when the last lease ends that this node stores for a block, or 0."""
         return max((lease.expires_at for lease in self._leases.in_block(index) if lease.state in TAKEN), default=0.0)
 
     def _has_clients(self, index: BlockIndex, now: float) -> bool:
         """Return whether an address block has waiting clients or running leases."""
-        return index in self._awaited or self._knows_leases(index, now)
+        return index in self._awaited or self._stores_running_leases(index, now)
 
     # --- adoption order ---------------------------------------------------------------------------
 
@@ -203,7 +225,7 @@ class Orphans(Component):
             begun += 1
             self._adopt(index, now)
         while (index := self._awaited.pop(now)) is not None:
-            if self._has_no_owner(index, now):
+            if self._needs_new_owner(index, now):
                 self._backoff_until = {other: until for other, until in self._backoff_until.items() if until > now}
                 self._backoff_until[index] = now + self._context.config.block_timeout_s
             self._context.internal_events.append(BlockSettled(index))
@@ -215,7 +237,7 @@ class Orphans(Component):
 
         If so, ``BlockSettled`` follows when the block has an owner or the wait times out.
         """
-        if not self._may_adopt() or self._backoff_until.get(index, now) > now or not self._has_no_owner(index, now):
+        if not self._may_adopt() or self._backoff_until.get(index, now) > now or not self._needs_new_owner(index, now):
             return False
         block = self._table.get(index)
         if index not in self._awaited:
@@ -234,9 +256,9 @@ class Orphans(Component):
         """Return whether peers probably store an ownerless address block's leases while this node does not."""
         owner = self._peers.get(block.owner_address)
         is_replicated = owner is not None and owner.is_ddhcp and self._context.is_replicated
-        return is_replicated and not self._knows_leases(block.index, now)
+        return is_replicated and not self._stores_running_leases(block.index, now)
 
-    def _has_no_owner(self, index: BlockIndex, now: float) -> bool:
+    def _needs_new_owner(self, index: BlockIndex, now: float) -> bool:
         """Return whether a block is unowned, being adopted, or claimed by a missing node and about to expire."""
         block = self._table.get(index)
         if block is None or block.state in (BlockState.TENTATIVE, BlockState.ORPHAN):
@@ -244,7 +266,7 @@ class Orphans(Component):
         if block.is_overdue or not self.is_missing(block, now):
             return self.is_adopting(block, now)  # in any other state, an owner may still be allocating
         # The owner is missing. Shortly before its claim expires, too little time is left for a lease under that claim.
-        # A relayed claim has the maximum in place of its original lifetime, hence the limit.
+        # The limit is for a relayed claim, whose ``timeout_s`` is 65535 rather than its original lifetime.
         claim_lifetime_s = min(block.timeout_s, self._context.claim_lifetime_s)
         margin_s = 2 * TRANSIT_S + DRIFT * claim_lifetime_s + SHORTEST_GRANT_S + FORWARD_TIMEOUT_S
         return now > block.claim_expires_at - margin_s
@@ -272,12 +294,19 @@ class Orphans(Component):
                     block, now, is_urgent=False, wait_s=2 * self._context.config.tentative_timeout_s
                 )
             return False
+        return self._adopts_ahead_of_classic(block, peer, now)
+
+    def _adopts_ahead_of_classic(self, block: Block, peer: Peer, now: float) -> bool:
+        """Return whether to own a block at once that a classic peer inquires, and schedule an urgent adoption.
+
+        A node that is already adopting the block does so, and the first node in turn. The others follow if it fails.
+        """
         is_due = self.is_adopting(block, now)
         is_of_missing_owner = block.owner_address != peer.address and self.is_missing(block, now)
         if is_of_missing_owner:
             block.orphan_until = self.leases_end_at(block)
         if is_of_missing_owner or block.state is BlockState.ORPHAN:
-            is_due = self.turn(index, now) == 0
+            is_due = self.turn(block.index, now) == 0
             self._schedule_adoption(block, now, is_urgent=True)
         if is_due:
             self._context.count("swarm.adopted_at_once")
@@ -293,7 +322,8 @@ class Orphans(Component):
             # Reserved addresses are leased without a claim. A quarantine for them would make this node refuse its
             # consent to the winner.
             return
-        block.orphan_until = max(block.orphan_until, self._known_until(block.index) - block.clock_stopped_s)
+        # The leases have also run while this node's clock stood still.
+        block.orphan_until = max(block.orphan_until, self._stored_leases_end_at(block.index) - block.clock_stopped_s)
 
     # --- new owner --------------------------------------------------------------------------------
 
@@ -309,5 +339,5 @@ class Orphans(Component):
         """Cancel the takeover of an address block that has an owner again, and resume its waiting clients."""
         block.orphan_until = 0.0
         self._adoptions.cancel(block.index)
-        if not self._has_no_owner(block.index, now):
+        if not self._needs_new_owner(block.index, now):
             self.settle(block.index)

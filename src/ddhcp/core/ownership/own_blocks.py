@@ -7,7 +7,7 @@ A block is *adopted* if this node took it over after its owner's claim had expir
 claims it too. Either block may contain leases that this node does not know, so it is put on *hold*: this node renews
 there, but allocates nothing. The hold lasts until those leases have ended or are known. An adopted block may also be in
 use beyond a partition, so its hold lasts until its arbiters (``claim_arbitration.py``) and its former owner have
-consented or timed out.
+consented or timed out. These two reasons are recorded apart, by ``hold`` and ``hold_adopted``, and share one timer.
 """
 
 from __future__ import annotations
@@ -68,9 +68,10 @@ class OwnBlocks(Component):
         has_all_leases = self._has_stored_leases(block.index, former)
         self._replica_sets.found(block.index)
         self._leases.set_own(block.index, True)
-        if until := self._orphans.on_owned(block, now):
-            self._note_adopted(block, now if has_all_leases else until, now)
-        if self.is_adopted(block.index):
+        former_leases_end_at = self._orphans.on_owned(block, now)  # 0 unless the block was an orphan
+        if former_leases_end_at:
+            self._note_adopted(block, now if has_all_leases else former_leases_end_at, now)
+        if self.is_adopted(block.index):  # store the former owner, so that a restart still waits for its consent
             if former == self._context.address:
                 # After a restart, a stored claim under this node's own address would look like a missing peer's.
                 former = UNKNOWN_ADDRESS
@@ -83,7 +84,7 @@ class OwnBlocks(Component):
         replicas = self._replica_sets.get(index)
         if replicas is None or replicas.epoch == 0:  # the epoch is 0 until a member has claimed the block
             return False
-        is_owner_unknown = not any(former_owner)
+        is_owner_unknown = not any(former_owner)  # an address of zeros
         return replicas.is_represented_by(former_owner) or (bool(replicas.peers) and is_owner_unknown)
 
     def _note_adopted(self, block: Block, unknown_until: float, now: float) -> None:
@@ -116,7 +117,7 @@ class OwnBlocks(Component):
         block.is_saved = True  # otherwise an ACK could overtake an announcement that waits for a commit
         self._table.set_expiry(block, max(now, stored.promised_until))
         if stored.promised_until <= now and not self._context.has_partner:
-            self.hold_adopted(stored.index, now)
+            self.hold_adopted(stored.index, now)  # another node may have adopted the block meanwhile
 
     def take_over(self, index: BlockIndex, now: float) -> None:
         """Own an address block that another replica set member announced; the caller announces it."""
@@ -173,7 +174,8 @@ class OwnBlocks(Component):
                 for peer in yet_to_consent:
                     requests.setdefault(peer.address, (peer, []))[1].append(block)
                 if yet_to_consent:
-                    self.holds.set(index, now + min(MAX_RETRY_S, max(MIN_RETRY_S, now - adopted_at)))
+                    retry_s = min(MAX_RETRY_S, max(MIN_RETRY_S, now - adopted_at))  # doubles with each request
+                    self.holds.set(index, now + retry_s)
                     continue
             self._end_hold(index)
             if index in self._table.ours:
@@ -203,12 +205,13 @@ class OwnBlocks(Component):
             self._claimer.supply.note_failed_claim(now)
             context.count("swarm.blocks_lost")
             context.log(logging.WARNING, "block-lost", block=block.index)
-        if active := self._leases.usage(block.index)[1]:
-            context.log(logging.WARNING, "leases-moved", block=block.index, leases=active)
+        lease_count = self._leases.usage(block.index)[1]
+        if lease_count:
+            context.log(logging.WARNING, "leases-moved", block=block.index, leases=lease_count)
 
     def fence(self, blocks: list[Block], now: float) -> None:
         """Stop serving own address blocks whose claims have expired, keep their leases, and claim them again."""
-        if not self._context.has(Safeguard.FENCING):
+        if not self._context.has(Safeguard.FENCING):  # only in the simulator: serve on as if nothing had expired
             for block in blocks:
                 self._table.set_expiry(block, now + self._announcer.timeout_s(block))
             return
@@ -228,7 +231,7 @@ class OwnBlocks(Component):
         spares_needed = self._claimer.supply.needed(self._demand.at_home, now)
         released: list[BlockIndex] = []
         for block in reversed(list(self._table.ours.values())):
-            if not self._may_release(block.index) or self._has_hosts(block.index):
+            if not self._may_release(block.index) or self._is_kept_for_hosts(block.index):
                 block.empty_since = now
             elif (
                 now - block.empty_since >= config.needless_timeout_s
@@ -249,11 +252,11 @@ class OwnBlocks(Component):
         # records. When the partner returned, its old records would then win over the leases granted meanwhile.
         return all(replicas.has_live(node) for node in replicas.members if node in self._peers.partners)
 
-    def _has_partner(self, index: BlockIndex) -> bool:
+    def _is_stored_by_partner(self, index: BlockIndex) -> bool:
         replicas = self._replica_sets.get(index)
         return replicas is not None and any(peer.partner_address for peer in replicas.peers)
 
-    def _has_hosts(self, index: BlockIndex) -> bool:
+    def _is_kept_for_hosts(self, index: BlockIndex) -> bool:
         """Return whether to keep an empty block because reserved hosts have used it and other blocks are free."""
         hosts = self._leases.plan.reserved_in(index)
         return bool(hosts and self._table.free) and any(self._leases.at(address) is not None for address in hosts)
@@ -280,7 +283,7 @@ class OwnBlocks(Component):
             self._table.apply(block.index, BlockEvent.WE_RELEASE)
         # Blocks that a partner stores are not released: the partner would claim them again, and list this node as a
         # member that has lost its records.
-        unshared = [block for block in self._table.ours.values() if not self._has_partner(block.index)]
+        unshared = [block for block in self._table.ours.values() if not self._is_stored_by_partner(block.index)]
         unused = [block for block in unshared if self._may_release(block.index)]
         for block in unused:
             self._drop(block, now)

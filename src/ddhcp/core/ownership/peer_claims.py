@@ -2,8 +2,7 @@
 
 A node first multicasts its intent to claim a block (INQUIRE), and then repeats its claim (UPDATECLAIM). If the owner is
 unreachable, a third node may *relay* the claim (HEARSAY). An INQUIRE never weakens a known claim, and a relayed claim
-lasts only as long as reported.
-
+lasts only as long as reported. The part of such a lifetime that may be overstated is its *slack*.
 A *dispute* arises when two nodes claim one block. If both are *members* of the block's replica set, and so store the
 same leases, the first claimant or else the oldest member wins. Otherwise the *stronger* node wins: the one with the
 higher node id, then the higher address. The winner *holds* the block, that is, allocates nothing in it, until the
@@ -45,6 +44,15 @@ from .claim_arbitration import ClaimArbitration
 from .orphaned_blocks import Orphans
 from .own_blocks import OwnBlocks
 from .relayed_claims import RelayedClaims
+
+
+def _is_unused_consent(row: StoredClaim, replicas: ReplicaSet | None) -> bool:
+    """Return whether a stored row is this node's consent to a claim that the peer has not made since."""
+    is_consent = row.owner_id == ZERO_ID and row.owner != UNKNOWN_ADDRESS
+    # The row is not rewritten if it outlasts the claim that followed. Only the replica set shows that claim: its epoch
+    # is 0 until a member has claimed the block.
+    was_claimed = replicas is not None and row.owner in replicas.members and replicas.epoch != 0
+    return is_consent and not was_claimed
 
 
 class PeerClaims(Component):
@@ -90,29 +98,24 @@ class PeerClaims(Component):
     # --- the store ----------------------------------------------------------------------------------
 
     def restore(self, claim: StoredClaim, now: float) -> None:
-        """Load a persisted block claim of a peer, or a consent to such a claim.
-
-        If this node owns the block too, this node had adopted it, and the block is held again.
-        """
+        """Load a stored row that names a peer for a block: as its former owner, as having consent, or as its owner."""
         self._persisted_claims.restored(claim)
         is_in_force = self._context.pool.is_index(claim.index) and claim.closed_until > now
         replicas = self._replica_sets.get(claim.index)
         is_of_member = replicas is not None and claim.owner in replicas.members
-        # A row without a node id is a consent. That row is not rewritten if it outlasts the claim that followed, so
-        # only the replica set shows that the peer has claimed the block since.
-        was_claimed = is_of_member and replicas is not None and replicas.epoch != 0
-        is_consent = claim.owner_id == ZERO_ID and claim.owner != UNKNOWN_ADDRESS and not was_claimed
         if is_in_force and claim.index in self._table.ours and not is_of_member:
+            # This node had adopted the block from that peer, and still needs consent.
             self._activity.on_indirect_claim(claim.owner, claim.owner_id, claim.closed_until, now)
             self._own_blocks.hold_adopted(claim.index, now)
             self._table.ours[claim.index].former_owner = claim.owner
         elif not is_in_force or self._table.state(claim.index) is not BlockState.FREE:
             self._persisted_claims.forget(claim.index, now)
-        elif is_consent:
+        elif _is_unused_consent(claim, replicas):
             self._arbitration.restore(claim)
         else:
             closed_s = math.ceil(claim.closed_until - now)
-            self._enter(HeardClaim(claim.index, closed_s, claim.owner_id, claim.owner), now)
+            self._enter_indirect_claim(HeardClaim(claim.index, closed_s, claim.owner_id, claim.owner), now)
+            # A row is written to outlast its claim by this much (``persisted_claims.py``).
             self._table.known[claim.index].slack_s = float(self._context.silence_s)
 
     # --- inquiries ----------------------------------------------------------------------------------
@@ -131,7 +134,7 @@ class PeerClaims(Component):
             if not self._is_tracked(index, peer):
                 self._context.count("swarm.drop.bad-index")
                 continue
-            block = self._inquired(index, event, peer, now)
+            block = self._apply_inquiry(index, event, peer, now)
             if block.state is BlockState.OURS and self._announcer.may_answer(block, now):
                 defended.append(block)
         if defended:
@@ -146,13 +149,13 @@ class PeerClaims(Component):
         """
         return self._context.pool.has_block(index) or (has_subnets(peer) and self._table.has_room_for(index))
 
-    def _inquired(self, index: BlockIndex, event: BlockEvent, peer: Peer, now: float) -> Block:
+    def _apply_inquiry(self, index: BlockIndex, event: BlockEvent, peer: Peer, now: float) -> Block:
         """Apply a peer's intent to claim one block to the block table, and return the block."""
         before = self._table.state(index)
         if before is BlockState.CLAIMED and not self._context.has(Safeguard.STICKY_CLAIMS):
-            self._table.apply(index, BlockEvent.TIMED_OUT)
+            self._table.apply(index, BlockEvent.TIMED_OUT)  # only in the simulator: ddhcpd forgets the claim
         elif before is BlockState.CLAIMED and self._orphans.is_released(self._table.known[index]):
-            self._free(index, now)
+            self._free(index, now)  # the owner's release was lost
         elif self._claimer.claims.is_defended_by_peers and self._orphans.must_adopt_now(index, peer, now):
             block = self._table.apply(index, BlockEvent.WE_ADOPT)
             self._own_blocks.own(block, now)
@@ -170,7 +173,7 @@ class PeerClaims(Component):
 
     def on_update_claim(self, peer: Peer, claims: Sequence[Claim], now: float) -> None:
         """Handle an UPDATECLAIM, in which a peer announces or releases address blocks."""
-        self._contest(self._take(peer, claims, now), now)
+        self._object_to_claims(self._take(peer, claims, now), now)
         self._claimer.ensure_supply(now)
 
     def on_unicast_claims(self, peer: Peer, claims: Sequence[Claim], now: float) -> None:
@@ -180,7 +183,7 @@ class PeerClaims(Component):
         agreement.
         """
         contested = self._take(peer, claims, now, is_relayed=True)
-        self._contest(contested, now)
+        self._object_to_claims(contested, now)
         self._announcer.unicast_claims(
             [block for block in contested if self._announcer.may_answer(block, now)], peer, now
         )
@@ -191,13 +194,15 @@ class PeerClaims(Component):
         block = self._table.get(replicas.index)
         if block is None or block.state not in (BlockState.CLAIMED, BlockState.OURS):
             is_new = True
-        elif block.is_claimed_by(peer.address):
-            # With slack, the known expiry is only an upper bound, from the store or a third node.
-            is_new = block.slack_s > 0 or now + claim_s > block.claim_expires_at + 2 * TRANSIT_S
-        else:  # another node has the block, and a delayed SYNC must not displace a newer announcement
-            is_new = block.state is BlockState.CLAIMED and (
-                block.is_overdue or (block.is_relayed and now > block.announced_at + TRANSIT_S)
-            )
+        elif block.state is BlockState.OURS:
+            is_new = False
+        elif block.owner_address == peer.address:
+            is_estimate = block.slack_s > 0  # the known expiry comes from the store or a third node
+            is_new = is_estimate or now + claim_s > block.claim_expires_at + 2 * TRANSIT_S
+        else:
+            # A third node has the block. The SYNC may be delayed, so it displaces only a claim that has expired, or a
+            # relayed one that is older than any delay.
+            is_new = block.is_overdue or (block.is_relayed and now > block.announced_at + TRANSIT_S)
         if is_new:
             self._activity.on_indirect_claim(peer.address, peer.node_id, now + claim_s, now)
             self._take(peer, [Claim(replicas.index, claim_s)], now, is_relayed=True)
@@ -233,22 +238,24 @@ class PeerClaims(Component):
                     if is_member:
                         peer_wins = self._replica_sets.precedes(replicas, peer.address)
                 event = BlockEvent.CLAIMED_BY_STRONGER if peer_wins else BlockEvent.CLAIMED_BY_WEAKER
-                block = self._claimed(claim, event, peer, now, is_relayed=is_relayed)
+                block = self._apply_claim(claim, event, peer, now, is_relayed=is_relayed)
                 if block.state is BlockState.OURS and not context.stopping:
                     # Only authenticated peers can pause allocation.
                     if not context.authenticator.is_unauthenticated(peer.address):
-                        self._hold_contested(block, peer.address, now)
+                        self._hold_disputed(block, peer.address, now)
                     contested.append(block)
         return contested
 
-    def _contest(self, blocks: list[Block], now: float) -> None:
+    def _object_to_claims(self, blocks: list[Block], now: float) -> None:
         """Announce own blocks again that a peer has claimed although it loses the dispute, subject to backoff."""
         contested = [block for block in blocks if self._announcer.may_object(block, now)]
         if contested:
             self._context.count("swarm.disputes_won", len(contested))
             self._announcer.announce(contested, now)
 
-    def _claimed(self, claim: Claim, event: BlockEvent, peer: Peer, now: float, *, is_relayed: bool = False) -> Block:
+    def _apply_claim(
+        self, claim: Claim, event: BlockEvent, peer: Peer, now: float, *, is_relayed: bool = False
+    ) -> Block:
         """Apply a peer's claim of one block to the block table, give the block up if this node loses, and return it."""
         before = self._table.state(claim.index)
         block = self._table.apply(claim.index, event)
@@ -260,7 +267,7 @@ class PeerClaims(Component):
         replicas = self._replica_sets.get(block.index)
         if replicas is not None and before is not BlockState.OURS and block.owner_address != peer.address:
             self._replica_sets.note_new_claimant(replicas, peer)
-        if self._leases.is_own(block.index):
+        if self._leases.is_own(block.index):  # also while this node claims the block again after an expiry
             self._own_blocks.lose(block, peer, now, was_owned=before is BlockState.OURS)
         replaces_other_claim = before is BlockState.CLAIMED and block.owner_address != peer.address
         if replaces_other_claim:
@@ -274,7 +281,7 @@ class PeerClaims(Component):
         self._persisted_claims.on_claim(block, now)
         return block
 
-    def _hold_contested(self, block: Block, contender: NodeIdentity, now: float) -> None:
+    def _hold_disputed(self, block: Block, contender: NodeIdentity, now: float) -> None:
         """Stop allocating in a block that a non-replica claims too, until its leases are merged or have ended."""
         replicas = self._replica_sets.get(block.index)
         if replicas is not None and not replicas.has_live(contender) and self._context.has(Safeguard.DISPUTES):
@@ -300,7 +307,8 @@ class PeerClaims(Component):
         if block is None:
             return
         is_foreign = block.state in (BlockState.CLAIMED, BlockState.ORPHAN) and block.owner_address != peer.address
-        if is_foreign or (block.state is BlockState.TENTATIVE and block.orphan_until):
+        is_inquired_orphan = block.state is BlockState.TENTATIVE and block.orphan_until != 0
+        if is_foreign or is_inquired_orphan:
             return
         self._free(index, now)
         self._activity.on_block_released(peer)
@@ -334,25 +342,25 @@ class PeerClaims(Component):
         block = self._table.get(claim.index)
         own_address = self._context.address
         if block is not None and claim.owner == UNKNOWN_ADDRESS and self._orphans.is_adopting(block, now):
-            pass  # the orphan that this node is adopting; nothing is allocated from it without consent anyway
+            pass  # the report is about the orphan that this node is adopting, and does not end the adoption
         elif block is not None and block.state is BlockState.OURS:
             if block.is_resumed and claim.owner not in (own_address, UNKNOWN_ADDRESS):
-                self._hold_contested(block, claim.owner, now)
+                self._hold_disputed(block, claim.owner, now)
         elif block is None or block.state in (BlockState.TENTATIVE, BlockState.CLAIMING):
             if claim.owner != own_address:
-                self._enter(claim, now)
+                self._enter_indirect_claim(claim, now)
             elif not self._leases.has_block(claim.index) and claim.index not in self._table.freed:
                 # This node owned the block before it lost its store, so unknown leases may run in it.
-                self._enter(replace(claim, owner_id=ZERO_ID, owner=UNKNOWN_ADDRESS), now)
+                self._enter_indirect_claim(replace(claim, owner_id=ZERO_ID, owner=UNKNOWN_ADDRESS), now)
 
     def refused(self, index: BlockIndex, owner_id: bytes, owner: NodeIdentity, now: float) -> None:
         """Record that the etcd registry lists another owner for an address block that this node claims or owns."""
         block = self._table.get(index)
         claim = HeardClaim(index, self._context.config.block_timeout_s, owner_id, owner)
         if block is not None and block.state is BlockState.OURS:
-            self._enter(claim, now)
+            self._enter_indirect_claim(claim, now)
         elif block is not None and (block.was_free or block.owner_address != owner):
-            # Not so if etcd names the owner from which this node is adopting the block: that entry has yet to expire.
+            # This excludes an adoption for which etcd names the former owner, whose entry has yet to expire.
             self._on_relayed_claim(claim, now)
 
     def cede_all(self, owner: NodeIdentity, owner_id: bytes, now: float) -> None:
@@ -360,16 +368,17 @@ class PeerClaims(Component):
         for index in list(self._leases.own_indices):
             block = self._table.get(index)
             left_s = math.ceil(block.expires_at - now) if block is not None else 0
-            self._enter(HeardClaim(index, max(left_s, self._context.config.block_timeout_s), owner_id, owner), now)
+            self._enter_indirect_claim(
+                HeardClaim(index, max(left_s, self._context.config.block_timeout_s), owner_id, owner), now
+            )
 
-    def _enter(self, claim: HeardClaim, now: float) -> None:
+    def _enter_indirect_claim(self, claim: HeardClaim, now: float) -> None:
         """Record a block claim that comes from a third node, the lease store or the etcd registry."""
         closed_s = min(MAX_TIMEOUT_S, claim.closed_s)
         owner = self._activity.on_indirect_claim(claim.owner, claim.owner_id, now + closed_s, now)
-        event = BlockEvent.CLAIMED_BY_STRONGER
-        block = self._claimed(Claim(claim.index, closed_s), event, owner, now, is_relayed=True)
-        # ``closed_s`` may overstate the claim. All of it counts as slack: it keeps this node out of the block, but no
-        # lease may rely on it.
+        event = BlockEvent.CLAIMED_BY_STRONGER  # so that the claim also replaces one of this node
+        block = self._apply_claim(Claim(claim.index, closed_s), event, owner, now, is_relayed=True)
+        # The whole lifetime counts as slack: it keeps this node out of the block, but no lease may rely on it.
         if block.state is BlockState.CLAIMED:
             block.slack_s = float(closed_s)
         self._context.count("swarm.hearsay_taken")

@@ -65,7 +65,7 @@ class RelayedClaims(Component):
             if self._sync.is_answered_to_all(peer, now):
                 if has_claims:
                     self._announcer.refresh_soon(now)
-            elif self._table.ours or not self._sync.is_syncing:
+            elif self._table.ours or not self._sync.is_syncing:  # as ``has_claims``: stay silent just after a start
                 self._announcer.reply_soon(peer, now)
             if self._replies.allows(peer.address, now):
                 self._relay_silent_owners(peer, now)
