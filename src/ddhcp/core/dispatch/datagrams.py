@@ -83,8 +83,10 @@ class PeerDispatcher(Component):
         if transport.is_checking or not self._components.rivals.can_read(data, source, now):
             return
         # While a peer moves to another address, a datagram without an envelope may be misattributed.
-        is_plain = bool(transport.routes) and source == locator
-        if is_plain and (transport.may_be_clone(source, now) or transport.predates_move(data, locator, now)):
+        is_known_only_by_address = bool(transport.routes) and source == locator
+        if is_known_only_by_address and (
+            transport.may_be_clone(source, now) or transport.predates_move(data, locator, now)
+        ):
             return
         if not self._unauthenticated.accepts_datagram(data, source, now):
             return

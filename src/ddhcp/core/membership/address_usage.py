@@ -4,6 +4,10 @@ In a small swarm every node stores every lease, and can count by itself. In a la
 *report*: how many addresses are used in the blocks that it announces, by scope. Since scope numbers differ between
 nodes, a report names each scope by one of its addresses. Classic (ddhcpd) and older nodes report nothing, so no address
 in their blocks counts as free.
+
+A lease must not count twice when its block moves. Example: A reports 50 leases in two blocks and dies, and B takes one
+block over and reports its 30 leases. A's old report is then *capped* at what A's remaining block can hold. After a
+clean stop A is probably rebooting, so for ``REBOOT_S`` its report counts in full, and B delays its own.
 """
 
 from __future__ import annotations
@@ -46,11 +50,11 @@ class AddressUsage(Component):
         self._unreported: dict[ScopeNumber, int] = {}  # by scope: addresses in blocks of nodes that do not report
         self._blocked: dict[ScopeNumber, int] = {}  # by scope: addresses of servers and routers
         self._counted_at = self._sent_at = LONG_AGO
-        self._full_at = LONG_AGO  # when the next report repeats the unchanged counts too
+        self._full_report_at = LONG_AGO  # when the next report repeats the unchanged counts too
         self._sent: dict[Address, int] = {}  # this node's counts, as last reported
         self._sent_version = 0  # the lease table's ``usage_version`` at that report
         self._block_moves = 0  # how often this node has gained or lost a block, as last seen
-        self._moves_due_at = math.inf  # when to report after such a change
+        self._report_moves_at = math.inf  # when to report after such a change
 
     def count(self, scope: ScopeNumber, now: float) -> tuple[int, int, int]:
         """Return the size of a scope, and how many of its addresses are used and free."""
@@ -59,6 +63,7 @@ class AddressUsage(Component):
             self._recount(now)
         size = self._plan.size_of(scope) - self._blocked.get(scope, 0)
         reported = leases.own_in_scope(scope) + self._used_at_peers.get(scope, 0)
+        # Reports may be late or missing, so this node's own lease table is a lower bound for both numbers.
         used = min(size, max(leases.used_in_scope(scope), reported))
         free = max(leases.free_in_scope(scope), size - used - self._unreported.get(scope, 0))
         return size, used, free
@@ -70,7 +75,9 @@ class AddressUsage(Component):
 
     def _recount(self, now: float) -> None:
         """Sum up the peers' reports by scope, and drop those of peers that have left the peer table."""
-        if self._plan is not self._leases.plan:  # scope numbers have changed, so have all caps computed again
+        if self._plan is not self._leases.plan:
+            # The caps are by scope, and scope numbers have changed. Have each cap computed again, by pretending that
+            # its report was about more blocks than the peer has.
             self._reported_blocks.update(dict.fromkeys(self._caps, self._context.pool.block_count))
         plan = self._plan = self._leases.plan
         self._counted_at = now
@@ -87,21 +94,23 @@ class AddressUsage(Component):
                 del self._reported_blocks[node]
                 self._caps.pop(node, None)
                 continue
-            # With None the report counts in full. A peer without blocks has empty caps, so its report counts as 0.
-            caps = self._caps.get(node) if node in self._table.claims_of else {}
-            if peer.has_left and now < peer.stopped_at + REBOOT_S:
-                caps = None
+            caps = self._caps_for(node, peer, now)
             for address, used in report.items():
                 scope = plan.scope_at(address)
                 if scope is not None:
                     self._add(self._used_at_peers, address, used if caps is None else min(used, caps.get(scope, 0)))
         self._count_unreported()
 
-    def _cap_outdated_reports(self) -> None:
-        """Limit the reports of peers that have lost blocks to what their remaining blocks can hold.
+    def _caps_for(self, node: NodeIdentity, peer: Peer, now: float) -> dict[ScopeNumber, int] | None:
+        """Return by scope how much of a peer's report counts at most, or None if all of it counts."""
+        if peer.has_left and now < peer.stopped_at + REBOOT_S:
+            return None
+        if node not in self._table.claims_of:
+            return {}  # the peer has no blocks left, so nothing counts
+        return self._caps.get(node)
 
-        A dead node reports no more, while those that take its blocks over count the same leases.
-        """
+    def _cap_outdated_reports(self) -> None:
+        """Compute the caps of the peers that have lost blocks since their report, or whose cap is outdated."""
         caps: dict[NodeIdentity, dict[ScopeNumber, int]] = {}
         for node, reported in list(self._reported_blocks.items()):
             blocks = self._table.claims_of.get(node, 0)
@@ -178,27 +187,31 @@ class AddressUsage(Component):
     def deadline(self) -> float:
         """Return when :meth:`run` must next report address usage to peers, infinity if never."""
         context = self._context
-        if len(self._peers) <= context.config.replicas or not context.link_up:
+        is_small_swarm = len(self._peers) <= context.config.replicas
+        if is_small_swarm or not context.link_up:
             return math.inf
         gap_s = REPORT_GAP_S * len(self._peers)
         if self._block_moves != self._leases.block_moves:
             return context.link_up_at  # at once, so that ``run`` notes the change
-        if self._leases.usage_version != self._sent_version:
+        if self._leases.usage_version != self._sent_version:  # a count has changed
             return max(context.link_up_at, self._sent_at + gap_s)
-        full_report_at = self._full_at if self._sent else math.inf
-        return min(max(self._moves_due_at, self._sent_at + gap_s), full_report_at)
+        full_report_at = self._full_report_at if self._sent else math.inf
+        return min(max(self._report_moves_at, self._sent_at + gap_s), full_report_at)
 
     def run(self, now: float) -> None:
-        """Send peers the address usage counts that changed, or all of them."""
+        """Schedule a report if this node has gained or lost a block, and send a report that is due."""
         if self._block_moves != self._leases.block_moves:
             self._block_moves = self._leases.block_moves
             stopped = [peer for peer in self._peers if peer.has_left and self._replica_sets.shared_with(peer.address)]
-            self._moves_due_at = max([now, *[peer.stopped_at + REBOOT_S for peer in stopped]])
-        if now < self.deadline():
-            return
-        self._moves_due_at = math.inf
+            self._report_moves_at = max([now, *[peer.stopped_at + REBOOT_S for peer in stopped]])
+        if now >= self.deadline():
+            self._send_report(now)
+
+    def _send_report(self, now: float) -> None:
+        """Multicast the changed counts, with 0 for the scopes that have become unused, or all counts if that is due."""
+        self._report_moves_at = math.inf
         leases = self._leases
-        is_full = now >= self._full_at
+        is_full = now >= self._full_report_at
         scopes = filter(leases.own_in_scope, leases.plan.scope_numbers)
         counts = {leases.plan.address_in(scope): leases.own_in_scope(scope) for scope in scopes}
         usage = [(address, used) for address, used in counts.items() if is_full or self._sent.get(address) != used]
@@ -207,7 +220,7 @@ class AddressUsage(Component):
         self._sent_at = now
         self._sent_version = leases.usage_version
         if is_full:
-            self._full_at = now + max(FULL_REPORT_S, FULL_REPORT_GAPS * REPORT_GAP_S * len(self._peers))
+            self._full_report_at = now + max(FULL_REPORT_S, FULL_REPORT_GAPS * REPORT_GAP_S * len(self._peers))
         if any(has_subnets(peer) for peer in self._peers):
             for message in self._messages(usage, is_full=is_full):
                 self._context.multicast_extension(message, for_ddhcp=True)

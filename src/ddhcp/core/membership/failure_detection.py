@@ -69,7 +69,7 @@ class FailureDetector(Component):
         self._partners = partners
         self._links: dict[str, ClientLink] = {}
         self._served: dict[NodeIdentity, tuple[ServedLink, ...]] = {}  # by peer: the client links in its last HELLO
-        self._removed: Peer | None = None  # the last retired partner, once it has left the tables
+        self._last_retired: Peer | None = None  # the last retired partner, once it has left the tables
         self._listening_since = math.inf  # infinity while this node has no link on which it could hear a partner
         self._check_at = math.inf
 
@@ -100,7 +100,7 @@ class FailureDetector(Component):
         # In a mesh all nodes have the same address, each on its own client network. That makes no partner.
         addresses = [address for address in theirs if not any(link.has(address) for link in self._links.values())]
         shared = [address for address in addresses if self._link_to(address) is not None]
-        if not shared and addresses and self._shares_relays(peer):
+        if not shared and addresses and self._shares_relays(peer):  # partners without a common client link
             shared = addresses
         has_room = bool(peer.partner_address) or len(self._peers.partners) < MAX_PARTNERS
         if shared and self._context.is_replicated and has_room:
@@ -212,7 +212,7 @@ class FailureDetector(Component):
     def remove_retired(self, peer: Peer) -> None:
         """Forget a retired peer. A former partner still gets beacons, since it may return without its server link."""
         if peer.partner_address:
-            self._removed = replace(peer)
+            self._last_retired = replace(peer)
         self.forget(peer)
 
     def on_beacon(self, data: bytes, now: float) -> None:
@@ -237,9 +237,9 @@ class FailureDetector(Component):
         """Tell a retired partner that has returned without its server link to leave new clients to this node."""
         sender = beacon_sender(beacon)
         is_removed = sender in self._peers.retired and sender not in self._peers.partners
-        # Such an answer is not answered, or two nodes that have retired each other would never stop. Nor is a beacon of
-        # the older form, without a takeover rank.
-        if is_removed and beacon[_RANK_AT:] not in (b"", _RETIRED):
+        is_older_form = beacon[_RANK_AT:] == b""  # its sender would not understand the answer
+        is_such_answer = beacon[_RANK_AT:] == _RETIRED  # two nodes that have retired each other would never stop
+        if is_removed and not is_older_form and not is_such_answer:
             self._send(source, _RETIRED)
 
     def send_beacons(self, now: float) -> None:
@@ -253,20 +253,26 @@ class FailureDetector(Component):
         sharing = [other for other in self._peers.partners.values() if other.partner_address == peer.partner_address]
         if any(peer.last_sign_at < other.last_sign_at for other in sharing):
             return
-        rank_byte = _RETIRED if peer is self._removed else bytes((self._partners.rank(peer),))
+        rank_byte = _RETIRED if peer is self._last_retired else bytes((self._partners.rank(peer),))
         if not takes_handovers(peer):  # its version knows no takeover rank
             rank_byte = b""
         config = self._context.config
         if not reads_beacon_flags(peer) or not peer.is_silent_everywhere(config.heartbeat_s, now):
             self._send(peer.partner_address, rank_byte)
-            return
+        else:
+            self._send_beacon_to_unheard(peer, rank_byte, now)
+
+    def _send_beacon_to_unheard(self, peer: Peer, rank_byte: bytes, now: float) -> None:
+        """Tell a partner that this node hears nothing from it. The fault may be one-way, so all paths are tried."""
         flags = HEARS_NO_PARTNER
-        is_idle = now > self._context.absence.client_heard_at + config.lead_time_s
-        if is_idle and peer.partner_address < FIRST_SLOT:
+        is_idle = now > self._context.absence.client_heard_at + self._context.config.lead_time_s
+        has_ipv4 = peer.partner_address < FIRST_SLOT
+        if is_idle and has_ipv4:
             flags |= HEARS_NO_CLIENT
         self._send(peer.partner_address, rank_byte + bytes((flags,)), may_lack_arp=True)
-        # If this node has declared the partner down, a copy goes over the server link, which may still work one way.
-        if rank_byte and rank_byte[0] >= AFTER_DECLARATION and self._context.has_carrier and not self._context.is_muted:
+        # A copy goes over the server link, which may still work one way.
+        has_declared_down = bool(rank_byte) and rank_byte[0] >= AFTER_DECLARATION
+        if has_declared_down and self._context.has_carrier and not self._context.is_muted:
             copy = RosterBeacon(peer.address, rank_byte[0], flags)
             self._context.multicast_extension(Roster(entries=(), beacons=(copy,)), for_ddhcp=True)
 
@@ -300,11 +306,11 @@ class FailureDetector(Component):
         context = self._context
         missing = [peer for peer in self._peers.partners.values() if peer.is_unreachable]
         # Beacons to a retired partner end once there is any peer, which may be its replacement at the same address.
-        if self._removed is not None and (self._peers or now > self._removed.gone_at + FORGOTTEN_AFTER_S):
-            self._removed = None
-        if self._removed is not None:
-            self._send_beacon(self._removed, now)
-        self._check_at = now + context.config.heartbeat_s if missing or self._removed is not None else math.inf
+        if self._last_retired is not None and (self._peers or now > self._last_retired.gone_at + FORGOTTEN_AFTER_S):
+            self._last_retired = None
+        if self._last_retired is not None:
+            self._send_beacon(self._last_retired, now)
+        self._check_at = now + context.config.heartbeat_s if missing or self._last_retired is not None else math.inf
         for peer in missing:
             self._send_beacon(peer, now)
             # Time alone does not make this node forget a partner; a client must be heard afterwards. Example: this node

@@ -118,6 +118,7 @@ class ForeignServers(Component):
         server.won_at = at
         remember(server.wins, event.device, (event, at), MAX_WINS)
         remember(self._servers, event.server, server, MAX_SERVERS)
+        # ``rivals.py`` logs a server that leases from this node's ranges, and DHCPv6 has a log event of its own.
         is_logged_elsewhere = isinstance(event.server, bytes) or self._leases.plan.is_dynamic(event.address)
         if not is_logged_elsewhere and self._log_rate.allows(event.server, now):
             self._context.log(

@@ -63,15 +63,19 @@ class PersistedPeers(Component):
         if row.retired_at is not None:
             self._peers.retired[row.address] = row.retired_at
             if row.known_until <= now and self._peers.get(row.address) is None:
-                return
-        if (row.known_until <= now and not row.partner_address) or len(self._rows) >= MAX_ROWS:
+                return  # a tombstone
+        has_expired = row.known_until <= now and not row.partner_address  # a partner's row does not expire
+        if has_expired or len(self._rows) >= MAX_ROWS:
             self._context.effects.append(ForgetPeer(row.address))
             return
         self._rows[row.address] = row.known_until
         self._peers.assume_active(row.address, row.node_id, min(row.known_until, now + self._silence_s))
         peer = self._peers.get(row.address)
-        if peer is None:
-            return
+        if peer is not None:
+            self._restore_state(peer, row, now)
+
+    def _restore_state(self, peer: Peer, row: StoredPeer, now: float) -> None:
+        """Copy a row into the peer table. A partner that was down or stopped stays so; other partners are awaited."""
         peer.node_id = row.node_id  # replica sets are restored first, and know only the address
         peer.capabilities = row.capabilities
         peer.sequence = row.sequence
@@ -89,19 +93,19 @@ class PersistedPeers(Component):
             peer.has_left = is_stopped
         is_routed = bool(row.locator) and self._context.transport.is_routed(row.locator)
         if not peer.is_down and (row.partner_address or is_routed):
-            # Count the peer as active before it is heard. ``_silence_s`` may still grow, once the routed peers are
-            # known or by a reload, so the start is recorded too.
+            # Count the peer as active before it is heard. The start of that time is recorded too, since its length may
+            # still grow: by a reload, or once the routed peers are known.
             peer.awaited_until = now + self._silence_s
             peer.awaited_since = now
         self._states[row.address] = self._state_of(peer)
 
     def changed(self, peer: Peer, now: float) -> None:
         """Persist a peer at once if a value has changed that a restart must not undo."""
-        is_stored = peer.address in self._rows or peer.partner_address or peer.is_down
-        if is_stored and self._states.get(peer.address) != self._state_of(peer):
-            self._write(peer, self._known_until(peer), now)
+        needs_row = peer.address in self._rows or peer.partner_address or peer.is_down
+        if needs_row and self._states.get(peer.address) != self._state_of(peer):
+            self._write(peer, self._may_serve_until(peer), now)
 
-    def _known_until(self, peer: Peer) -> float:
+    def _may_serve_until(self, peer: Peer) -> float:
         """Return until when a peer may be active or, if it is down, when its last unknown lease ends."""
         if peer.is_down:
             return peer.gone_at
@@ -118,7 +122,7 @@ class PersistedPeers(Component):
     def save_partners(self, now: float, *, step_s: float = 0.0) -> None:
         """Persist the partners' silence and commit sequence, so that a restart hides neither a death nor a rollback.
 
-        ``step_s``: the interval between writes; 0 writes at once.
+        ``step_s``: the interval between writes, limited for each of the two values; 0 writes at once.
         """
         if now < self._sequences_saved_at + min(step_s, MAX_SEQUENCE_STEP_S):
             return
@@ -130,8 +134,9 @@ class PersistedPeers(Component):
         self._sequences = {partner.address: partner.sequence for partner in self._peers.partners.values()}
         for peer in self._peers.partners.values():
             is_silent = peer.has_failed and not peer.is_down
-            if (is_silent and is_silence_due) or stored_sequences.get(peer.address, 0) != peer.sequence:
-                self._write(peer, self._known_until(peer), now)
+            has_new_sequence = stored_sequences.get(peer.address, 0) != peer.sequence
+            if (is_silent and is_silence_due) or has_new_sequence:
+                self._write(peer, self._may_serve_until(peer), now)
 
     def save_retired(self, address: NodeIdentity) -> None:
         """Reduce a peer's row to the fact that it was retired; delete it if that is no longer remembered."""
@@ -149,40 +154,48 @@ class PersistedPeers(Component):
             self._save_new_at = min(self._save_new_at, max(now + SAVE_AFTER_S, self._saved_at + SAVE_PAUSE_S))
 
     def run(self, now: float) -> None:
-        """Persist new peers, or refresh and expire all stored peers, when due."""
+        """Do the periodic writes that are due."""
         if self._peers.partners:
             self.save_partners(now, step_s=self._context.down_after_s(self._context.lease_time_s) / SILENCE_STEPS)
         if now >= self._save_new_at:
-            new = self._new
-            self._new = {}
-            self._save_new_at = math.inf
-            for address in new:
-                if len(self._rows) >= MAX_ROWS:
-                    self._context.count("swarm.peers_not_remembered")
-                else:
-                    self._save(address, now)
-            self._saved_at = now
+            self._save_new_peers(now)
         elif now >= self._save_all_at:
-            self._save_all_at = now + WRITTEN_EVERY * self._silence_s
-            for address, until in list(self._rows.items()):
-                if until <= now and address not in self._peers.partners:
-                    self._states.pop(address, None)
-                    del self._rows[address]
-                    if address not in self._peers.retired:
-                        self._context.effects.append(ForgetPeer(address))
-                else:
-                    self._save(address, now)
+            self._refresh_rows(now)
+
+    def _save_new_peers(self, now: float) -> None:
+        new = self._new
+        self._new = {}
+        self._save_new_at = math.inf
+        for address in new:
+            if len(self._rows) >= MAX_ROWS:
+                self._context.count("swarm.peers_not_remembered")
+            else:
+                self._extend_row(address, now)
+        self._saved_at = now
+
+    def _refresh_rows(self, now: float) -> None:
+        """Extend the rows of running peers, and delete the expired rows, except those of partners and retired peers."""
+        self._save_all_at = now + WRITTEN_EVERY * self._silence_s
+        for address, until in list(self._rows.items()):
+            if until <= now and address not in self._peers.partners:
+                self._states.pop(address, None)
+                del self._rows[address]
+                if address not in self._peers.retired:
+                    self._context.effects.append(ForgetPeer(address))
+            else:
+                self._extend_row(address, now)
 
     @property
     def _silence_s(self) -> int:
         """The seconds for which a silent peer may still have leases."""
         return self._context.silence_s
 
-    def _save(self, address: NodeIdentity, now: float) -> None:
+    def _extend_row(self, address: NodeIdentity, now: float) -> None:
         """Extend the row of a running ddhcp peer, far enough to last until the next periodic write."""
         peer = self._peers.get(address)
         if peer is None or not peer.is_ddhcp or peer.is_down:
             return
+        # The peer may have run until its next message was due. Add its leases, and the time to the next write.
         until = peer.heard_at + peer.expected_s + (1 + WRITTEN_EVERY) * self._silence_s
         if until > self._rows.get(address, LONG_AGO):
             self._write(peer, until, now)

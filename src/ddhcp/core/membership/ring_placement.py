@@ -153,6 +153,7 @@ class Placement(Component):
         if not self._has_common_index(first):
             return ranges
         block_count = self._context.pool.home_blocks
+        # Each of this node's arcs of the ring, rounded up to the positions of blocks, is one range of indices.
         round_up = (1 << self._shift) - 1
         for start, end in self._ring.arcs(self._own_address):
             begin = (start + round_up) >> self._shift

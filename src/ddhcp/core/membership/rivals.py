@@ -10,6 +10,10 @@ peer, but has a wrong key or sits behind a firewall. There are three *signs* of 
 Often only one side sees a sign: the slower server, or the one without a firewall. So that side sends the other a
 *notice* on the client link, which describes its key and block size. While both keep answering notices, both warn, and
 each can name the cause.
+
+A selection or beacon creates a ``_Server`` entry. The entry is *proven*, and listed in the status, by a notice, by the
+selection of a client whose DISCOVER this node has heard, or by the selections of two clients. The entry ends when its
+signs are out of date. Messages with the wrong key come from an IPv6 address, and are kept apart as ``_Rejections``.
 """
 
 from __future__ import annotations
@@ -77,7 +81,7 @@ class _Server:
     source: int
     due_at: float  # when to review its signs
     selections: list[tuple[OtherServerChosen, float]] = field(default_factory=list)  # unchecked, with their times
-    suspect: bytes = b""  # the last client that selected it; a second one is proof even without a DISCOVER
+    last_client: bytes = b""  # the last client that selected it; a second one is proof even without a DISCOVER
     sender: NodeIdentity = NO_PEER  # the identity by which its peers know it, if it has sent that
     address: Address = NO_ADDRESS  # an address that both servers lease
     notice: Notice | None = None  # the latest notice from it
@@ -115,8 +119,8 @@ class Rivals(Component):
         self._rejected: OrderedDict[bytes, _Rejections] = OrderedDict()  # by source address on the server link
         self._due_at = math.inf
         self._advertised_at = LONG_AGO
-        self._has_met_rival = False  # a rival's messages were rejected since ``_advertised_at``
-        self._replies = 0  # how many replies this node had sent to clients at ``_advertised_at``
+        self._has_rejected_rival = False  # a rival's messages were rejected since ``_advertised_at``
+        self._replies_at_last_hello = 0  # how many replies this node had sent to clients at ``_advertised_at``
 
     # --- signs ------------------------------------------------------------------------------------
 
@@ -124,11 +128,11 @@ class Rivals(Component):
         """Note a REQUEST that selects another server, to check later whether a peer accounts for the lease."""
         address = event.server  # an IPv4 address, or the DUID of a DHCPv6 server
         known = self._servers.get(address) if isinstance(address, int) else None
-        if known is None or known.notice is None:
+        if known is None or known.notice is None:  # the server is not known to run ddhcp
             self._foreign.on_selection(event, now)
         if not isinstance(address, int) or self._is_partner(address) or not self._leases.plan.is_dynamic(event.address):
             return
-        server = self._server(address, event.link, event.source, now)
+        server = self._note_sign_of(address, event.link, event.source, now)
         if server is not None and len(server.selections) < MAX_SELECTIONS:
             server.selections.append((event, now))
 
@@ -140,23 +144,23 @@ class Rivals(Component):
             notice = read_notice(event.data)
             if notice is not None:
                 self._on_notice(notice, event, now)
-        elif self._peer(beacon_sender(event.data)) is None and not self._is_partner(event.source):
-            server = self._server(event.source, event.link, event.destination, now)
+        elif self._ddhcp_peer(beacon_sender(event.data)) is None and not self._is_partner(event.source):
+            server = self._note_sign_of(event.source, event.link, event.destination, now)
             if server is not None and server.notice is None:  # it is shown once it answers a notice
                 server.sender = beacon_sender(event.data)
                 server.until = max(server.until, now + NOTICE_LASTS_S)
 
     def _on_notice(self, notice: Notice, event: DhcpReceived, now: float) -> None:
-        peer = self._peer(notice.sender)
+        peer = self._ddhcp_peer(notice.sender)
         if notice.is_answer:
-            is_relevant = event.source in self._servers
+            is_relevant = event.source in self._servers  # this node may have asked
         elif notice.address:
             is_relevant = self._leases.plan.is_dynamic(notice.address)  # this node leases that address too
         else:
-            is_relevant = peer is not None
+            is_relevant = peer is not None  # the sender has only seen this node's beacon
         if notice.sender == self._context.address or not is_relevant:
             return
-        server = self._server(event.source, event.link, event.destination, now)
+        server = self._note_sign_of(event.source, event.link, event.destination, now)
         if server is None:
             return
         if server.notice is None:
@@ -200,29 +204,33 @@ class Rivals(Component):
         except DecodeError:
             return
         before = self._rejected.get(source)
-        since = before.since if before is not None and now < before.at + SELECTION_LASTS_S else now
+        if before is not None and now >= before.at + SELECTION_LASTS_S:
+            before = None  # after such a gap, a new series begins
+        since = now if before is None else before.since
         span = network_of(header.prefix, min(32, header.prefix_len)).span
-        had_leases = before is not None and before.since == since and before.has_leases
+        had_leases = before is not None and before.has_leases
         has_leases = had_leases or self._announces_leases(data)
         remember(self._rejected, source, _Rejections(cause, span, since, now, has_leases), MAX_RIVALS)
         # With long leases this node seldom sends, so the rival would see no sign without a HELLO. A large swarm sends
         # often enough.
-        if not self._has_met_rival and now >= since + CHECK_AFTER_S and len(self._peers) <= MAX_PARTNERS:
-            self._has_met_rival = self._overlaps_ranges(*span)
+        if not self._has_rejected_rival and now >= since + CHECK_AFTER_S and len(self._peers) <= MAX_PARTNERS:
+            self._has_rejected_rival = self._overlaps_ranges(*span)
 
     def _announces_leases(self, data: bytes) -> bool:
-        """Return whether a rejected datagram claims a block that may have leases. A classic claim does not tell."""
+        """Return whether a rejected datagram claims a block that may have leases."""
         try:
             _, message = decode(unverified_content(data) if is_sealed(data) else data)
         except DecodeError:
             return False
         if not isinstance(message, UpdateClaim):
             return False
+        if not is_sealed(data):
+            return True  # the sender may be a classic node, whose claims do not tell
         block_timeout_s = self._context.config.block_timeout_s
-        return not is_sealed(data) or any(signals_leases(x.timeout_s, block_timeout_s) for x in message.claims)
+        return any(signals_leases(claim.timeout_s, block_timeout_s) for claim in message.claims)
 
-    def _server(self, address: int, link: str, source: int, now: float) -> _Server | None:
-        """Return or create the entry of the server at ``address``; None if no other host can have that address."""
+    def _note_sign_of(self, address: int, link: str, source: int, now: float) -> _Server | None:
+        """Return or create a server's entry, and schedule its review. None if no other host can have ``address``."""
         first_octet = address >> 24
         is_unicast = first_octet > 0 and first_octet != _LOOPBACK_NETWORK and address < _FIRST_MULTICAST
         if not is_unicast or address == source:
@@ -238,7 +246,7 @@ class Rivals(Component):
     def _is_partner(self, address: int) -> bool:
         return any(peer.partner_address == address for peer in self._peers.partners.values())
 
-    def _peer(self, sender: NodeIdentity) -> Peer | None:
+    def _ddhcp_peer(self, sender: NodeIdentity) -> Peer | None:
         """Return the peer with this identity if it is known to run ddhcp, else None."""
         peer = self._peers.get(sender)
         return peer if peer is not None and (peer.is_ddhcp or peer.partner_address) else None
@@ -253,8 +261,9 @@ class Rivals(Component):
         """Return when to multicast a HELLO so that a possible rival notices this node, infinity if never."""
         context = self._context
         # Behind a firewall a node hears no request for its HELLO. Its claims alone look like those of a classic node.
-        is_serving_alone = not self._peers and context.tally.sent != self._replies
-        if not (is_serving_alone or self._has_met_rival) or not context.link_up or context.config.has_registry:
+        is_serving_alone = not self._peers and context.tally.sent != self._replies_at_last_hello
+        can_multicast = context.link_up and not context.config.has_registry
+        if not can_multicast or not (is_serving_alone or self._has_rejected_rival):
             return math.inf
         # Two partners that have retired each other in a partition lease the same addresses until they meet.
         interval_s = ASK_EVERY_S if is_serving_alone and self._peers.retired else ADVERTISE_EVERY_S
@@ -263,8 +272,8 @@ class Rivals(Component):
     def _advertise(self, now: float) -> None:
         """Multicast a HELLO. It shows a rival this node's key and software, and ends a split that was repaired."""
         self._advertised_at = now
-        self._replies = self._context.tally.sent
-        self._has_met_rival = False
+        self._replies_at_last_hello = self._context.tally.sent
+        self._has_rejected_rival = False
         self._discovery.advertise(now)
 
     def run(self, now: float) -> None:
@@ -283,7 +292,7 @@ class Rivals(Component):
             self._due_at = min(self._due_at, server.due_at)
 
     def _review(self, address: int, server: _Server, now: float) -> bool:
-        """Act on a server's signs. Returns whether any remain."""
+        """Check a server's signs; log and ask it if it is a rival. Returns whether to keep its entry."""
         if now >= server.until:
             server.notice = None
         self._check_selections(server, now)
@@ -297,13 +306,18 @@ class Rivals(Component):
             server.is_logged = True
             self._context.log(logging.WARNING, "foreign-dhcp-server", address=dotted(address), link=server.link)
         if now >= server.asked_at + ASK_EVERY_S - ANSWER_S:
-            server.asked_at = now
-            if server.notice is not None and now >= self._advertised_at + ASK_EVERY_S - ANSWER_S:
-                self._advertise(now)
-            if self._peer(server.sender) is None and server.unanswered < MAX_UNANSWERED:
-                server.unanswered += 1
-                self._send(address, server, is_answer=False)
+            self._ask(address, server, now)
         return True
+
+    def _ask(self, address: int, server: _Server, now: float) -> None:
+        """Send a rival a notice, and also a HELLO if it runs ddhcp, so that the two meet once the fault is repaired."""
+        server.asked_at = now
+        if server.notice is not None and now >= self._advertised_at + ASK_EVERY_S - ANSWER_S:
+            self._advertise(now)
+        # If only one side hears the other, the side that hears nothing asks, and the other answers.
+        if self._ddhcp_peer(server.sender) is None and server.unanswered < MAX_UNANSWERED:
+            server.unanswered += 1
+            self._send(address, server, is_answer=False)
 
     def _check_selections(self, server: _Server, now: float) -> None:
         """Check the selections that are old enough. One that no peer's lease accounts for is a sign of a rival."""
@@ -314,16 +328,17 @@ class Rivals(Component):
             if server.notice is None:
                 server.until = now + SELECTION_LASTS_S
             # A client that has moved here may still name the server of its last network.
-            if event.has_discovered or server.suspect not in (b"", event.chaddr):
+            is_second_client = server.last_client not in (b"", event.chaddr)
+            if event.has_discovered or is_second_client:
                 server.address = event.address
                 server.shown_from = min(server.shown_from, now + ANSWER_S)
-            server.suspect = event.chaddr
+            server.last_client = event.chaddr
 
     def _is_rival(self, address: int, server: _Server) -> bool:
         """Return whether a server that has shown signs is still a rival, rather than a working peer."""
         if server.address and not self._leases.plan.is_dynamic(server.address):
-            return False
-        peer = self._peer(server.sender)
+            return False  # this node no longer leases that address
+        peer = self._ddhcp_peer(server.sender)
         if peer is None:
             return not self._is_partner(address)
         # The server is this node's peer, but is a rival if its notice says that it does not hear this node.
@@ -338,7 +353,7 @@ class Rivals(Component):
             block_size=context.pool.block_size,
             key_hint=keys.signing.key_id[:KEY_HINT_SIZE] if keys is not None else b"",
             needs_key=keys is not None and not keys.is_mixed,
-            hears_you=self._peer(server.sender) is not None,
+            hears_you=self._ddhcp_peer(server.sender) is not None,
             is_answer=is_answer,
         )
         context.effects.append(SendDhcp(server.link, write_notice(notice), server.source, address, SERVER_PORT, None))
@@ -391,6 +406,6 @@ class Rivals(Component):
             return "block-size"
         if notice.hears_you:
             return "firewall-here"
-        if self._peer(notice.sender) is not None:
+        if self._ddhcp_peer(notice.sender) is not None:
             return "firewall-there"
         return "firewall" if is_on_link else "no-route"

@@ -6,6 +6,9 @@ seconds. Classic (ddhcpd) peers do not, so beside them the phase lasts a block t
 Silence proves nothing: a mesh interface has a carrier long before it passes packets, and radio links lose multicasts.
 So the node keeps asking, both while it knows no claim and while a peer has not identified itself. Nor does a unicast
 prove that multicasts pass: batman-adv's bridge loop avoidance drops those for the first 20 to 30 s.
+
+The phase ends at ``_latest_end``, or earlier when all of this holds: ``_earliest_end`` has passed, all peers run ddhcp,
+and a check finds no new peer or block.
 """
 
 from __future__ import annotations
@@ -50,7 +53,7 @@ class Learning(Component):
         self._queried: list[Peer] = []  # the unidentified peers in the last query
         self._queried_at = LONG_AGO
         self._last_counts = (-1, 0)  # the numbers of peers and blocks at the last check; -1 before the first
-        self._was_silent = False  # this node knew no claim when it last asked
+        self._knew_no_claim = False  # this node knew no claim when it last asked
 
     def link_up(self, now: float) -> None:
         """Start learning the peers' block claims when the server link first comes up."""
@@ -84,8 +87,11 @@ class Learning(Component):
             return 0.0
         is_settled = self._last_counts == (len(self._peers), len(self._table.known))
         may_end_early = self._peers.are_all_ddhcp() and not self._other_sizes.yields
-        soon = self._check_at + (0 if is_settled else QUIET_S) if may_end_early else math.inf
-        return max(0.0, min(self._latest_end(), max(soon, self._earliest_end())) - now)
+        ends_at = self._latest_end()
+        if may_end_early:
+            quiet_check_at = self._check_at if is_settled else self._check_at + QUIET_S
+            ends_at = min(ends_at, max(quiet_check_at, self._earliest_end()))
+        return max(0.0, ends_at - now)
 
     def deadline(self) -> float:
         """Return when to check for the end of the learning phase after startup, infinity if never."""
@@ -95,48 +101,51 @@ class Learning(Component):
         """End the learning phase once the peers' block claims are known."""
         if not self.is_running:
             return
-        if now >= self._latest_end() or (now >= self._check_at and self._check(now)):
+        if now >= self._latest_end() or (now >= self._check_at and self._check_and_ask(now)):
             self.is_running = False
             # Wake the waiting clients now: a host with a reservation needs no block, so no claim would wake it.
             self._context.internal_events.append(AddressesFree())
             self._context.effects.append(RunHook(("endlearning",)))
             self._context.log(logging.INFO, "learning-ended", known_blocks=len(self._table.known))
 
-    def _check(self, now: float) -> bool:
+    def _check_and_ask(self, now: float) -> bool:
         """Return whether the node knows enough, and otherwise ask for what it lacks."""
         self._check_at = now + QUIET_S
         if self._other_sizes.yields:
-            return False  # classic and older nodes of another block size answer no request
+            # This node must stay out of the blocks of nodes with another block size. Those may answer no request.
+            return False
         if self._peers:
-            self._met_at = min(self._met_at, now - QUIET_S)
+            self._met_at = min(self._met_at, now - QUIET_S)  # at some time since the previous check
         before = self._last_counts
         self._last_counts = (len(self._peers), len(self._table.known))
-        if now < self._earliest_end():
+        if now < self._earliest_end():  # no claim is known yet
             if now >= self._asked_at + POLL_S:
                 self._ask_all(now)
-        elif self._has_begun_to_work():  # the earlier requests may have been lost, so start over
+        elif self._have_multicasts_begun_to_pass():  # the earlier requests may have been lost, so start over
             self._ask_all(now)
             self._check_at = now + LISTENED_S
         elif self._peers.are_all_ddhcp():
             return self._last_counts == before
-        elif now >= self._next_query_at():
+        elif now >= self._next_query_at():  # the unidentified peers may run ddhcp too
             self._queried = [peer for peer in self._peers if not peer.is_ddhcp]
             self._queried_at = now
             self._discovery.query([peer.address for peer in self._queried])
         return False
 
-    def _has_begun_to_work(self) -> bool:
+    def _have_multicasts_begun_to_pass(self) -> bool:
         """Return whether multicasts pass now, but did not when this node last asked for the claims."""
-        if self._was_silent and self._knows_claim():
+        if self._knew_no_claim and self._knows_claim():
             return True
-        return self._queried_at > self._asked_at + UNHEARD_S and any(peer.is_ddhcp for peer in self._queried)
+        # Or a peer has answered a query at last, after ignoring the earlier ones.
+        were_queries_ignored = self._queried_at > self._asked_at + UNHEARD_S
+        return were_queries_ignored and any(peer.is_ddhcp for peer in self._queried)
 
     def _next_query_at(self) -> float:
         last_at = max(self._asked_at, self._queried_at)
         return last_at + max(QUIET_S / 2 + spread_s(self._peers), QUERY_BACKOFF * (last_at - self._asked_at))
 
     def _ask_all(self, now: float) -> None:
-        self._was_silent = not self._knows_claim()
+        self._knew_no_claim = not self._knows_claim()
         self._asked_at = now
-        self._discovery.query([])
+        self._discovery.query([])  # an empty list asks all peers
         self._sync.restart(now)

@@ -6,7 +6,7 @@ page, so nodes with equal configurations exchange nothing.
 
 The nodes that have a subnet divide its free blocks among themselves, and each may claim its part without asking. So a
 node that gains a subnet has each peer *confirm* the new digest: until then, the peer may take all blocks of that subnet
-for its own part.
+for its own part. Until then, ``Peer.confirmed`` is the former pool of this node; None means that nothing is pending.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ WARN_AFTER_S: Final = 15.0  # nodes differ for a moment whenever the shared conf
 MAX_ENTRIES: Final = 1 << 17  # in all peers' lists together; a peer whose list does not fit counts for every subnet
 _NO_PAGE: Final = 0xFFFFFFFF  # the offset of a request that only asks for confirmation
 
-_Source = tuple[AddressPlan, frozenset[int], int]  # of a node's own list: plan, served scopes, default lease time
+_Inputs = tuple[AddressPlan, frozenset[int], int]  # of the own list: plan, served scopes, default lease time
 
 
 @dataclass(slots=True)
@@ -56,8 +56,8 @@ class SubnetExchange(Component):
     def __init__(self, state: State) -> None:
         super().__init__(state)
         self._own = SubnetList([], self._context.pool.block_size)
-        self._source: _Source | None = None  # what ``_own`` was built from
-        self._prepared: tuple[_Source, SubnetList] | None = None  # a list that was built ahead, and from what
+        self._own_inputs: _Inputs | None = None  # what ``_own`` was built from
+        self._prepared: tuple[_Inputs, SubnetList] | None = None  # a list that was built ahead, and from what
         self._lists: dict[bytes, SubnetList] = {}  # by digest
         self._requests: dict[NodeIdentity, _Request] = {}  # by peer address
         self._warn_at: dict[NodeIdentity, float] = {}  # by peer: when to log its differences, if they last
@@ -66,8 +66,8 @@ class SubnetExchange(Component):
 
     def prepare(self, plan: AddressPlan, config: NodeConfig) -> None:
         """Before a reload, build the list that :meth:`update` is likely to need afterwards. Safe in a thread."""
-        assert self._source is not None
-        present, served, _ = self._source
+        assert self._own_inputs is not None
+        present, served, _ = self._own_inputs
         served = likely_served(plan, present, served)
         self._prepared = (
             (plan, served, config.lease_time_s),
@@ -78,21 +78,12 @@ class SubnetExchange(Component):
         """Rebuild this node's subnet list and return whether it changed. ``served``: the subnets with clients."""
         context = self._context
         before = self._own
-        source = (self._leases.plan, served, context.lease_time_s)
-        if source == self._source:
+        inputs = (self._leases.plan, served, context.lease_time_s)
+        if inputs == self._own_inputs:
             return False
-        self._source = source
-        prepared = self._prepared
-        if prepared is not None and prepared[0] == source:
-            own = self._own = prepared[1]
-        else:
-            own = self._own = summarise(self._leases.plan, context.config.policy, served, context.lease_time_s)
-        if prepared is not None:
-            prepared_plan, _, _ = prepared[0]
-            # A list for the present plan is not discarded, since it may match once more links have come up.
-            if prepared_plan is not self._leases.plan:
-                self._prepared = None
-        self._keep(own)
+        self._own_inputs = inputs
+        own = self._own = self._build_own_list(inputs)
+        self._store_list(own)
         if own.digest == context.subnets_digest:
             return False
         context.subnets_digest = own.digest
@@ -101,14 +92,28 @@ class SubnetExchange(Component):
         has_grown = any(before.pool.gaps(first, last) for first, last in set(own.pool.spans) - set(before.pool.spans))
         for peer in self._peers:
             if has_subnets(peer) and peer.subnets_digest:
-                if peer.confirmed is None and (has_grown or peer.partner_address or len(self._peers) <= FEW_PEERS):
+                must_confirm = has_grown or bool(peer.partner_address) or len(self._peers) <= FEW_PEERS
+                if must_confirm and peer.confirmed is None:  # otherwise the peer has seen an even older pool
                     self._peers.set_confirmed(peer, before.pool)
-                self._apply(peer, now)
+                self._update_peer(peer, now)
         return True
+
+    def _build_own_list(self, inputs: _Inputs) -> SubnetList:
+        """Return the list from :meth:`prepare` if it has these inputs, or else a new one."""
+        plan, served, lease_time_s = inputs
+        prepared = self._prepared
+        if prepared is not None:
+            prepared_inputs, prepared_list = prepared
+            # A list for the present plan is not discarded, since it may match once more links have come up.
+            if prepared_inputs[0] is not plan:
+                self._prepared = None
+            if prepared_inputs == inputs:
+                return prepared_list
+        return summarise(plan, self._context.config.policy, served, lease_time_s)
 
     def on_hello(self, message: Hello, peer: Peer, now: float) -> None:
         """Update a peer's subnets from its HELLO message, and request its subnet list if that is unknown."""
-        if not has_subnets(peer):
+        if not has_subnets(peer):  # an older version, which sends no list
             peer.pool, peer.served = implied_subnets(message, self._context.pool)
             peer.subnets_digest = b""
             peer.differences = ()
@@ -117,14 +122,14 @@ class SubnetExchange(Component):
             self._peers.set_confirmed(peer, None)
         elif message.subnets:
             self._note_digest(peer, message.subnets, now)
-        elif not peer.subnets_digest:
-            self._apply(peer, now)
+        elif not peer.subnets_digest:  # no digest has arrived yet, so ask
+            self._update_peer(peer, now)
 
     def on_message(self, message: Subnets, peer: Peer, now: float) -> None:
         """Answer a peer's request for this node's subnet list, or store a page of the peer's list."""
         own = self._own
         self._note_digest(peer, message.digest, now)
-        if message.seen == own.digest:
+        if message.seen == own.digest:  # the peer confirms this node's current list
             self._peers.set_confirmed(peer, None)
         if message.is_request:
             entries = own.entries[message.offset : message.offset + SUBNETS_PER_MESSAGE]
@@ -136,10 +141,11 @@ class SubnetExchange(Component):
             return
         request = self._requests.get(peer.address)
         if request is None or message.usage:
-            return
-        if message.digest not in self._lists and message.offset == len(request.entries):
+            return  # no answer to a request; ``address_usage.py`` reads the usage reports
+        is_next_page = message.offset == len(request.entries)
+        if is_next_page and message.digest not in self._lists:
             self._take_page(request, message, now)
-        self._apply(peer, now)
+        self._update_peer(peer, now)
 
     def _take_page(self, request: _Request, message: Subnets, now: float) -> None:
         """Add a page to a peer's list, and request the next page unless the list is complete."""
@@ -150,17 +156,17 @@ class SubnetExchange(Component):
             return
         request.entries += message.entries
         if len(request.entries) >= message.total:
-            self._keep(SubnetList(request.entries, self._context.pool.block_size))
+            self._store_list(SubnetList(request.entries, self._context.pool.block_size))
             request.entries = []
         elif message.entries:
             request.wait_s = RETRY_S
             self._send(request, now)
 
-    def _keep(self, subnets: SubnetList) -> None:
+    def _store_list(self, subnets: SubnetList) -> None:
         """Store a subnet list, and drop those that no node has any more."""
         used = {self._own.digest, *(peer.subnets_digest for peer in self._peers)}
         self._lists[subnets.digest] = subnets
-        self._lists = {digest: each for digest, each in self._lists.items() if digest in used}
+        self._lists = {digest: stored for digest, stored in self._lists.items() if digest in used}
 
     def _note_digest(self, peer: Peer, digest: bytes, now: float) -> None:
         before = peer.subnets_digest
@@ -168,13 +174,13 @@ class SubnetExchange(Component):
         if digest == before:
             return
         self._requests.pop(peer.address, None)
-        self._apply(peer, now)
+        self._update_peer(peer, now)
         # Digests have no order, so this one may come from a delayed message. A partner that seems not to serve a
         # subnet gets none of its addresses, and may send no other digest for hours. So ask the partner again.
         if before and peer.partner_address and peer.address not in self._requests:
             self._send(_Request(peer), now)
 
-    def _apply(self, peer: Peer, now: float) -> None:
+    def _update_peer(self, peer: Peer, now: float) -> None:
         """Update a peer from its subnet list, and request what is still missing."""
         theirs = self._lists.get(peer.subnets_digest)
         peer.pool = theirs.pool if theirs is not None else None
@@ -182,22 +188,28 @@ class SubnetExchange(Component):
             self._due_at = math.inf
         if theirs is not None:
             peer.served = None if self._context.authenticator.is_unauthenticated(peer.address) else theirs.served
-            peer.differences = differences(self._own, theirs)
-            # A peer that sends its lease times with its lease records (``tells_terms``) needs no such estimate.
-            peer.shorter_lease_s = NEVER if tells_terms(peer) else shorter_lease_s(self._own, theirs)
-            before = peer.compared
-            peer.compared = (self._own.settings, theirs.settings)
-            if peer.differences and peer.compared != before:
-                self._context.count("swarm.plans_differ")
-                self._warn_at[peer.address] = now + WARN_AFTER_S
-                self._due_at = min(self._due_at, now + WARN_AFTER_S)
-        if theirs is not None and peer.confirmed is None:  # None: the peer has confirmed this node's current list
+            self._compare_settings(peer, theirs, now)
+        has_confirmed = peer.confirmed is None
+        if theirs is not None and has_confirmed:
             self._requests.pop(peer.address, None)
         elif peer.address not in self._requests:
             request = self._requests[peer.address] = _Request(peer)
             self._send(request, now)
 
+    def _compare_settings(self, peer: Peer, theirs: SubnetList, now: float) -> None:
+        """Record how a peer's subnets differ, and schedule a warning if either node's settings are new."""
+        peer.differences = differences(self._own, theirs)
+        # Newer peers send their lease times with their lease records (``tells_terms``), so the list is not consulted.
+        peer.shorter_lease_s = NEVER if tells_terms(peer) else shorter_lease_s(self._own, theirs)
+        before = peer.compared
+        peer.compared = (self._own.settings, theirs.settings)
+        if peer.differences and peer.compared != before:
+            self._context.count("swarm.plans_differ")
+            self._warn_at[peer.address] = now + WARN_AFTER_S
+            self._due_at = min(self._due_at, now + WARN_AFTER_S)
+
     def _send(self, request: _Request, now: float) -> None:
+        """Ask for the next page of a peer's list, or only for its confirmation, and schedule a repeat."""
         peer = request.peer
         offset = _NO_PAGE if peer.subnets_digest in self._lists else len(request.entries)
         if self._context.link_up:
