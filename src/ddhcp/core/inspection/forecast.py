@@ -8,6 +8,9 @@ are three causes of delay:
   return, or be declared *down* by the operator or by a timer.
 * A *wait* follows the loss of a server: its addresses are withheld until any lease unknown here has ended.
 
+Example: partner B is unreachable, and the operator reserves a free address whose allocator is B. The forecast is
+``missing={B}`` and a ``wait_s`` of B's lead time: B must return, or be declared down and that time must pass.
+
 A forecast is an upper bound, and no decision depends on it. ``tests/daemon/test_delayed_edits.py`` compares forecasts
 with what clients get.
 """
@@ -79,36 +82,38 @@ class ForecastInspection(Component):
 
     def __init__(self, components: Components, running: WaitInspection) -> None:
         super().__init__(components)
-        self._running_waits = running
+        self._wait_inspection = running
         self._authority = components.authority
         self._arbitration = components.arbitration
         self._detector = components.detector
         self._losses = components.losses
         self._partners = components.partners
         self._standing = components.standing
-        self._waits = components.waits
+        self._wait_rules = components.waits
 
     def at(self, address: Address, now: float) -> Forecast:
         """Return the forecast for the host of a reserved address, or for the address of an ended binding."""
         if (host := self._leases.plan.reservation(address)) is not None:
             return self.of_reservation(address, host, now)
         lease = self._binding(address)
-        return self._of_binding(lease, None, now) if lease is not None and lease.state is KEPT else Forecast()
+        return self._until_binding_ends(lease, None, now) if lease is not None and lease.state is KEPT else Forecast()
 
     def of_reservation(self, address: Address, host: Reservation, now: float) -> Forecast:
         """Return when a host gets an address that is reserved for it now."""
         if (lease := self._binding(address)) is not None:
-            return Forecast() if _is_of(lease, host) else self._of_binding(lease, host, now)
+            return Forecast() if _belongs_to(lease, host) else self._until_binding_ends(lease, host, now)
         if not self._needs_allocator(address, host, now):
             return Forecast()
-        running = self._running_waits
+        # The address is treated like a free dynamic one. Waits may run here, at a partner, or begin with a takeover.
+        running = self._wait_inspection
         wait = running.at(address, now)
         own_wait_s = 0.0 if wait is None else wait.ends_s
-        forecast = Forecast(wait_s=max([own_wait_s, *running.of_deciders(address, now).values()]))
-        forecast |= self._of_partners_lost_stores(address, now)
+        partners_waits_s = running.of_deciders(address, now).values()
+        forecast = Forecast(wait_s=max([own_wait_s, *partners_waits_s]))
+        forecast |= self._until_partner_recovers(address, now)
         missing = [node for node in running.missing_holders(address, now) if not running.is_down(node)]
         if missing:
-            forecast |= self._of_takeover(missing, self._context.pool.index_of(address), now)
+            forecast |= self._until_takeover(missing, self._context.pool.index_of(address), now)
         return forecast
 
     def of_release(self, address: Address, now: float) -> Forecast:
@@ -116,12 +121,12 @@ class ForecastInspection(Component):
         host = self._leases.plan.reservation(address)
         if (lease := self._binding(address)) is None:
             return Forecast()
-        return self._of_binding(lease, host, now, is_released_now=True)
+        return self._until_binding_ends(lease, host, now, is_released_now=True)
 
     def of_new_range(self, added: AddressSet, now: float) -> Forecast:
         """Return when all addresses can be leased that an edit adds to the ranges."""
         missing = [peer.address for peer in self._missing_partners() if self._may_allocate(peer, added)]
-        return self._of_takeover(missing, None, now) if missing else Forecast()
+        return self._until_takeover(missing, None, now) if missing else Forecast()
 
     def takeover(self, now: float) -> Takeover:
         """Return when the missing partners' free addresses become usable. Takes time for each stored block."""
@@ -135,7 +140,7 @@ class ForecastInspection(Component):
         for scopes, index in examples.items():
             left_s = self.timed_takeover_s(index, now)
             for scope in scopes:
-                subnet = self._running_waits.subnet_of(scope)
+                subnet = self._wait_inspection.subnet_of(scope)
                 if plan.size_of(scope) and 0 < left_s < sooner.get(subnet, by_timer_s):
                     sooner[subnet] = left_s
         ordered = tuple(sorted(sooner.items(), key=lambda pair: (pair[1], pair[0])))  # by time, then by subnet
@@ -152,9 +157,10 @@ class ForecastInspection(Component):
         ends = []
         for peer in missing:
             down_at = self._detector.down_at(peer, stored)
-            has_no_timer = down_at - now >= NEVER / 2
-            if has_no_timer or self._partners.is_heard(peer, now):
+            has_no_timer = down_at - now >= NEVER / 2  # a disabled timer lasts about ``NEVER`` seconds
+            if has_no_timer or self._partners.is_heard(peer, now):  # each sign of the partner restarts its timer
                 return math.inf
+            # The loss as the timer will record it. With two partners missing, both copies of a lease may be lost.
             alone_until = self._losses.alone_until_timer(peer.address, down_at)
             loss = Loss(down_at, alone_until, lacks_copy=len(missing) > 1)
             ends_at = self._times.wait_ends_at(self._ledger.present(peer.address), loss, index)
@@ -183,15 +189,17 @@ class ForecastInspection(Component):
         """Return whether the operator may end a binding: no client but its own can have the address."""
         if (lease := self._binding(address)) is None:
             return False
-        is_kept = lease.state is KEPT and not lease.ending.has_agreed
-        return lease.state is LEASED or (is_kept and self._authority.node_for(address, now) == SELF)
+        if lease.state is LEASED:
+            return True
+        is_end_open = lease.state is KEPT and not lease.ending.has_agreed  # this node has not yet agreed to the end
+        return is_end_open and self._authority.node_for(address, now) == SELF
 
     # --- until a binding has ended ----------------------------------------------------------------
 
     def _binding(self, address: Address) -> Lease | None:
         return self._leases.binding(address) if address in self._context.pool else None
 
-    def _of_binding(
+    def _until_binding_ends(
         self, lease: Lease, host: Reservation | None, now: float, *, is_released_now: bool = False
     ) -> Forecast:
         """Return the steps until a binding has ended, and its address can go to ``host`` or to any other client."""
@@ -199,35 +207,40 @@ class ForecastInspection(Component):
         replicas = self._replica_sets.at(address)
         # The unreachable servers that may know the binding, and so must agree to its end.
         unreachable = [peer for peer in replicas.peers if peer.is_unreachable]
-        voters = [peer for peer in unreachable if not self._partners.cannot_have(peer, lease, replicas)]
-        missing = frozenset(peer.address for peer in voters)
+        must_agree = [peer for peer in unreachable if not self._partners.cannot_have(peer, lease, replicas)]
+        missing = frozenset(peer.address for peer in must_agree)
         forecast = Forecast(missing, is_bound=True, timer_s=self._timer_s(missing, replicas.index, now))
-        wait = self._running_waits.at(address, now)
-        if is_released_now:
-            is_ended = all(self._was_silent(peer, now) for peer in voters)
-        else:
-            is_released = lease.ending.is_early and wait is None
-            is_ended = is_released and all(self._was_silent(peer, lease.ending.released_at) for peer in voters)
-        if not is_ended and self.is_releasable(address, now):
+        wait = self._wait_inspection.at(address, now)
+
+        # A release ends the binding early, unless one of those servers may have renewed the lease afterwards.
+        is_released = is_released_now or (lease.ending.is_early and wait is None)
+        released_at = now if is_released_now else lease.ending.released_at
+        ends_by_release = is_released and all(self._was_silent_at_release(peer, released_at) for peer in must_agree)
+        if not ends_by_release and self.is_releasable(address, now):
             forecast |= Forecast(needs_release=True)
-        elif not is_ended:
+        elif not ends_by_release:  # the lease must expire, and so must any renewal by a missing server
             renewed_s = self._wait_if_lost_s(forecast.missing, replicas.index, now, lease)
             left_s = lease.expires_at + margin_s(lease) - now
             forecast |= Forecast(wait_s=max(left_s, renewed_s, 0.0 if wait is None else wait.ends_s))
-        # A stopped partner that is declared down no longer counts as knowing a new reservation.
-        ends_stop = any(map(self._partners.is_stopped, voters)) and self._leases.plan.is_in_ranges(address)
-        if ends_stop or self._needs_allocator(address, host, now):
-            forecast |= self._of_allocator(address, now)
+
+        # ``_needs_allocator`` trusts a stopped partner to learn of a reservation at its return. That no longer holds
+        # if the partner must be declared down to end the binding.
+        awaits_stopped = any(map(self._partners.is_stopped, must_agree)) and self._leases.plan.is_in_ranges(address)
+        if awaits_stopped or self._needs_allocator(address, host, now):
+            forecast |= self._until_allocator_may_lease(address, now)
         return forecast
 
-    def _was_silent(self, peer: Peer, released_at: float) -> bool:
+    def _was_silent_at_release(self, peer: Peer, released_at: float) -> bool:
         """Return whether a peer was already silent at a release.
 
         Once the peer is declared down, the release then counts as later than all of the peer's grants.
         """
         partners = self._partners
-        is_dated = partners.has_timer and bool(peer.partner_address) and self._context.has_clock_run_since(released_at)
-        return is_dated and peer.failed_at < released_at and not partners.is_heard(peer, released_at)
+        # Only the timer assumes that a partner has been off since it fell silent.
+        is_silence_trusted = partners.has_timer and bool(peer.partner_address)
+        if not is_silence_trusted or not self._context.has_clock_run_since(released_at):
+            return False
+        return peer.failed_at < released_at and not partners.is_heard(peer, released_at)
 
     # --- until a free address has a running allocator ---------------------------------------------
 
@@ -239,37 +252,39 @@ class ForecastInspection(Component):
             return True
         absent = [peer for peer in self._peers.partners.values() if peer.is_unreachable or peer.is_down]
         index = self._context.pool.index_of(address)
+        # A store that was replaced, or whose server this node has never met, will never learn of the reservation.
         has_lost_store = any(row.is_replaced for row in self._times.rows_with_leases(index, now))
-        is_any_unaware = has_lost_store or self._waits.unmet_with_leases(index, now)
+        is_any_unaware = has_lost_store or self._wait_rules.unmet_with_leases(index, now)
         if all(map(self._partners.is_stopped, absent)) and not is_any_unaware:
             return False  # the running servers learn of the reservation within seconds
         replicas = self._replica_sets.get(index)
         return not self._authority.is_reserved_everywhere(address, replicas, now)
 
-    def _of_allocator(self, address: Address, now: float) -> Forecast:
-        """Return the steps that follow the end of a binding."""
+    def _until_allocator_may_lease(self, address: Address, now: float) -> Forecast:
+        """Return the steps, after the end of a binding, until the address's allocator or its successor may lease it."""
         replicas = self._replica_sets.at(address)
         allocator = self._leases.allocator(address)
         if allocator == SELF:
-            return Forecast(wait_s=max(0.0, self._waits.for_own_addresses(replicas).ends_at - now))
+            return Forecast(wait_s=max(0.0, self._wait_rules.for_own_addresses(replicas).ends_at - now))
         # The allocator is NOBODY in a block that no server has claimed. Then any of the peers may have leased there.
         unreachable = [peer.address for peer in replicas.peers if peer.is_unreachable]
         missing = [node for node in unreachable if allocator in (node, NOBODY)]
         if missing:
-            return self._of_takeover(missing, replicas.index, now)
-        if replicas.has_live(allocator):
-            return Forecast(wait_s=max(0.0, self._waits.for_recovery(replicas, allocator).ends_at - now))
-        return Forecast(wait_s=max(0.0, self._waits.for_takeover(replicas).ends_at - now))
+            return self._until_takeover(missing, replicas.index, now)
+        if replicas.has_live(allocator):  # a running peer, which waits if it has lost records
+            return Forecast(wait_s=max(0.0, self._wait_rules.for_recovery(replicas, allocator).ends_at - now))
+        # The allocator is down already, and the wait for its addresses runs.
+        return Forecast(wait_s=max(0.0, self._wait_rules.for_takeover(replicas).ends_at - now))
 
-    def _of_partners_lost_stores(self, address: Address, now: float) -> Forecast:
+    def _until_partner_recovers(self, address: Address, now: float) -> Forecast:
         """Return the wait of a running partner that decides about an unbound address, and has lost a store."""
         index = self._context.pool.index_of(address)
         allocator = self._leases.allocator(address) if self._leases.has_block(index) else NOBODY
         deciders = self._arbitration.partners_to_ask(index, now) if allocator == NOBODY else [allocator]
-        ends = [self._waits.for_lost_stores(node, index).ends_at for node in deciders if node != SELF]
+        ends = [self._wait_rules.for_lost_stores(node, index).ends_at for node in deciders if node != SELF]
         return Forecast(wait_s=max([now, *ends]) - now)
 
-    def _of_takeover(self, missing: list[NodeIdentity], index: BlockIndex | None, now: float) -> Forecast:
+    def _until_takeover(self, missing: list[NodeIdentity], index: BlockIndex | None, now: float) -> Forecast:
         """Return the wait that ``peer-down`` would begin. A takeover needs every missing partner declared down."""
         nodes = frozenset([*missing, *(peer.address for peer in self._missing_partners())])
         return Forecast(nodes, wait_s=self._wait_if_lost_s(nodes, index, now), timer_s=self._timer_s(nodes, index, now))
@@ -295,7 +310,7 @@ class ForecastInspection(Component):
         return [peer for peer in self._peers.partners.values() if peer.is_unreachable and not peer.is_down]
 
 
-def _is_of(lease: Lease, host: Reservation) -> bool:
+def _belongs_to(lease: Lease, host: Reservation) -> bool:
     """Return whether a binding is a host's, also by the name or the switch port that the binding has recorded."""
     if is_listed(lease, host) or lease.hostname.lower() in map(bytes.lower, host.hostnames):
         return True

@@ -61,6 +61,7 @@ class LostLeases:
         if scope is None or self._is_untouched(lease):
             return None
         change = self._scope_change(scope, self._after.scope_of(lease))
+        # The first sample is the one without any invented option.
         answers = [self._after.renewal(lease, options) for options in change.samples]
         if self._after.plan.reservation(lease.address) is not None and answers[0].is_allowed:
             self._kept_by_hosts.add(lease.address)

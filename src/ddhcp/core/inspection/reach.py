@@ -10,13 +10,14 @@ for an IPv6 address or prefix in the lease table.
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
 from ...dhcp import constants as c
-from ...primitives.identifiers import LOW_HALF, Address, BlockIndex, NodeIdentity, ScopeNumber
+from ...primitives.identifiers import LOW_HALF, MAX_SLOT, Address, BlockIndex, NodeIdentity, ScopeNumber
 from ..clients.subnets.network_options import HOST_MASK, addresses_in
+from ..identity.peer import Peer
 from ..ipv6.prefix import address_text
 from ..pool import dotted
 from ..state.arrivals import Arrival, Arrivals
@@ -163,7 +164,7 @@ class ReachInspection(Component):
         for name in dhcp6.links.links:
             for number in dhcp6.links.subnets_on(name):
                 reaches[number].links[name] = arrivals.links.get(name) or Arrival()
-        _add_relays({slots.subnets[each.number].network.first: each for each in reaches}, arrivals)
+        _add_relays({slots.subnets[reach.number].network.first: reach for reach in reaches}, arrivals)
         return reaches
 
     def servers(self, subnets: list[SubnetReach], peers: Collection[NodeIdentity]) -> dict[str, list[NodeIdentity]]:
@@ -172,21 +173,25 @@ class ReachInspection(Component):
         # A peer of version 0.4 lists only the low 32 bits of a slot.
         truncated = [(key & LOW_HALF, network) for key, network in whole if key > LOW_HALF]
         keyed = sorted([*whole, *truncated])
-        keys = [key for key, _ in keyed]
+        keys = [key for key, _ in keyed]  # sorted, so that the subnets within a span are found by bisection
         by_network: dict[str, list[NodeIdentity]] = {subnet.network: [] for subnet in subnets}
         for address in peers:
             peer = self._peers.get(address)
             if peer is None:
                 continue
-            is_ddhcp = peer.is_ddhcp or peer.partner_address  # a stored partner has yet to be heard
-            # Until a ddhcp peer has sent its subnets, it may serve all of them. A ddhcpd peer serves only the -N
-            # prefix.
-            assumed_span = (0, keys[-1]) if is_ddhcp and keys else self._leases.plan.prefix.span
-            for first, last in [assumed_span] if peer.served is None else peer.served.spans:
+            for first, last in self._served_spans(peer):
                 for _, network in keyed[bisect_left(keys, first) : bisect_right(keys, last)]:
-                    if address not in by_network[network][-1:]:
+                    is_listed = address in by_network[network][-1:]  # by the other form of the same key
+                    if not is_listed:
                         by_network[network].append(address)
         return by_network
+
+    def _served_spans(self, peer: Peer) -> Sequence[tuple[int, int]]:
+        """Return the spans of addresses and slots that a peer serves, or may serve if it has not told."""
+        if peer.served is not None:
+            return peer.served.spans
+        is_ddhcp = peer.is_ddhcp or peer.partner_address  # a stored partner has yet to be heard
+        return [(0, MAX_SLOT) if is_ddhcp else self._leases.plan.prefix.span]  # ddhcpd serves only the -N prefix
 
     def unready(self, subnets: list[SubnetReach], now: float) -> set[str]:
         """Return the networks in which this node, left alone, would lack lease records or free addresses.
@@ -227,17 +232,22 @@ class ReachInspection(Component):
 
     def told(self, subnet: SubnetReach) -> Told:
         """Return the router and DNS servers of a served subnet, before classes and reservations apply."""
-        policies = self._components.policies
+        return self._told6(subnet) if subnet.is_ipv6 else self._told4(subnet)
+
+    def _told6(self, subnet: SubnetReach) -> Told:
+        """Nothing is lacking in IPv6, since routers advertise themselves, and often the DNS servers."""
         dhcp6 = self._components.dhcp6
-        if subnet.is_ipv6:  # routers advertise themselves, and often the DNS servers
-            assert dhcp6 is not None
-            link6 = dhcp6.links.links[next(iter(subnet.links or dhcp6.links.links))]
-            options6 = dhcp6.default_options(link6, self._context.config.policy.subnets6[subnet.number])
-            value = options6.get(_OPT6_DNS_SERVERS, b"")
-            starts = range(0, len(value), _ADDRESS6_SIZE)
-            servers6 = [address_text(int.from_bytes(value[at : at + _ADDRESS6_SIZE], "big")) for at in starts]
-            return Told(lacks_router=False, lacks_dns=False, dns_servers=servers6)
-        link = policies.links[next(iter(subnet.links or policies.links))]
+        assert dhcp6 is not None
+        link = dhcp6.links.links[next(iter(subnet.links or dhcp6.links.links))]  # any link for a relayed subnet
+        options = dhcp6.default_options(link, self._context.config.policy.subnets6[subnet.number])
+        value = options.get(_OPT6_DNS_SERVERS, b"")
+        starts = range(0, len(value), _ADDRESS6_SIZE)
+        servers = [address_text(int.from_bytes(value[at : at + _ADDRESS6_SIZE], "big")) for at in starts]
+        return Told(lacks_router=False, lacks_dns=False, dns_servers=servers)
+
+    def _told4(self, subnet: SubnetReach) -> Told:
+        policies = self._components.policies
+        link = policies.links[next(iter(subnet.links or policies.links))]  # any link for a relayed subnet
         scope = ScopeNumber(subnet.number)
         options = policies.subnet_options(link, scope)
         own = self._leases.plan.subnet(scope)
@@ -247,6 +257,7 @@ class ReachInspection(Component):
         servers = [dotted(address) for address in addresses_in(options.get(c.OPT_DNS, b""))]
         mask = options.get(c.OPT_SUBNET_MASK, HOST_MASK)
         network_address = self._leases.plan.network_of(scope).prefix
+        # With a /32 mask every router is outside the client's network, on purpose.
         routers = addresses_in(options.get(c.OPT_ROUTER, b"")) if mask != HOST_MASK else ()
         stray = [dotted(address) for address in routers if (address ^ network_address) & int.from_bytes(mask, "big")]
         near = [text for text in map(dotted, routers) if text not in stray]

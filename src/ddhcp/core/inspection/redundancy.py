@@ -2,7 +2,8 @@
 
 The status shows the result. A block's *replica set* is the nodes that store its leases. A *wait* is a time for which a
 server withholds addresses after the loss of a server, since leases that it does not know may still run. A peer's
-*phase* is its failover state as users see it (``docs/reference/failover.md``).
+*phase* is its failover state as users see it (``docs/reference/failover.md``), and its ``state`` in a view is the
+coarser "up", "unreachable" or "down". A peer is *watched* if this node probes it, as it does those that share leases.
 """
 
 from __future__ import annotations
@@ -37,6 +38,13 @@ def _longest_s(waits: tuple[WaitView, ...], addresses: str) -> float:
     return max((wait.ends_s for wait in waits if REASONS[wait.reason].addresses == addresses), default=0.0)
 
 
+def _coarse_state(peer: Peer, phase: str) -> str:
+    if peer.is_down and phase != INTERRUPTED.name:  # a peer that is heard again is no longer shown as down
+        return "down"
+    is_only_reported = peer.heard_at == peer.awaited_until == LONG_AGO and not peer.partner_address  # by a third node
+    return "unreachable" if peer.is_unreachable or peer.has_failed or is_only_reported else "up"
+
+
 class RedundancyInspection(Component):
     """Builds the view of a node's failover state."""
 
@@ -45,7 +53,7 @@ class RedundancyInspection(Component):
         self._components = components
         self._standing = components.standing
         self._partners = components.partners
-        self._waits = components.waits
+        self._wait_rules = components.waits
         self.waits = WaitInspection(components)
 
     def view(self, name_of: Callable[[NodeIdentity], str], now: float) -> RedundancyView:
@@ -59,8 +67,8 @@ class RedundancyInspection(Component):
             leased6 = leased if context.pool.first_address(replicas.index) >= FIRST_SLOT else 0
             leases6 += leased6
             if self._lacks_replicas(replicas):
-                unreplicated = unreplicated + leased
-                unreplicated6 = unreplicated6 + leased6
+                unreplicated += leased
+                unreplicated6 += leased6
         waits = self.waits.all(now)
         recovering_s = _longest_s(waits, OWN_FREE)
         takeover_s = _longest_s(waits, PARTNERS_FREE)
@@ -106,7 +114,9 @@ class RedundancyInspection(Component):
         """Return whether fewer reachable peers have a block's leases than intended. A lone server needs none."""
         expected = [*self._peers.partners, *replicas.members]
         has_had_peers = any(node not in (SELF, NOBODY) and node not in self._peers.retired for node in expected)
-        wanted = min(self._context.config.replicas, max(len(replicas.peers), 1 if has_had_peers else 0))
+        # A swarm may have fewer nodes than the configured copies need. But if all peers are down, one copy is missing.
+        possible = max(len(replicas.peers), 1 if has_had_peers else 0)
+        wanted = min(self._context.config.replicas, possible)
         joining = [node for node in replicas.uncompared if not replicas.has_active(node)]
         reachable = [peer for peer in replicas.peers if not (peer.is_unreachable or peer.has_failed)]
         return sum(peer.address not in joining for peer in reachable) < wanted
@@ -114,14 +124,12 @@ class RedundancyInspection(Component):
     def _peer_view(self, peer: Peer, name: str, takeover_s: float, now: float) -> ReplicaPeerView:
         context = self._context
         phase = self._phase(peer, now)
-        is_never_heard = peer.heard_at == peer.awaited_until == LONG_AGO and not peer.partner_address
-        state = "unreachable" if peer.is_unreachable or peer.has_failed or is_never_heard else "up"
-        if peer.is_down and phase != INTERRUPTED.name:
-            state = "down"
+        state = _coarse_state(peer, phase)
+        # A silence counts from this node's start at the earliest, unless the store says that it began before.
         silent_s = max(0.0, now - max(peer.heard_at, min(context.started_at, peer.silent_since)))
-        # The last messages of a stopping peer may arrive after its goodbye.
-        since = max(now - context.config.heartbeat_s - LATE_S, peer.failed_at + LATE_S)
-        is_heard = peer.heard_at > since and not peer.has_left
+        # An unreachable peer may still be heard, over a one-way link. The last messages before its failure may be late.
+        is_recent = peer.heard_at > now - context.config.heartbeat_s - LATE_S
+        is_heard = is_recent and peer.heard_at > peer.failed_at + LATE_S and not peer.has_left
         ends_s = self._ends_at(peer, phase, takeover_s, now) - now
         return ReplicaPeerView(
             address=peer.address,
@@ -158,7 +166,7 @@ class RedundancyInspection(Component):
         """Name a peer's state. For a reachable one this takes time for each shared block."""
         state = self._partners.state(peer)
         if state is not NORMAL and self._partners.is_heard(peer, now):
-            return INTERRUPTED.name
+            return INTERRUPTED.name  # the peer runs, even if it was declared down
         if state is NORMAL or state is INTERRUPTED:
             channels = self._components.channels
             is_synchronised = state is NORMAL and channels.has_compared(peer, self._standing.unconfirmed_at)
@@ -166,7 +174,7 @@ class RedundancyInspection(Component):
                 return UNCONFIRMED
         if state is NORMAL:
             for replicas in self._replica_sets.shared_with(peer.address):
-                if any(now < self._waits.for_recovery(replicas, node).ends_at for node in (SELF, peer.address)):
+                if any(now < self._wait_rules.for_recovery(replicas, node).ends_at for node in (SELF, peer.address)):
                     return RECOVERING
         return state.name
 
@@ -177,9 +185,9 @@ class RedundancyInspection(Component):
         if phase == RECOVERING:
             shared = self._replica_sets.shared_with(peer.address)
             nodes = (SELF, peer.address)
-            return max(self._waits.for_recovery(replicas, node).ends_at for replicas in shared for node in nodes)
+            return max(self._wait_rules.for_recovery(replicas, node).ends_at for replicas in shared for node in nodes)
         if phase != NORMAL.name and now < self._standing.ends_at < math.inf:
-            return self._standing.ends_at
+            return self._standing.ends_at  # this node is back from an absence, and waits for its partners until then
         if self._partners.is_heard(peer, now):
-            return math.inf
+            return math.inf  # each sign of the peer restarts the timer
         return self._components.detector.down_at(peer, None)

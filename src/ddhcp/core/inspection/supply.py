@@ -56,8 +56,11 @@ class SupplyInspection(Component):
         return by_subnet
 
     def _search(self, now: float) -> None:
+        """Compute ``_open_at`` for the rooms in which new clients must wait."""
         rooms = [room for room in self._room.ipv4(now) + self._room.ipv6(now) if not self._has_free(room)]
-        if self._is_undisturbed(now):  # an unused subnet behind a relay agent gets its first block on demand
+        # Leave out the rooms that serve at once although this node has no free address there. An unused subnet behind a
+        # relay agent gets its first block on demand, and a mesh node borrows addresses.
+        if self._is_undisturbed(now):
             rooms = [room for room in rooms if room.free < room.size]
         rooms = [room for room in rooms if not (room.free and self._has_lender(room, now))]
         blocks = self._known_blocks() if rooms else {}
@@ -148,8 +151,10 @@ class SupplyInspection(Component):
         if self._awaits_timer(allocator) and replicas.has_live(allocator):
             return max(wait_s, self._forecast.timed_takeover_s(index, now))
         if allocator != SELF:
+            # This node takes the address over after the wait if the allocator is down. A running peer keeps it.
             is_inherited = wait is not None and not replicas.has_live(allocator)
             return wait_s if is_inherited else math.inf
+        # The address is this node's. Without a wait, only the block's state can delay it, as during synchronisation.
         authority = self._components.authority
         if wait_s > 0 or authority.state(index, now).is_allocating:
             return wait_s
@@ -166,7 +171,7 @@ class SupplyInspection(Component):
         missing = components.arbitration.missing_claimants(index, now)
         undeclared = [node for node in missing if not self._running_waits.is_down(node)]
         if not self._context.link_up or not all(map(self._awaits_timer, undeclared)):
-            return math.inf
+            return math.inf  # the claim needs a link, or a missing server that no timer will declare down
         if undeclared:
             wait_s = max(wait_s, self._forecast.timed_takeover_s(index, now))
         for partner in components.arbitration.partners_to_ask(index, now):
@@ -174,5 +179,5 @@ class SupplyInspection(Component):
         if wait_s > 0:
             return wait_s
         if components.arbitration.is_withheld(index, now) or not components.waits.may_claim(index, now):
-            return math.inf
+            return math.inf  # no wait runs, so only a partner's return helps
         return components.learning.left_s(now) if components.learning.is_running else 0.0

@@ -64,6 +64,7 @@ def in_order(
     if len(indices) <= budget:
         ordered = sorted(indices)  # most callers need only the first few, so the filter is lazy
         return filter(pool.has_block, ordered[bisect_left(ordered, first) : bisect_left(ordered, end)]), end
+    # Sorting would take too long, so test the next ``budget`` blocks of the pool instead.
     found: list[BlockIndex] = []
     for extent in pool.blocks_in(pool.spans):
         blocks = range(max(first, extent.start), min(end, extent.stop))
@@ -128,15 +129,19 @@ class Inspection(Component):
         count = self._peers.count_named(name) + (name == own_name)
         if not name or count == 1:
             return name
-        # A server that was reinstalled may have its predecessor's MAC too, but commands must tell the two apart.
+        return self._distinct_name(address, node_id, name, count)
+
+    def _distinct_name(self, address: NodeIdentity, node_id: bytes, name: str, count: int) -> str:
+        """Return a ``name`` that ``count`` nodes have, with a suffix that tells the node at ``address`` from them."""
         others = list(self._peers) if count <= MAX_NAMESAKES else list(self._peers.partners.values())
         retired = self._peers.retired
         ids = {other.address: other.node_id for other in others if other.name == name and other.address not in retired}
-        if name == own_name:
+        if name == self._context.config.name:
             ids[self._context.address] = self._context.node_id
         if count <= MAX_NAMESAKES and list(ids) == [address]:  # its namesakes are retired
             return name
         mac_end = node_id[4:6]  # a node id begins with the MAC address
+        # A server that was reinstalled may have its predecessor's MAC too, but commands must tell the two apart.
         is_unique = all(other_id[4:6] != mac_end for node, other_id in ids.items() if node != address)
         suffix = mac_end if is_unique else address[-6:]
         return f"{name}-{suffix.hex()}"
@@ -178,14 +183,14 @@ class Inspection(Component):
         )
         # Leases in blocks that are still being claimed are stored as replicas, but are shown as this node's own.
         claiming = [index for index in self._leased_before_claim() if not self.slots.is_slot_block(index)]
-        early = sum(leases.usage(index)[1] for index in claiming)
+        leased_while_claiming = sum(leases.usage(index)[1] for index in claiming)
         return Totals(
             blocks=blocks,
             orphans=counts[BlockState.ORPHAN],
             held=len(self._holds) - ipv6.held,
             leases_free=leases.free_count,
             leases_offered=leases.offered_count - ipv6.offered,
-            leases_leased=leases.leased_count - ipv6.leased + early,
+            leases_leased=leases.leased_count - ipv6.leased + leased_while_claiming,
             bindings=len(leases) - ipv6.bindings,
             peers=len(self._peers) - sum(self._peers.get(node) is not None for node in self._peers.retired),
             clients_waiting=self._demand.total - ipv6.waiting,
@@ -193,7 +198,7 @@ class Inspection(Component):
             is_stopping=self._context.stopping,
             link_up=self._context.has_carrier,
             leases_declined=leases.declined_count - ipv6.declined,
-            leases_replicated=leases.replica_count - ipv6.replicated - early,
+            leases_replicated=leases.replica_count - ipv6.replicated - leased_while_claiming,
             ipv6=ipv6 if self.slots.is_in_use else None,
         )
 
@@ -388,8 +393,8 @@ class Inspection(Component):
         """Like :meth:`leases`, from the lease table alone."""
         pool = self._context.pool
         blocks = self._leases.replica_indices if copies else self._leases.own_indices
-        if early := self._leased_before_claim():  # these are listed as own blocks
-            blocks = blocks - early if copies else blocks | early
+        if claiming := self._leased_before_claim():  # these are stored as replicas, but listed as own blocks
+            blocks = blocks - claiming if copies else blocks | claiming
         if ipv6:
             indices, following = self._by_address(blocks, max(first, LOW_HALF + 1), MAX_SLOT)
         else:

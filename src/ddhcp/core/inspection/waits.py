@@ -7,6 +7,9 @@ have granted leases that it never replicated, so its free addresses are withheld
 Which wait applies to a free address depends on its *allocator*, the one server that may lease it. That is this node
 (``SELF``), a peer, or ``NOBODY`` if the block has not been claimed. The *ledger* has a row for each store that a
 partner has had, and marks the lost ones. A *scope* is the number of a subnet or pool.
+
+A running peer's waits are its own business, and are known here only as far as that peer reports them. The exception is
+the long wait ``SERVED_ALONE`` of a peer that has lost its store, which this node computes and shows too.
 """
 
 from __future__ import annotations
@@ -39,7 +42,7 @@ class WaitInspection(Component):
 
     def __init__(self, components: Components) -> None:
         super().__init__(components)
-        self._waits = components.waits
+        self._wait_rules = components.waits
         self._partners = components.partners
         self._standing = components.standing
         self._authority = components.authority
@@ -61,7 +64,7 @@ class WaitInspection(Component):
                 groups.append((Wait(REASONS[reason], ends_at), set()))
             _, subnets = groups[-1]
             subnets.add(self.subnet_of(scope))
-        everywhere = self._waits.for_partners(now)
+        everywhere = self._wait_rules.for_partners(now)
         if everywhere.ends_at > now:
             groups.append((everywhere, set()))
         views = [self._view(wait, subnets, now) for wait, subnets in groups]
@@ -75,8 +78,8 @@ class WaitInspection(Component):
             if not now < wait.ends_at < math.inf:
                 continue
             for scope in plan.scopes_in(index):
-                is_shown = plan.dynamic_spans(scope) or scope < plan.ipv4_scopes
-                if is_shown:
+                is_ipv4 = scope < plan.ipv4_scopes
+                if plan.dynamic_spans(scope) or is_ipv4:  # an IPv6 pool of reservations alone is not shown
                     key = wait.reason.name, scope
                     ends[key] = max(ends.get(key, now), wait.ends_at)
         return ends
@@ -86,32 +89,39 @@ class WaitInspection(Component):
         index = self._context.pool.index_of(address)
         lease = self._leases.binding(address)
         replicas = self._replica_sets.get(index)
-        wait = self._waits.for_partners(now)
-        if (lease is not None and not _is_over(lease, now)) or not self._is_subject_to_waits(address, lease, now):
+        wait = self._wait_rules.for_partners(now)  # this one applies to all addresses
+        if lease is not None and not _is_over(lease, now):
+            return None  # the address is in use, not withheld
+        if not self._is_subject_to_waits(address, lease, now):
             return None
         if replicas is not None and lease is not None:
-            wait = wait.or_longer(self._waits.for_binding(lease, replicas))
+            wait = wait.or_longer(self._wait_rules.for_binding(lease, replicas))
         elif replicas is None or self._leases.allocator(address) == NOBODY:
-            claimants = self._arbitration.missing_claimants(index, now)
-            for_block = [self._for_all_blocks(index, now), *(self._waits.for_share(node, index) for node in claimants)]
-            for other in for_block:
-                if other.ends_at < math.inf:
-                    wait = wait.or_longer(other)
+            wait = self._with_claim_waits(wait, index, now)
         else:
             wait = self._with_allocators_wait(wait, self._leases.allocator(address), replicas)
         if lease is None and self._authority.is_reserved_at_partners(address, replicas):
             # The host gets its address as soon as no server can be unaware of the reservation.
-            wait = min(wait, self._waits.for_reservation(address), key=lambda candidate: candidate.ends_at)
+            wait = min(wait, self._wait_rules.for_reservation(address), key=lambda candidate: candidate.ends_at)
         scope = self._leases.plan.scope_at(address) or HOME_SCOPE
         return self._view(wait, {self.subnet_of(scope)}, now) if wait.ends_at > now else None
+
+    def _with_claim_waits(self, wait: Wait, index: BlockIndex, now: float) -> Wait:
+        """Return the longest of ``wait`` and the waits before this node may claim an unclaimed block."""
+        claimants = self._arbitration.missing_claimants(index, now)
+        own = self._for_own_share(index, now)
+        for other in [own, *(self._wait_rules.for_share(node, index) for node in claimants)]:
+            if other.ends_at < math.inf:  # a wait has no end, and has not begun, until its server is declared down
+                wait = wait.or_longer(other)
+        return wait
 
     def _with_allocators_wait(self, wait: Wait, allocator: NodeIdentity, replicas: ReplicaSet) -> Wait:
         """Return ``wait``, or the wait for the free addresses of ``allocator`` in a block if that is longer."""
         if allocator == SELF:
-            return wait.or_longer(self._for_own(replicas))
-        if not replicas.has_live(allocator):
-            return wait.or_longer(self._waits.for_takeover(replicas))
-        recovery = self._waits.for_recovery(replicas, allocator)
+            return wait.or_longer(self._for_own_addresses(replicas))
+        if not replicas.has_live(allocator):  # it is down
+            return wait.or_longer(self._wait_rules.for_takeover(replicas))
+        recovery = self._wait_rules.for_recovery(replicas, allocator)
         return wait.or_longer(recovery) if recovery.reason is SERVED_ALONE else wait
 
     def missing_holders(self, address: Address, now: float) -> list[NodeIdentity]:
@@ -130,7 +140,7 @@ class WaitInspection(Component):
         if peer is None or peer.is_down:
             return True
         member_until = self._replica_sets.unmet_members().get(node, math.inf)
-        return member_until < math.inf
+        return member_until < math.inf  # the partners have removed it from the replica sets
 
     def subnet_of(self, scope: ScopeNumber) -> str:
         """Return the name under which waits list a scope."""
@@ -143,6 +153,7 @@ class WaitInspection(Component):
         """Return when the last wait in each subnet ends, to tell the partners. Cheap unless a third server is down."""
         is_needed = self._running_partners() and any(peer.is_down for peer in self._peers.partners.values())
         views = self.all(now) if is_needed else ()
+        # The longest wait is first in the list, and so overwrites the shorter ones.
         return {subnet: now + view.ends_s for view in reversed(views) for subnet in view.subnets}
 
     def note_told(self, told: dict[NodeIdentity, dict[str, float]]) -> None:
@@ -159,14 +170,16 @@ class WaitInspection(Component):
         leases = self._leases
         if leases.binding(address) is not None or not self._is_subject_to_waits(address, None, now):
             return {}
-        if leases.plan.reservation(address) is not None and self._waits.unmet_with_leases(index, now):
+        if leases.plan.reservation(address) is not None and self._wait_rules.unmet_with_leases(index, now):
             deciders = self._running_partners()  # only they know which reservations the lost server had
         elif self.at(address, now) is not None:
-            return {}
+            return {}  # this node has a wait of its own to show
         elif (replicas := self._replica_sets.get(index)) is None or leases.allocator(address) == NOBODY:
-            deciders = self._arbitration.partners_to_ask(index, now)
+            deciders = self._arbitration.partners_to_ask(index, now)  # they must consent to the block's claim
+        elif replicas.has_live(leases.allocator(address)):
+            deciders = []
         else:
-            deciders = [] if replicas.has_live(leases.allocator(address)) else self._running_partners()
+            deciders = self._running_partners()  # one of them may take over from the allocator, which is down
         subnet = self.subnet_of(leases.plan.scope_at(address) or HOME_SCOPE)
         ends_at = {node: self._partners_waits.get(node, {}).get(subnet, now) for node in deciders}
         return {node: at - now for node, at in ends_at.items() if at > now}
@@ -178,6 +191,7 @@ class WaitInspection(Component):
     # --- finding waits ----------------------------------------------------------------------------
 
     def _view(self, wait: Wait, subnets: set[str], now: float) -> WaitView:
+        """Describe a wait, with the partners that may have the same wait, and the lost stores that may have leases."""
         others = self._running_partners() if wait.reason.addresses in (PARTNERS_FREE, ENDED) else []
         rows = [row for row in self._times.rows_with_leases(None, now) if row.loss is not None]
         lost = [self._name_of(row) for row in rows]
@@ -202,7 +216,7 @@ class WaitInspection(Component):
         if host is None:
             return self._leases.plan.is_dynamic(address)
         if lease is not None:
-            return not is_listed(lease, host)
+            return not is_listed(lease, host)  # the binding is another client's
         replicas = self._replica_sets.get(self._context.pool.index_of(address))
         return not self._authority.is_reserved_everywhere(address, replicas, now)
 
@@ -211,21 +225,22 @@ class WaitInspection(Component):
         leases = self._leases
         for replicas in self._replica_sets.all():
             index = replicas.index
-            own = self._for_own(replicas)
+            own = self._for_own_addresses(replicas)
             if now < own.ends_at and self._has_free(SELF, index):
                 yield index, own
             down = [node for node in replicas.members if not replicas.has_live(node) and node != NOBODY]
             if any(self._has_free(node, index) for node in down):
-                yield index, self._waits.for_takeover(replicas)
+                yield index, self._wait_rules.for_takeover(replicas)
             for peer in replicas.peers:  # a long wait must stay in the status when the lost server is reinstalled
-                wait = self._waits.for_recovery(replicas, peer.address)
+                wait = self._wait_rules.for_recovery(replicas, peer.address)
                 if wait.reason is SERVED_ALONE and self._has_free(peer.address, index):
                     yield index, wait
+            # Ended bindings are withheld while a lost server may have renewed them.
             has_loss = replicas.lost_at > LONG_AGO or now < self._ledger.leases_end_at
             if has_loss and leases.has_ended(index):
                 for lease in leases.in_block(index):
                     if _is_over(lease, now) and self._is_subject_to_waits(lease.address, lease, now):
-                        yield index, self._waits.for_binding(lease, replicas)
+                        yield index, self._wait_rules.for_binding(lease, replicas)
         yield from self._by_unclaimed_block(now)
 
     def _has_free(self, node: NodeIdentity, index: BlockIndex) -> bool:
@@ -234,9 +249,9 @@ class WaitInspection(Component):
     def _by_unclaimed_block(self, now: float) -> Iterator[tuple[BlockIndex, Wait]]:
         """Yield the waits for unclaimed blocks. One sampled block stands for all of its scope."""
         plan = self._leases.plan
-        missing = dict.fromkeys([row.node for row in self._ledger.rows.values() if row.loss is not None])
         if now >= self._ledger.leases_end_at and not self._partners.was_replaced:
-            return
+            return  # no lost store can have leases, and no partner has served in this node's place
+        missing = dict.fromkeys([row.node for row in self._ledger.rows.values() if row.loss is not None])
         inquired = self._inquired_blocks()
         for scope in plan.scope_numbers:
             free = self._table.free.sample(random.Random(0), SAMPLED_BLOCKS, plan.blocks_of(scope))
@@ -244,9 +259,9 @@ class WaitInspection(Component):
             if not free:
                 continue
             index = free[0]
-            yield index, self._for_all_blocks(index, now)
+            yield index, self._for_own_share(index, now)
             for node in missing:
-                wait = self._waits.for_share(node, index)
+                wait = self._wait_rules.for_share(node, index)
                 is_running = now < wait.ends_at
                 if is_running and any(node in self._arbitration.missing_claimants(other, now) for other in free):
                     yield index, wait
@@ -260,20 +275,21 @@ class WaitInspection(Component):
                     by_scope.setdefault(scope, []).append(index)
         return by_scope
 
-    def _for_all_blocks(self, index: BlockIndex, now: float) -> Wait:
-        """Return the wait before this node may claim any block of the same scope."""
-        return self._unless_demoted(self._waits.for_own_share(index, now))
+    def _for_own_share(self, index: BlockIndex, now: float) -> Wait:
+        """Return the wait before this node may claim a block even of its own share, and so any block of that scope."""
+        return self._unless_demoted(self._wait_rules.for_own_share(index, now))
 
-    def _for_own(self, replicas: ReplicaSet) -> Wait:
+    def _for_own_addresses(self, replicas: ReplicaSet) -> Wait:
         """Return the wait for the addresses that this node allocates in a block."""
-        wait = self._unless_demoted(self._waits.for_own_addresses(replicas))
+        wait = self._unless_demoted(self._wait_rules.for_own_addresses(replicas))
         # This node may lack records of the block, and no member is left to send them.
         lacks_source = not replicas.has_active(SELF) and not replicas.uncompared
-        return wait.or_longer(self._waits.for_full_copy(replicas)) if lacks_source else wait
+        return wait.or_longer(self._wait_rules.for_full_copy(replicas)) if lacks_source else wait
 
     def _unless_demoted(self, wait: Wait) -> Wait:
-        """Hide the wait for a partner that has taken over, which has no end while that partner runs."""
-        return Wait(TAKEN_OVER, LONG_AGO) if wait.reason is TAKEN_OVER and self._standing.state is DEMOTED else wait
+        """Hide the wait for a partner that has taken over while that partner runs, since the wait has no end then."""
+        is_endless = wait.reason is TAKEN_OVER and self._standing.state is DEMOTED
+        return Wait(TAKEN_OVER, LONG_AGO) if is_endless else wait
 
 
 def _is_over(lease: Lease, now: float) -> bool:
