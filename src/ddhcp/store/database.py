@@ -2,6 +2,9 @@
 
 Timestamps are wall-clock time in the file, the only clock that survives a reboot, and monotonic everywhere else. The
 file records the boot id and the offset between both clocks, so a restart within one boot is immune to wall-clock steps.
+
+Two instances share the work. The daemon's instance locks the file, reads it at startup, and *hands it over*. The
+writer's instance (``writer.py``) is made from that handover, and does the commits.
 """
 
 from __future__ import annotations
@@ -115,20 +118,7 @@ class SqliteStore:
         self._set_up(path, row_of(pool) if pool is not None else None, wall_minus_boot(), is_clock_saved=False)
         self._lock, was_used_before = self._take_lock()
         try:
-            # The files beside the database reveal that it once had contents, so that leases may have been lost.
-            was_deleted = not (path.exists() and path.stat().st_size) and stored_files.CONFIG.beside(path).exists()
-            try:
-                self._open(pool)
-                is_emptied = self._contents.node is None and stored_files.PARTNER.beside(path).exists()
-                self._contents.was_deleted = was_deleted or is_emptied
-            except _CorruptError as error:
-                if not was_used_before:
-                    raise StartError(
-                        f"store {path} is not a database ({error}); name a new file with --store PATH"
-                    ) from None
-                set_aside = self._rename_corrupt_file()
-                self._open(pool)
-                self._contents.set_aside = set_aside
+            self._open_or_replace(pool, was_used_before=was_used_before)
         except (sqlite3.Error, OSError, _CorruptError) as error:
             self.close()
             if disk_space.is_full(path):
@@ -149,9 +139,8 @@ class SqliteStore:
         self._is_preallocated = False
         self._has_partner_file = False  # see ``stored_files.PARTNER``
         self._contents = StoreContents()
-        # Timestamps in the file are boot time plus this offset. _is_clock_saved: it is recorded for this boot.
-        self._wall_minus_boot = wall_minus_boot
-        self._is_clock_saved = is_clock_saved
+        self._wall_minus_boot = wall_minus_boot  # timestamps in the file are boot time plus this offset
+        self._is_clock_saved = is_clock_saved  # the file records that offset for this boot
 
     def hand_over(self) -> Handover:
         """Close the database file so that the store writer can open it. This process keeps the lock."""
@@ -193,6 +182,7 @@ class SqliteStore:
 
     def commit(self, effects: Iterable[StoreEffect]) -> bool:
         """Write changes in one synced transaction. Returns True if the database had to be recreated."""
+        # Reopen a file that was deleted or replaced, or that needs the exclusive mode of a full disk no longer.
         can_admit_readers = self._excludes_readers and not disk_space.is_full(self.path)
         if self._db is not None and (self._inode != _inode(self.path) or can_admit_readers):
             self.disconnect()
@@ -242,7 +232,26 @@ class SqliteStore:
             ) from None
         return lock, was_used_before
 
-    def _open(self, pool: Pool | None) -> None:
+    def _open_or_replace(self, pool: Pool | None, *, was_used_before: bool) -> None:
+        """Read the database, or replace a corrupt one. The contents say whether leases may have been lost."""
+        path = self.path
+        # The files beside an empty database reveal that it once had contents.
+        is_empty = not (path.exists() and path.stat().st_size)
+        was_deleted = is_empty and stored_files.CONFIG.beside(path).exists()
+        try:
+            self._open_and_read(pool)
+            is_emptied = self._contents.node is None and stored_files.PARTNER.beside(path).exists()
+            self._contents.was_deleted = was_deleted or is_emptied
+        except _CorruptError as error:
+            if not was_used_before:  # the path may name some other file by mistake, which must not be moved
+                raise StartError(
+                    f"store {path} is not a database ({error}); name a new file with --store PATH"
+                ) from None
+            set_aside = self._rename_corrupt_file()
+            self._open_and_read(pool)
+            self._contents.set_aside = set_aside
+
+    def _open_and_read(self, pool: Pool | None) -> None:
         """Open and check the database, adapt it to ``pool``, and read its contents."""
         written_at = self._written_at()
         with _detect_corruption():
@@ -250,7 +259,7 @@ class SqliteStore:
             db = self._connection()
             if db.execute("pragma quick_check(1)").fetchone() != ("ok",):
                 raise _CorruptError("integrity check failed")
-            self._translate_clock(db, written_at)
+            self._choose_clock_offset(db, written_at)
             if pool is None:
                 self._pool = read_pool(db)
             else:
@@ -270,7 +279,7 @@ class SqliteStore:
         return max(times, default=None)
 
     def _connect(self, pool: Pool | None = None) -> bool:
-        """Open and migrate the database; return whether it is new."""
+        """Open and migrate the database, in exclusive mode if the disk is full. Returns whether it is new."""
         # Create the file with our mode, which SQLite copies to its side files.
         os.close(os.open(self.path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, _FILE_MODE))
         self._excludes_readers = False
@@ -372,7 +381,7 @@ class SqliteStore:
 
     # --- time -----------------------------------------------------------------------------------
 
-    def _translate_clock(self, db: sqlite3.Connection, written_at: float | None) -> None:
+    def _choose_clock_offset(self, db: sqlite3.Connection, written_at: float | None) -> None:
         """Determine the offset between the database file's timestamps and boot time."""
         clock = read_clock(db)
         this_boot = boot_id()
@@ -383,8 +392,9 @@ class SqliteStore:
         self._wall_minus_boot = wall_minus_boot()
         now = boot_time() + self._wall_minus_boot
         if written_at is not None and (now < written_at or written_at < EARLIEST_PLAUSIBLE_S):
-            # The clock was unset then or is now. Assume that no time has passed: a lease that expires early could be
-            # assigned twice.
+            # The clock is unset now, or was at the last write. Example: a router without an RTC wrote at 12:00, and
+            # boots into 1970. It assumes that it is still 12:00, since a lease that expires early could be assigned
+            # twice. Once the clock is set, ``_adjust_for_clock_step`` corrects the file.
             self._wall_minus_boot += written_at - now
 
     def _has_clock_stepped(self) -> bool:

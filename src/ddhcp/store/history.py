@@ -1,8 +1,11 @@
 """Lease history: one row per uninterrupted period in which a device held an address at one relay port.
 
 It answers "who had this address then?" (``ddhcpctl history``). In a row, ``heard_at`` is the last recorded sign of the
-device. ``ended_at`` is null while the period lasts, equal to ``heard_at`` once its end is known, and later than
-``heard_at`` if it is an estimate.
+device, and ``ended_at`` tells three cases apart:
+
+* null: the period is *open*, and lasts until further notice;
+* later than ``heard_at``: the end is an *estimate*, which a renewal moves;
+* equal to ``heard_at``: the period is *closed*.
 
 In a row of DHCPv6, the address is a *slot*, the number that stands for an IPv6 address or prefix. In place of the MAC
 address there is a *holder key*, which also has the DUID (:mod:`ddhcp.core.ipv6.holder`).
@@ -25,39 +28,50 @@ from ..core.pool import FIRST_SLOT
 from ..primitives.identifiers import Address
 
 MAX_ROWS: Final = 1000  # per query, newest first
-EARLIER_ROWS: Final = 8  # see read_periods
+EARLIER_ROWS: Final = 8  # periods from before the span of a query that its result includes
 LATEST: Final = 1 << 53  # a Unix time after all others
 _COLUMNS: Final = "address, mac, began_at, heard_at, ended_at, hostname, circuit_id, remote_id, node"
-# The parameters of the next four statements: ?1 address, ?2 MAC, ?3 time of the event, ?4 end or null, ?5 host name, ?6
-# circuit ID, ?7 remote ID, ?8 node. If ?4 = ?3, the event ends the period.
-#
-# Continue the device's running period, if the relay port is the same or either port is unknown. An estimated end only
-# grows.
-_EXTEND: Final = """
+# The next four statements record an event. These are their parameters, in the order of the values.
+_ADDRESS, _MAC, _AT, _UNTIL, _HOSTNAME, _CIRCUIT_ID, _REMOTE_ID, _NODE, _BEGAN_AT = (f"?{n}" for n in range(1, 10))
+_IS_END: Final = f"{_UNTIL} is {_AT}"  # otherwise the event's end is null or an estimate
+# Continue the device's running period.
+_EXTEND: Final = f"""
 update past set
-    heard_at = max(heard_at, ?3),
-    ended_at = case when ?4 = ?3 then max(heard_at, ?3) when ended_at is null then ?4 else max(ended_at, ?4) end,
-    hostname = case when ?5 = x'' then hostname else ?5 end,
-    circuit_id = max(circuit_id, ?6),
-    remote_id = max(remote_id, ?7),
-    node = case when ?8 = x'' and ?4 is not ?3 then ?8 else node end
-where address = ?1 and mac = ?2 and (ended_at is null or ended_at >= ?3 and ended_at > heard_at)
-    and (?6 = x'' and ?7 = x'' or circuit_id = x'' and remote_id = x'' or circuit_id = ?6 and remote_id = ?7)
+    heard_at = max(heard_at, {_AT}),
+    ended_at = case
+        when {_IS_END} then max(heard_at, {_AT})
+        when ended_at is null then {_UNTIL}
+        else max(ended_at, {_UNTIL})  -- an estimate only grows, or becomes null
+    end,
+    hostname = case when {_HOSTNAME} = x'' then hostname else {_HOSTNAME} end,
+    circuit_id = max(circuit_id, {_CIRCUIT_ID}),  -- the two are equal, or one is empty
+    remote_id = max(remote_id, {_REMOTE_ID}),
+    node = case when {_NODE} = x'' and not ({_IS_END}) then {_NODE} else node end  -- this node serves the device now
+where address = {_ADDRESS} and mac = {_MAC}
+    and (ended_at is null or ended_at >= {_AT} and ended_at > heard_at)  -- open, or with an estimate yet to come
+    and (
+        {_CIRCUIT_ID} = x'' and {_REMOTE_ID} = x''  -- the event's relay port is unknown,
+        or circuit_id = x'' and remote_id = x''  -- or the row's,
+        or circuit_id = {_CIRCUIT_ID} and remote_id = {_REMOTE_ID}  -- or both are the same
+    )
 """
 # End the address's running periods: the same device's at this event, and another's when that device was last heard.
-_CLOSE: Final = """
+_CLOSE: Final = f"""
 update past set
-    ended_at = case when mac = ?2 then ?3 else heard_at end,
-    heard_at = case when mac = ?2 then ?3 else heard_at end
-where address = ?1 and (ended_at is null or ended_at > ?3)
+    ended_at = case when mac = {_MAC} then {_AT} else heard_at end,
+    heard_at = case when mac = {_MAC} then {_AT} else heard_at end
+where address = {_ADDRESS} and (ended_at is null or ended_at > {_AT})
 """
-_INSERT: Final = f"insert into past ({_COLUMNS}) values (?1, ?2, ?3, ?3, ?4, ?5, ?6, ?7, ?8)"
-# Add a whole period from a peer's history, which began at ?9, unless a row covers it. Two nodes note one event up to 5
-# seconds apart.
+_DETAILS: Final = f"{_HOSTNAME}, {_CIRCUIT_ID}, {_REMOTE_ID}, {_NODE}"
+_INSERT: Final = f"insert into past ({_COLUMNS}) values ({_ADDRESS}, {_MAC}, {_AT}, {_AT}, {_UNTIL}, {_DETAILS})"
+_SAME_EVENT_S: Final = 5  # two nodes note one event up to this far apart
+# Add a whole period from a peer's history, unless a row covers it.
 _COPY: Final = f"""
-insert into past ({_COLUMNS}) select ?1, ?2, ?9, ?3, ?4, ?5, ?6, ?7, ?8 where not exists (
-    select 1 from past where address = ?1 and mac = ?2 and began_at <= ?9 + 5 and heard_at >= max(?9, ?3 - 5)
-        and (?4 > ?3 or ended_at = heard_at) and ?6 in (x'', circuit_id) and ?7 in (x'', remote_id)
+insert into past ({_COLUMNS}) select {_ADDRESS}, {_MAC}, {_BEGAN_AT}, {_AT}, {_UNTIL}, {_DETAILS} where not exists (
+    select 1 from past where address = {_ADDRESS} and mac = {_MAC}
+        and began_at <= {_BEGAN_AT} + {_SAME_EVENT_S} and heard_at >= max({_BEGAN_AT}, {_AT} - {_SAME_EVENT_S})
+        and ({_UNTIL} > {_AT} or ended_at = heard_at)  -- the peer's end is only an estimate, or this row is closed
+        and {_CIRCUIT_ID} in (x'', circuit_id) and {_REMOTE_ID} in (x'', remote_id)
 )
 """
 # Delete the periods that ended before ?1, or all of them if ?1 is beyond ?2, which is LATEST.
@@ -122,7 +136,7 @@ def write_history(db: sqlite3.Connection, changes: Iterable[SavePast]) -> None:
     """Record lease history entries and prune old ones, within the caller's transaction."""
     for change in changes:
         past = change.past
-        if past is None:
+        if past is None:  # the change only prunes
             db.execute(_PRUNE, (change.kept_since, LATEST))
             db.execute(_PRUNE_OPEN, (change.kept_since,))
             continue
@@ -136,7 +150,7 @@ def write_history(db: sqlite3.Connection, changes: Iterable[SavePast]) -> None:
             past.remote_id,
             past.node,
         )
-        if past.began_at is not None:
+        if past.began_at is not None:  # a whole period, from a peer
             db.execute(_COPY, (*values, past.began_at))
             continue
         was_extended = db.execute(_EXTEND, values).rowcount > 0

@@ -59,6 +59,7 @@ def link_legacy_store(path: Path, name: str) -> None:
 @contextlib.contextmanager
 def _reading(path: Path) -> Iterator[sqlite3.Connection]:
     """Open a lease database without taking the store's lock. Raises sqlite3.Error."""
+    # Unlike the default mode, "rw" creates no missing file. Unlike "ro", it lets SQLite remove the log at the close.
     db = sqlite3.connect(f"{path.absolute().as_uri()}?mode=rw", uri=True)
     try:
         if disk_space.is_full(path):

@@ -76,7 +76,7 @@ def migrate_to_pool(db: sqlite3.Connection, pool: Pool) -> None:
     if former == row_of(pool):
         return
     db.execute("begin immediate")
-    if db.execute("select 1 from pool").fetchone() is None:
+    if db.execute("select 1 from pool").fetchone() is None:  # unlike a damaged row, no row means an old format
         _key_by_address(db, pool)
     elif former is not None:
         _, _, former_block_size = former
@@ -100,25 +100,28 @@ def _resize(db: sqlite3.Connection, old_size: int, pool: Pool) -> None:
     """Regroup the claims into address blocks of the new size.
 
     A block keeps its owner only if that node owned all of it. Otherwise no node knows all its leases, so it is closed
-    until they have expired.
+    until they have expired. Example: blocks grow from 32 to 64 addresses. If this node owned both halves of a new
+    block, it owns that block. If it owned one half, the block is closed, whether the other was free or a peer's.
     """
     own = _coverage(db.execute("select first_address, promised_until, null, null from block"), old_size, pool)
     claims = _coverage(db.execute("select first_address, closed_until, owner_id, owner from claim"), old_size, pool)
     (prefix_len,) = db.execute("select prefix_len from pool").fetchone()
     # A new block counts as fully covered with this many addresses; the former pool may be smaller than one such block.
     whole = min(pool.block_size, 1 << (32 - prefix_len))
-    blocks = {key: part.until for key, part in own.items() if part.count >= whole}
-    closed = {key: (*_UNKNOWN_OWNER, part.until) for key, part in own.items() if key not in blocks}
+    own_rows = {key: part.until for key, part in own.items() if part.count >= whole}
+    # By key: the owner's node id and address, and the expiry. The blocks that this node owned in part are closed.
+    claim_rows = {key: (*_UNKNOWN_OWNER, part.until) for key, part in own.items() if key not in own_rows}
     for key, part in claims.items():
-        if part.owner is not None and (part.count >= whole or key in blocks):
-            closed[key] = (*part.owner, part.until)
-        elif key not in blocks:
-            until = max(part.until, closed[key][2]) if key in closed else part.until
-            closed[key] = (*_UNKNOWN_OWNER, until)
+        # A claim on one of this node's own blocks names the former owner of an adopted block, and stays.
+        if part.owner is not None and (part.count >= whole or key in own_rows):
+            claim_rows[key] = (*part.owner, part.until)
+        elif key not in own_rows:  # peers owned only a part, or several peers did
+            until = max(part.until, own[key].until) if key in own else part.until
+            claim_rows[key] = (*_UNKNOWN_OWNER, until)
     for table in BLOCK_TABLES:
         db.execute(f"delete from {table}")
-    db.executemany("insert into block values (?, ?)", blocks.items())
-    rows = ((key, *claim) for key, claim in islice(closed.items(), MAX_CLOSED))
+    db.executemany("insert into block values (?, ?)", own_rows.items())
+    rows = ((key, *claim) for key, claim in islice(claim_rows.items(), MAX_CLOSED))
     db.executemany("insert into claim values (?, ?, ?, ?)", rows)
 
 
@@ -128,7 +131,7 @@ def _coverage(rows: Iterable[tuple[int, object, bytes, bytes]], old_size: int, p
     step = min(old_size, pool.block_size)
     for first, until, owner_id, owner in rows:
         if not isinstance(until, float):
-            continue
+            continue  # a damaged row
         for address in range(first, first + old_size, step):
             new_first = address & -pool.block_size
             part = by_block.setdefault(new_first, _Coverage(0, until, (owner_id, owner)))
