@@ -5,6 +5,8 @@ entry of the deny list, and a *refusal* is a recent request that got no address.
 
 As in the core, a client is known by its identifier, and else by its MAC address. People know the MAC address better, so
 it names a device unless another running client uses it too, as behind a Wi-Fi extender or on a host with containers.
+A device's ``id`` is therefore its MAC address, or else ``id:`` and its client identifier, or its DUID. A device of
+which only a reservation is known may have the reserved address or the reservation's name as its ``id``.
 """
 
 from __future__ import annotations
@@ -27,12 +29,12 @@ _HOST_NAME: Final = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?", re.ASCII |
 
 def device_id(lease: Row, same_mac: Iterable[Row]) -> str:
     """Name the device of an IPv4 lease as commands take it. ``same_mac``: the leases of its MAC address."""
-    if any(_is_neighbour(lease, other) for other in same_mac):
+    if any(_is_other_device(lease, other) for other in same_mac):
         return client_ids.id_text(client_ids.client_id_of(lease))
     return client_ids.device_of(lease)
 
 
-def _is_neighbour(lease: Row, other: Row) -> bool:
+def _is_other_device(lease: Row, other: Row) -> bool:
     """Return whether ``other``, a lease with the same MAC address, is a running lease of a different device."""
     if other is lease or other["state"] != "leased" or not other.get("client_id"):
         return False
@@ -166,15 +168,17 @@ class Device:
 
     def proposal(self) -> dict[str, object]:
         """Return the fields of a reservation that keeps the device's addresses, or gives a refused device one."""
-        # The latest address of each type: "address" or "prefix" for DHCPv6, and None for IPv4.
+        # The latest lease of each type overwrites the others. Only DHCPv6 leases have a type.
         latest = {lease.get("type"): lease["address"] for lease in reversed(running(self.leases))}
-        if self.refusal:
-            latest = {None: self.refusal.get("free_address")}
+        address4 = self.refusal.get("free_address") if self.refusal else latest.get(None)
+        address6 = latest.get("address")
+        prefix = latest.get("prefix")
         fields = self.identifier()
-        if "client-id" in fields:  # DHCPv6 has no client identifier, and the DUID would also match a host's containers
-            latest = {None: latest.get(None)}
-        fields["address"] = ", ".join(filter(None, (latest.get(None), latest.get("address"))))
-        fields["prefix"] = latest.get("prefix")
+        # DHCPv6 has no client identifier, and the DUID would also match a host's containers.
+        if self.refusal or "client-id" in fields:
+            address6 = prefix = None
+        fields["address"] = ", ".join(filter(None, (address4, address6)))
+        fields["prefix"] = prefix
         if _HOST_NAME.fullmatch(str(self.first("hostname") or "")):
             fields["hostname"] = self.first("hostname")
         return {name: value for name, value in fields.items() if value}
@@ -214,26 +218,26 @@ class Devices:
 
     def __init__(self, leases: Sequence[Object], reservations: Mapping[str, Any], refusals: Iterable[Object]) -> None:
         self.by_id: dict[str, Device] = {}
-        self._sharing: dict[str, dict[str, Device]] = {}  # by a MAC address that several devices use
+        self._by_shared_mac: dict[str, dict[str, Device]] = {}  # by a MAC address that several devices use
         self._by_identifier: dict[str, Device] = {}
         self._by_address: dict[str, Device] = {}
         self._add_leases(leases)
-        for host in reservations["hosts"]:
+        for host in reservations["hosts"]:  # those in force on this node
             self._add_host(host)
         for host in reservations["shared"]:
             if host["why_not"]:  # this node ignores the reservation, so "hosts" does not list it
                 rows = _host_rows(host | {"hostname": host["name"]}, host["mac"], None)
-                self._owner_of(host["mac"]).hosts += rows
+                self._main_user_of(host["mac"]).hosts += rows
         for denial in reservations["denied"]:
             for device in self._users_of(denial["mac"]):
                 device.denial = denial | {"hostname": denial["name"]}
         for refusal in refusals:
-            self._refused(refusal).add_refusal(refusal)
+            self._device_of_refusal(refusal).add_refusal(refusal)
 
     def find(self, subject: str) -> Device | None:
         """Return the device with this identifier, MAC address or leased address, each spelled as in the rows."""
-        if subject in self._sharing and subject not in self.by_id:
-            return self._owner_of(subject)
+        if subject in self._by_shared_mac and subject not in self.by_id:
+            return self._main_user_of(subject)
         return self.by_id.get(subject) or self._by_identifier.get(subject) or self._by_address.get(subject)
 
     def _device(self, key: str) -> Device:
@@ -243,17 +247,20 @@ class Devices:
         return self.by_id[key]
 
     def _users_of(self, mac: str) -> list[Device]:
-        """Return all devices that use a MAC address."""
-        sharing = list(self._sharing.get(mac, {}).values())
-        return sharing if sharing and mac not in self.by_id else [self._device(mac), *sharing]
+        """Return all devices that use a MAC address, and create one if there is none."""
+        sharing = list(self._by_shared_mac.get(mac, {}).values())
+        if sharing and mac not in self.by_id:  # all of them are known by their identifiers
+            return sharing
+        return [self._device(mac), *sharing]
 
-    def _owner_of(self, mac: str) -> Device:
+    def _main_user_of(self, mac: str) -> Device:
         """Of the devices that use a MAC address, return the one that names itself by it, or else the first."""
         users = self._users_of(mac)
-        usual = f"{client_ids.PREFIX}01:{mac.lower()}"
-        return next((device for device in users if device.id in (mac, usual)), users[0])
+        default_id = f"{client_ids.PREFIX}01:{mac.lower()}"  # hardware type 1 and the address (RFC 2132 9.14)
+        return next((device for device in users if device.id in (mac, default_id)), users[0])
 
     def _add_leases(self, leases: Sequence[Object]) -> None:
+        """Create the devices of the IPv4 leases, and then add the DHCPv6 leases to them."""
         by_mac: dict[str, list[Object]] = {}
         for lease in leases:
             if lease.get("former_host"):  # a placeholder for the unknown host of a removed reservation
@@ -265,10 +272,10 @@ class Devices:
                 device = self._device(device_id(lease, same_mac) if len(same_mac) > 1 else mac)
                 self._add_lease(device, lease)
                 if device.id != mac:
-                    self._sharing.setdefault(mac, {})[device.id] = device
+                    self._by_shared_mac.setdefault(mac, {})[device.id] = device
         for lease in leases:
             if lease.get("duid"):
-                self._add_lease(self._holder6(lease), lease)
+                self._add_lease(self._device_of_lease6(lease), lease)
 
     def _add_lease(self, device: Device, lease: Object) -> None:
         device.leases.append(lease)
@@ -277,59 +284,66 @@ class Devices:
             if lease["state"] == "leased" or identifier not in self._by_identifier:
                 self._by_identifier[identifier] = device
 
-    def _holder6(self, lease: Object) -> Device:
+    def _device_of_lease6(self, lease: Object) -> Device:
         """Return the device of a DHCPv6 lease.
 
         All interfaces of a machine share a DUID, so the DUID decides only if the MAC address is unknown or shared.
         """
         mac = lease["mac"]
-        if (not mac or mac in self._sharing) and lease["duid"] in self._by_identifier:
+        if (not mac or mac in self._by_shared_mac) and lease["duid"] in self._by_identifier:
             return self._by_identifier[lease["duid"]]
-        return self._owner_of(mac) if mac else self._device(lease["duid"])
+        return self._main_user_of(mac) if mac else self._device(lease["duid"])
 
     def _add_host(self, host: Object) -> None:
         """Attach a reservation to each device that it matches, or to a new device if it matches none."""
+        for key, identifier in self._matches_of(host).items():
+            mac = identifier if identifier in host["macs"] else None
+            self._device(key).hosts += _host_rows(host, mac, next(iter(host["duids"]), None))
+            self._device(key).reserved_as.append(identifier)
+
+    def _matches_of(self, host: Object) -> dict[str, str]:
+        """Return, by device id, the identifier by which a reservation matches that device.
+
+        Where several devices have one identifier or MAC address, the one that holds the reserved address is preferred.
+        """
         address = host["address"] or host["address6"] or host["prefix"]
         holder = self._by_address.get(address)
-        matched: dict[str, str] = {}  # by device id: the identifier by which the reservation matches it
+        matched: dict[str, str] = {}
         for identifier in host_identifiers(host):
             if holder is not None and any(identifier in lease_identifiers(lease) for lease in holder.leases):
                 matched[holder.id] = identifier
             elif identifier in self._by_identifier:
                 matched[self._by_identifier[identifier].id] = identifier
             elif identifier in host["duids"]:
-                matched[identifier] = identifier
+                matched[identifier] = identifier  # a new device, which has no lease
         for mac in host["macs"]:
-            device = holder if holder is not None and holder.mac == mac else self._owner_of(mac)
+            device = holder if holder is not None and holder.mac == mac else self._main_user_of(mac)
             matched[device.id] = mac
         if not matched:  # a host that is matched by its name or switch port is known by its address
             key = address or host["name"]
-            if holder is not None and _may_be(host, holder):
+            if holder is not None and _may_be_host(host, holder):
                 matched[holder.id] = key
             else:
                 matched[key] = key
-        for key, identifier in matched.items():
-            mac = identifier if identifier in host["macs"] else None
-            self._device(key).hosts += _host_rows(host, mac, next(iter(host["duids"]), None))
-            self._device(key).reserved_as.append(identifier)
+        return matched
 
-    def _refused(self, refusal: Object) -> Device:
+    def _device_of_refusal(self, refusal: Object) -> Device:
         """Return the device of a refusal.
 
         A refusal records no client identifier. So among devices that share a MAC address, the host name decides.
         """
         mac = refusal["mac"]
         if mac and refusal["duid"]:
-            return self._owner_of(mac)
-        sharing = self._sharing.get(mac, {}).values()
+            return self._main_user_of(mac)
+        sharing = self._by_shared_mac.get(mac, {}).values()
         named = (device for device in sharing if device.first("hostname") == refusal["hostname"])
         return next(named, None) or self._device(mac or str(refusal["duid"]))
 
 
-def _may_be(host: Row, holder: Device) -> bool:
+def _may_be_host(host: Row, holder: Device) -> bool:
     """Return whether the holder of an address can be the host for whose name or switch port it is reserved."""
     if host["client_ids"]:
-        return False
+        return False  # the holder has none of these identifiers, or it would have matched already
     names = {name.lower() for name in (*host["called"], host["hostname"]) if name}
     return not host["called"] or str(holder.first("hostname")).lower() in names
 

@@ -64,33 +64,44 @@ def read_fields(fields: Mapping[str, Setting[object]], table: Mapping[str, objec
     is_subnet6 = is_ipv6(table.get(dhcp.SUBNET_NETWORK.name))
     for name, value in table.items():
         if is_subnet6 and name in _AS_DHCP6:
-            setting6 = _AS_DHCP6[name]
-            converted = read(setting6, _without_domain(value, values, read), name)
-            # If the subnet uses both spellings, their tables or lists are joined.
-            earlier = values.get(setting6.name, type(converted)())
-            values[setting6.name] = earlier | converted if isinstance(converted, dict) else earlier + converted
+            _add_as_dhcp6(values, name, value, read)
         elif name == dhcp.HOST_ADDRESS.name and (isinstance(value, list) or is_ipv6(value)):
-            for setting, items in zip((dhcp.HOST_ADDRESS, dhcp.HOST_ADDRESS6), by_family(value), strict=True):
-                if items:
-                    values[setting.name] = read(setting if len(items) == 1 else _SECOND_ADDRESS, items[-1], name)
+            values |= _read_addresses(value, read)
         else:
             values[name] = read(fields[name], value, name)
     return values
 
 
+def _read_addresses(value: object, read: Read) -> dict[str, Any]:
+    """Split a reservation's ``address`` into the values of ``address`` and ``address6``."""
+    addresses = {}
+    for setting, items in zip((dhcp.HOST_ADDRESS, dhcp.HOST_ADDRESS6), by_family(value), strict=True):
+        if items:
+            read_as = setting if len(items) == 1 else _SECOND_ADDRESS  # which reports an error
+            addresses[setting.name] = read(read_as, items[-1], dhcp.HOST_ADDRESS.name)
+    return addresses
+
+
+def _add_as_dhcp6(values: dict[str, Any], name: str, value: object, read: Read) -> None:
+    """Add an IPv6 subnet's table of options, or list of forced options, to ``values`` under the DHCPv6 key."""
+    if isinstance(value, dict):
+        # DHCPv6 has no ``domain-name``, but host names need it. So that option stays under the DHCPv4 key.
+        domain = {option: given for option, given in value.items() if names_domain(option)}
+        if domain:
+            values[dhcp.OWN_OPTIONS.name] = read(dhcp.OWN_OPTIONS, domain, dhcp.OWN_OPTIONS.name)
+        value = {option: given for option, given in value.items() if option not in domain}
+    setting6 = _AS_DHCP6[name]
+    converted = read(setting6, value, name)
+    # A subnet may have both ``options`` and ``options6``, or both lists. The two are joined.
+    if isinstance(converted, dict):
+        values[setting6.name] = values.get(setting6.name, {}) | converted
+    else:
+        values[setting6.name] = values.get(setting6.name, ()) + converted
+
+
 def names_domain(option: str) -> bool:
     """Return whether a key of an IPv6 subnet's options is ``domain-name``."""
     return not option.isdecimal() and is_option(option) and code_of(option) == OPT_DOMAIN_NAME
-
-
-def _without_domain(options: object, values: dict[str, Any], read: Read) -> object:
-    """Move ``domain-name`` from an IPv6 subnet's options to ``values``: DHCPv6 lacks it, but host names need it."""
-    if not isinstance(options, dict):
-        return options
-    names = [x for x in options if names_domain(x)]
-    if names:
-        values[dhcp.OWN_OPTIONS.name] = read(dhcp.OWN_OPTIONS, {x: options[x] for x in names}, dhcp.OWN_OPTIONS.name)
-    return {name: value for name, value in options.items() if name not in names}
 
 
 class _SecondAddress:

@@ -39,26 +39,28 @@ class _Span(NamedTuple):
 def ipv6_problems(settings: Settings, policy: Policy) -> list[Problem]:
     """Find what overlaps, lies in no subnet, or cannot be kept in the lease table."""
     plan = policy.slots or SlotPlan(policy.subnets6, policy.classes, policy.hosts.special)
-    subnet_entries = [x for x in settings.all_of(dhcp.SUBNET) if isinstance(x.get(dhcp.SUBNET_NETWORK), IPv6Network)]
+    all_subnets = settings.all_of(dhcp.SUBNET)
+    subnet_entries = [entry for entry in all_subnets if isinstance(entry.get(dhcp.SUBNET_NETWORK), IPv6Network)]
     subnet_entries.sort(key=lambda entry: entry.get(dhcp.SUBNET_NETWORK) == FOLLOWED)  # ::/64 last, as in the policy
     subnets, pools = _subnets_and_pools(subnet_entries, policy)
     followers = subnet_entries[len(subnets) :]
-    problems = [*_overlapping(subnets), *_followers(followers), *_relative_pools(subnet_entries)]
+    problems = [*_overlap_problems(subnets), *_follower_problems(followers), *_relative_pool_problems(subnet_entries)]
     if problems:
         return problems  # the further checks need each address to belong to one subnet
-    addresses, prefixes = _reserved(settings, policy)
+    addresses, prefixes = _reserved_spans(settings, policy)
     class_ranges = [span for entry in settings.all_of(dhcp.CLASS) for span in _ranges_of(entry)]
     global_ranges = [_span(each, dhcp.RANGES.place) for each in settings[dhcp.RANGES] if isinstance(each, Range6)]
     in_subnets = [*addresses, *class_ranges, *global_ranges]
-    problems = [
-        *_overlapping(pools), *_overlapping(addresses), *_overlapping(prefixes), *_overlapping(class_ranges),
-        *_outside_subnets([x for x in in_subnets if x.last not in ANY_LINK], plan),
-        *_suffixes([x for x in in_subnets if x.last in ANY_LINK], len(policy.followed6)),
-        *_on_links(pools, prefixes, subnets, plan),
-    ]  # fmt: skip
+    suffixes = [span for span in in_subnets if span.last in ANY_LINK]
+    written_out = [span for span in in_subnets if span.last not in ANY_LINK]
+    for same_kind in (pools, addresses, prefixes, class_ranges):
+        problems += _overlap_problems(same_kind)
+    problems += _outside_subnets(written_out, plan)
+    problems += _suffix_problems(suffixes, len(policy.followed6))
+    problems += _delegated_from_links(pools, prefixes, subnets, plan)
     if not subnet_entries:
         problems += [Ipv6Problem(f"{x.text} needs an IPv6 [[subnet]] for its client", x.place) for x in prefixes]
-    return problems or list(_colliding(plan, [*subnets, *pools, *in_subnets, *prefixes]))
+    return problems or list(_slot_collisions(plan, [*subnets, *pools, *in_subnets, *prefixes]))
 
 
 def _subnets_and_pools(entries: list[Entry], policy: Policy) -> tuple[list[_Span], list[_Span]]:
@@ -76,7 +78,7 @@ def _subnets_and_pools(entries: list[Entry], policy: Policy) -> tuple[list[_Span
     return subnets, pools
 
 
-def _reserved(settings: Settings, policy: Policy) -> tuple[list[_Span], list[_Span]]:
+def _reserved_spans(settings: Settings, policy: Policy) -> tuple[list[_Span], list[_Span]]:
     """Return the spans of the reserved addresses and of the reserved prefixes."""
     addresses = []
     prefixes = []
@@ -88,7 +90,7 @@ def _reserved(settings: Settings, policy: Policy) -> tuple[list[_Span], list[_Sp
     return addresses, prefixes
 
 
-def _followers(entries: list[Entry]) -> Iterator[Problem]:
+def _follower_problems(entries: list[Entry]) -> Iterator[Problem]:
     """Check the subnets that follow the prefixes of an interface."""
     taken: set[str | None] = set()
     for entry in entries:
@@ -106,7 +108,7 @@ def _followers(entries: list[Entry]) -> Iterator[Problem]:
             yield Ipv6Problem(reason, (*entry.place, dhcp.PREFIX_POOLS.name))
 
 
-def _relative_pools(entries: list[Entry]) -> Iterator[Problem]:
+def _relative_pool_problems(entries: list[Entry]) -> Iterator[Problem]:
     """Check what can be known of relative pools without the prefixes of their links."""
     for entry in entries:
         by_within: dict[int, list[_Span]] = {}
@@ -118,10 +120,10 @@ def _relative_pools(entries: list[Entry]) -> Iterator[Problem]:
                 span = _span(Prefix(int(pool.prefix[0]), pool.prefix.prefixlen), place)
                 by_within.setdefault(pool.within, []).append(span)
         for spans in by_within.values():
-            yield from _overlapping(spans)
+            yield from _overlap_problems(spans)
 
 
-def _suffixes(spans: list[_Span], followers: int) -> Iterator[Problem]:
+def _suffix_problems(spans: list[_Span], followers: int) -> Iterator[Problem]:
     """Check the addresses that are only suffixes, such as ::5. ``followers``: the number of subnets ``::/64``."""
     if not followers:
         for span in spans:
@@ -148,9 +150,9 @@ def _entry_name(span: _Span) -> str:
     return f"{table}[{key + 1}]" if isinstance(key, int) else f"{table}.{key}"
 
 
-def _overlaps(spans: Iterable[_Span]) -> Iterator[tuple[_Span, _Span]]:
+def _overlapping_pairs(spans: Iterable[_Span]) -> Iterator[tuple[_Span, _Span]]:
     """Yield the overlapping spans as pairs, each with the span that starts lower first."""
-    outer: _Span | None = None
+    outer: _Span | None = None  # of the spans so far, the one that reaches furthest
     for span in sorted(spans, key=lambda span: (span.first, -span.last)):
         if outer is not None and span.first <= outer.last and span.place != outer.place:
             yield outer, span
@@ -158,9 +160,9 @@ def _overlaps(spans: Iterable[_Span]) -> Iterator[tuple[_Span, _Span]]:
             outer = span
 
 
-def _overlapping(spans: Iterable[_Span]) -> Iterator[Problem]:
+def _overlap_problems(spans: Iterable[_Span]) -> Iterator[Problem]:
     """For each pair of overlapping spans, report the span that comes later in the file."""
-    for pair in _overlaps(spans):
+    for pair in _overlapping_pairs(spans):
         earlier, later = sorted(pair, key=lambda each: each.place)
         clash = "is already used by" if earlier.text == later.text else f"overlaps {earlier.text} of"
         yield Ipv6Problem(f"{later.text} {clash} {_entry_name(earlier)}; change or remove one of them", later.place)
@@ -177,19 +179,21 @@ def _outside_subnets(spans: Iterable[_Span], plan: SlotPlan) -> Iterator[Problem
             yield Ipv6Problem(f"{span.text} is the routers' anycast address in {network}; choose another", span.place)
 
 
-def _on_links(pools: list[_Span], prefixes: list[_Span], subnets: list[_Span], plan: SlotPlan) -> Iterator[Problem]:
+def _delegated_from_links(
+    pools: list[_Span], prefixes: list[_Span], subnets: list[_Span], plan: SlotPlan
+) -> Iterator[Problem]:
     """Find delegated prefixes that would take addresses from a link. A pool may enclose subnets, which it skips."""
     remedy = "a delegated prefix is routed to its client, so choose one outside all subnets"
     for pool in pools:
         if (number := plan.subnet_at(pool.first)) is not None and pool.last in plan.subnets[number].network:
             yield Ipv6Problem(f"{pool.text} is inside subnet {plan.subnets[number].network}; {remedy}", pool.place)
-    for pair in _overlaps([*subnets, *prefixes]):
+    for pair in _overlapping_pairs([*subnets, *prefixes]):
         reserved, subnet = sorted(pair, key=lambda span: span.place)  # "reservation" sorts before "subnet"
         if reserved.place[0] != subnet.place[0]:  # an overlap of two reserved prefixes is reported elsewhere
             yield Ipv6Problem(f"{reserved.text} overlaps subnet {subnet.text}; {remedy}", reserved.place)
 
 
-def _colliding(plan: SlotPlan, spans: list[_Span]) -> Iterator[Problem]:
+def _slot_collisions(plan: SlotPlan, spans: list[_Span]) -> Iterator[Problem]:
     """Name the pools or reservations that need the same slots."""
     for runs in plan.collisions[:1]:
         earlier, later = sorted((_source_of(run, spans) for run in runs), key=lambda each: each.place)

@@ -160,7 +160,10 @@ def _has_any_byte(text: str) -> bool:
 
 
 def _pieces(text: str) -> tuple[int, tuple[tuple[int, bytes], ...]]:
-    """Return the size of a value, and its parts between the wildcard bytes with their offsets."""
+    """Return the size of a value, and its parts between the wildcard bytes with their offsets.
+
+    Example: "hex:01:??:03:04" has 4 bytes, with 01 at offset 0 and 03:04 at offset 2.
+    """
     if not _has_any_byte(text):
         return len(_bytes(text)), ((0, _bytes(text)),)
     size = len(_bytes(text.replace(ANY_BYTE, "00")))
@@ -170,7 +173,7 @@ def _pieces(text: str) -> tuple[int, tuple[tuple[int, bytes], ...]]:
         if digits := part.strip(":- "):
             pieces.append((at, OCTETS.parse(digits)))
             at += len(pieces[-1][1])
-        at += 1
+        at += 1  # the wildcard byte
     return size, tuple(pieces)
 
 

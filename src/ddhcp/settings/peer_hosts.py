@@ -8,6 +8,7 @@ from ipaddress import IPv6Address, ip_address
 from .value_types import BadValue, excerpt
 
 _LABEL = r"[A-Za-z0-9_]([A-Za-z0-9_-]{0,61}[A-Za-z0-9_])?"  # container names may have underscores
+# Labels with dots. The last label must not be a number, so that a mistyped address is not taken for a name.
 _HOST_NAME = re.compile(rf"({_LABEL}\.)*(?![0-9]+\.?$){_LABEL}\.?", re.ASCII)
 _MAX_NAME = 254
 _WITH_PORT = re.compile(r"(\[.*\]|[^:]*):[0-9]+")

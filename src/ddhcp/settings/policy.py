@@ -53,7 +53,7 @@ class _BuiltReservations:
 
     def __init__(self) -> None:
         self._by_id: dict[int, tuple[object, core.Reservation]] = {}  # holding the values keeps their id in use
-        self._most = 0  # reservations in the policy that last replaced the cache
+        self._full_count = 0  # reservations in the policy that last replaced the cache
 
     def next_round(self, count: int) -> Callable[[Entry], core.Reservation]:
         """Return the function that builds the ``count`` reservations of one policy.
@@ -61,12 +61,12 @@ class _BuiltReservations:
         A full policy replaces the cache, which drops the deleted entries. A much smaller policy, which only checks an
         edit, adds to the cache instead.
         """
-        earlier = current = self._by_id
-        is_full_policy = 2 * count >= self._most
-        is_cache_bloated = len(earlier) > 2 * self._most
+        earlier = current = self._by_id  # ``build`` looks an entry up in the first, and stores it in the second
+        is_full_policy = 2 * count >= self._full_count
+        is_cache_bloated = len(earlier) > 2 * self._full_count
         if is_full_policy or is_cache_bloated:
             current = self._by_id = {}
-            self._most = count
+            self._full_count = count
 
         def build(entry: Entry) -> core.Reservation:
             cached = earlier.get(id(entry.values)) or (entry.values, _reservation(entry))
@@ -87,17 +87,17 @@ class _LastPolicy:
         content = (dict(settings.given), dict(settings.entries))
         last = self._last
         if last is None or last[0] != content:
-            last = self._last = content, _read(settings)
+            last = self._last = content, _build_policy(settings)
         return last[1]
 
 
-_BUILT = _BuiltReservations()
-_LAST = _LastPolicy()
+_RESERVATION_CACHE = _BuiltReservations()
+_POLICY_CACHE = _LastPolicy()
 
 
 def make_policy(settings: Settings) -> core.Policy:
     """Build the DHCP policy. Raises :class:`~ddhcp.core.errors.ConfigError` for invalid settings."""
-    policy, problems = _LAST.read(settings)
+    policy, problems = _POLICY_CACHE.read(settings)
     if policy is None:
         raise ConfigError(str(problems[0]))
     return policy
@@ -105,7 +105,7 @@ def make_policy(settings: Settings) -> core.Policy:
 
 def policy_problems(settings: Settings) -> list[Problem]:
     """Validate the DHCP policy, attributing each error to its TOML table."""
-    return list(_LAST.read(settings)[1])
+    return list(_POLICY_CACHE.read(settings)[1])
 
 
 def pool_problems(
@@ -126,13 +126,14 @@ def pool_problems(
     ]
 
 
-def _read(settings: Settings) -> _Result:
+def _build_policy(settings: Settings) -> _Result:
     """Build the policy, or return all problems that the first failing stage finds."""
     problems = expansion_problems(settings)
     if problems:
         return None, problems
 
-    def all_of(entries: Entries, make: Callable[[Entry], T]) -> tuple[T, ...]:
+    def build_all(entries: Entries, make: Callable[[Entry], T]) -> tuple[T, ...]:
+        """Build each entry of one kind, and add the errors to ``problems``."""
         made = []
         for entry in settings.all_of(entries):
             try:
@@ -141,10 +142,10 @@ def _read(settings: Settings) -> _Result:
                 problems.append(Problem(str(error), entry.place))
         return tuple(made)
 
-    reservations = all_of(dhcp.RESERVATION, _BUILT.next_round(len(settings.all_of(dhcp.RESERVATION))))
+    reservations = build_all(dhcp.RESERVATION, _RESERVATION_CACHE.next_round(len(settings.all_of(dhcp.RESERVATION))))
     assigned = {name for host in reservations for name in host.classes}
-    classes = all_of(dhcp.CLASS, lambda entry: _class(entry, assigned))
-    subnets = all_of(dhcp.SUBNET, lambda entry: _subnet6(entry, settings) if _is_ipv6(entry) else _subnet(entry))
+    classes = build_all(dhcp.CLASS, lambda entry: _class(entry, assigned))
+    subnets = build_all(dhcp.SUBNET, lambda entry: _subnet6(entry, settings) if _is_ipv6(entry) else _subnet(entry))
     problems += _duplicates(settings) + _overlapping(settings) + _unknown_classes(settings)
     problems += [problem for entry in settings.all_of(dhcp.SUBNET) for problem in _of_other_family(entry)]
     if problems:
@@ -157,7 +158,7 @@ def _read(settings: Settings) -> _Result:
         from .ipv6_checks import ipv6_problems  # a DHCPv4 server does not load it
 
         problems = ipv6_problems(settings, policy)
-    return None if problems else policy, problems
+    return (None, problems) if problems else (policy, [])
 
 
 def _assemble(
@@ -337,7 +338,10 @@ def _profile(entry: Entry) -> core.Profile:
 
 
 def _global_profile(settings: Settings) -> core.Profile:
-    """Build the reply settings for all clients (T1, T2, boot fields), except lease time and DHCP options."""
+    """Build the reply settings for all clients, such as T1, T2, the boot fields and the DHCPv6 options.
+
+    The core gets the global lease time and DHCPv4 options apart from the policy, so they are only validated here.
+    """
     by_name = {setting.name: setting for setting in dhcp.SETTINGS if setting.table == "dhcp"}
 
     def get(setting: Setting[object]) -> object:
@@ -345,12 +349,11 @@ def _global_profile(settings: Settings) -> core.Profile:
 
     options = dict(settings[dhcp.GLOBAL_OPTIONS])
     options.pop(OPT_SERVER_ID, None)  # the server identifier is valid only globally
-    # The lease time and options are not part of this profile, but are validated together with the other settings.
-    _make_profile(get, settings[dhcp.GLOBAL_LEASE_TIME], options, {})
+    _make_profile(get, lease_s=settings[dhcp.GLOBAL_LEASE_TIME], options=options, given6={})  # raises ConfigError
     if not has_dhcp6(settings):
-        return _make_profile(get, None, {}, {})
+        return _make_profile(get, lease_s=None, options={}, given6={})
     implied = _default_search_list(settings, names.global_options(settings)) | options6.implied_by(options)
-    return _make_profile(get, None, {}, implied | dict(settings[dhcp.GLOBAL_OPTIONS6]))
+    return _make_profile(get, lease_s=None, options={}, given6=implied | dict(settings[dhcp.GLOBAL_OPTIONS6]))
 
 
 def _default_search_list(settings: Settings, options: Mapping[int, bytes]) -> dict[int, bytes]:

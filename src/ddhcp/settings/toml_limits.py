@@ -21,6 +21,7 @@ _PIECE: Final = r"""(?sx)
   | (?P<word>[^\s\#"'\[\]{}=,.]+)
   | \[\[ | [\[\]{}=,.\n]
 """
+_DEPTH_CHANGE: Final = {"[[": 2, "[": 1, "{": 1, "]": -1, "}": -1}
 _PIECES_PER_VALUE: Final = 8  # key, sign, value and line end, and as many for tables and comments
 
 
@@ -62,9 +63,9 @@ def check_limits(text: str, size: Size) -> None:
             values += separators_in(piece)
         elif kind is None:  # punctuation, or the end of a line
             dots = dots + 1 if piece == "." else 0  # within one dotted key, each part of which creates a table
-            values += piece in "=,"
+            values += piece in ("=", ",")
             tables += piece in ("[[", "[", "{", ".")
-            depth += piece.count("[") + (piece == "{") - (piece in "]}")
+            depth += _DEPTH_CHANGE.get(piece, 0)
 
         if len(piece) > MAX_STRING and kind != "comment":
             reason = f"a value is limited to {MAX_STRING >> 10} KiB; write a long list in brackets"

@@ -3,6 +3,9 @@
 A slot is the number that stands for an IPv6 address or prefix. Slots and the indices of their blocks have more than 32
 bits. In the "wide" form of a message, each field holds the low half of its number. The high halves follow the message,
 in the order of :func:`renumber`. A message without such numbers has no high halves, so IPv4 messages do not grow.
+
+:func:`renumber` is the one place that knows which fields of each message hold such numbers. :func:`split` and
+:func:`join` pass it a function that is called for each number in turn, and that takes off or puts back the high half.
 """
 
 from __future__ import annotations
