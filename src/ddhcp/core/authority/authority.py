@@ -34,7 +34,7 @@ from .standing import DEMOTED, Standing
 from .states import AuthorityState
 from .waits import Waits
 
-_JUST_BEFORE_S: Final = 1e-6
+_JUST_BEFORE_S: Final = 1e-6  # what a partner has learned at the instant of an edit does not include that edit
 
 
 def _hosts_digest(policy: Policy) -> int:
@@ -42,15 +42,15 @@ def _hosts_digest(policy: Policy) -> int:
     return zlib.crc32(policy.hosts.local.fingerprints, zlib.crc32(struct.pack(f"!{len(addresses)}Q", *addresses)))
 
 
-def _reassigned(before: dict[Address, Reservation], after: dict[Address, Reservation]) -> list[Address]:
+def _reserved_for_other_hosts(before: dict[Address, Reservation], after: dict[Address, Reservation]) -> list[Address]:
     """Return the addresses that are now reserved for another host. Edits of a shared reservation do not count."""
-    found = []
+    addresses = []
     for address, new in after.items():
         old = before.get(address, new)
         is_alike = old is new or (old.is_shared and new.is_shared) or old == new
         if not is_alike and old.fingerprint() != new.fingerprint():
-            found.append(address)
-    return found
+            addresses.append(address)
+    return addresses
 
 
 def _current_peer(replicas: ReplicaSet) -> NodeIdentity | None:
@@ -66,8 +66,8 @@ class Authority(Component):
         self._waits = waits
         self._standing = standing
         self._partners = partners
-        # For each peer that had this node's configuration until the latest edit here: when it was last heard by then.
-        self._alike_at: dict[NodeIdentity, float] = {}
+        # The peers that had this node's configuration until the latest edit here, each with its ``heard_at`` then.
+        self._same_configuration_at: dict[NodeIdentity, float] = {}
 
     # --- blocks -----------------------------------------------------------------------------------
 
@@ -125,18 +125,20 @@ class Authority(Component):
         is_held = replicas.unknown_leases_until is not None or replicas.adopted_at is not None
         return states.HELD if is_held else states.NORMAL
 
-    def _serving_in_place(self, address: Address, now: float) -> list[Peer]:
+    def _partners_that_took_over(self, address: Address, now: float) -> list[Peer]:
+        """Return the partners for an address's subnet that have declared this node down, and do not hear this node."""
         serving = [peer for peer in self._peers.partners.values() if peer.served is None or peer.serves(address)]
         return [peer for peer in serving if self._partners.serves_in_place(peer, now)]
 
     def _can_clients_turn_to_partner(self, index: BlockIndex, now: float) -> bool:
-        serving = self._serving_in_place(self._context.pool.first_address(index), now)
+        """Return whether a partner that has taken over is heard on the client link, where the clients can reach it."""
+        serving = self._partners_that_took_over(self._context.pool.first_address(index), now)
         return any(self._partners.is_on_client_link(peer, now) for peer in serving)
 
     def is_taken_over(self, address: Address, now: float) -> bool:
         """Return whether a partner ends the lease of an address alone, and would not learn of a renewal (Rank)."""
         is_possible = self._standing.state is DEMOTED and self._leases.plan.is_dynamic(address)
-        return is_possible and bool(self._serving_in_place(address, now))
+        return is_possible and bool(self._partners_that_took_over(address, now))
 
     def is_in_doubt(self, address: Address, now: float) -> bool:
         """Return whether a partner may have ended the binding of an address, or leased it although it looks unowned."""
@@ -152,9 +154,10 @@ class Authority(Component):
         return replicas is not None and (replicas.unknown_leases_until is not None or replicas.adopted_at is not None)
 
     def _claim_ends_at(self, block: Block) -> float:
-        """Return when a block's claim expires unless its owner refreshes it.
+        """Return from when this node must treat a block's claim as expired, unless the claim is refreshed.
 
-        A peer's claim counts only if this node's clock has stopped during the claim; otherwise the result is infinity.
+        The block table normally expires a peer's claim by itself, so the result for such a claim is infinity. But if
+        this node's clock has stood still, the claim ends that much earlier than the table says.
         """
         if block.state is BlockState.OURS:
             return block.expires_at if self._context.has(Safeguard.FENCING) else math.inf
@@ -199,16 +202,22 @@ class Authority(Component):
         index = self._context.pool.index_of(address)
         state = self.state(index, now)
         holder = leases.binding(address)
-        if not state.is_serving or self.is_held(index) or not self.may_believe(address):
+        if not state.is_serving or not self.is_belief_possible(address):
+            return False
+        if self.is_held(index):  # a held block has its own rule: ``may_have_unknown_lease``
             return False
         replicas = self._replica_sets.at(address)
         allocator = leases.allocator(address)
-        # Example: a partner claims a block, and dies while this node joins. No member is left to synchronise with.
+        # A member that is still joining may lack the address's record, and so believes nobody. The exception: a partner
+        # claims a block, and dies while this node joins. No member is then left to synchronise with.
         is_left_joining = replicas.members[SELF].lost_at is None and all(x.is_unreachable for x in replicas.peers)
         if not replicas.has_active(SELF) and not is_left_joining:
             return False
+        # The address is bound here. Only a binding that is over, and may be out of date, gives way to the client.
         if holder is not None:
-            return self.may_have_expired(holder, now) and self._may_be_superseded(holder, replicas, now)
+            return self.may_have_expired(holder, now) and self._may_be_granted_elsewhere(holder, replicas, now)
+        # The address is one of this node's free ones. A lease on it is plausible only if a partner may have taken the
+        # address over, or this node has lost records.
         if allocator == SELF:
             return state is states.UNCONFIRMED or state is states.RECOVERING
         return self._believes_in_place_of(allocator, replicas, now)
@@ -227,9 +236,9 @@ class Authority(Component):
             return False
         if not replicas.has_live(allocator) and allocator in sets.unmet_members():
             return True  # this node's predecessor, which its partner has declared down
-        return self._partners.believes(None if allocator == NOBODY else allocator, now)
+        return self._partners.may_have_granted_unseen(None if allocator == NOBODY else allocator, now)
 
-    def _may_be_superseded(self, ended: Lease, replicas: ReplicaSet, now: float) -> bool:
+    def _may_be_granted_elsewhere(self, ended: Lease, replicas: ReplicaSet, now: float) -> bool:
         """Return whether a binding that has ended here may be out of date.
 
         Unknown to this node, a partner may have renewed the binding, or given the address to another client.
@@ -237,17 +246,20 @@ class Authority(Component):
         was_absent = not self._standing.state.is_confirmed
         partners = self._partners
         if keys.is_former_host(ended.identity):  # the binding stands for a reservation that was removed
-            return partners.believes(None, now)
+            return partners.may_have_granted_unseen(None, now)
+        # Without this node's agreement, a partner can have freed the address only after declaring this node down.
         if not ended.ending.has_agreed:
             return was_absent
         # Example: this node agrees to the end; the proposer leases the address again beyond a partition, and dies.
-        is_cut_off = ended.expires_at <= now and all(partners.believes(peer.address, now) for peer in replicas.peers)
-        return (was_absent or is_cut_off) and partners.believes(None, now)
+        is_cut_off = ended.expires_at <= now and all(
+            partners.may_have_granted_unseen(peer.address, now) for peer in replicas.peers
+        )
+        return (was_absent or is_cut_off) and partners.may_have_granted_unseen(None, now)
 
-    def may_believe(self, address: Address) -> bool:
-        """Return whether this node and the address meet the preconditions for believing a client.
+    def is_belief_possible(self, address: Address) -> bool:
+        """Return whether the address is dynamic, and this node has a partner and is fit to grant a lease.
 
-        :meth:`believes` also checks the state of the block and of the partners.
+        This is only the precondition of :meth:`believes`. It can be asked also for a block that is not stored.
         """
         context = self._context
         is_able = context.can_commit and not context.transport.is_checking and self._standing.state is not DEMOTED
@@ -255,9 +267,11 @@ class Authority(Component):
         return context.has_partner and is_able and is_dynamic
 
     def may_be_stale(self, lease: Lease, now: float) -> bool:
-        """Return whether a partner that has declared this node down knows more about a stored binding (Rank)."""
-        is_demoted = self._standing.state is DEMOTED
-        return is_demoted and lease.granted_at == LONG_AGO and self._partners.may_have_ended_leases(now)
+        """Return whether a partner that has declared this node down may have ended a lease that runs here (Rank)."""
+        if self._standing.state is not DEMOTED:
+            return False
+        is_granted_by_this_process = lease.granted_at != LONG_AGO
+        return not is_granted_by_this_process and self._partners.may_have_ended_leases(now)
 
     # --- addresses --------------------------------------------------------------------------------
 
@@ -279,10 +293,12 @@ class Authority(Component):
         if lease is not None and is_taken(lease.state) and not lease.ending.has_agreed:
             is_void_offer = self._leases.binding(address) is None and not self._may_bind(address, state, now)
             if not is_void_offer:  # else the address is as free as before, and its allocator decides
-                return None if self._may_be_reassigned(lease, now) else SELF
+                return None if self._may_have_ended_in_absence(lease, now) else SELF
         replicas = self._replica_sets.at(address)
+        # This node has made that promise, so another member must answer the client.
         if lease is not None and lease.ending.has_agreed and not self.is_reserved_everywhere(address, replicas, now):
             return self.owner_address(index) or _current_peer(replicas)
+        # Any other address goes to its allocator, or to any member if all know that the address is reserved.
         if self._may_bind(address, state, now):
             return SELF
         if self._leases.plan.reservation(address) is not None and self._waits.unmet_with_leases(index, now):
@@ -295,17 +311,18 @@ class Authority(Component):
 
         A step of the wall clock may mean that this machine was suspended, so the step counts as time that has passed.
         """
+        # ``missed_since`` is 0 unless the clock has stood still since the lease's last grant.
         frozen_s = self._context.absence.missed_since(lease.renewed_at)
         return lease.state is KEPT or (frozen_s > 0 and lease.state is LEASED and lease.expires_at - frozen_s <= now)
 
-    def _may_be_reassigned(self, lease: Lease, now: float) -> bool:
-        """Return whether a lease expired while this node was away, and has yet to be compared with the replicas."""
+    def _may_have_ended_in_absence(self, lease: Lease, now: float) -> bool:
+        """Return whether a binding is over here, and a partner may have reused its address in this node's absence."""
         has_run_out = lease.expires_at - self._context.absence.missed_since(lease.renewed_at) <= now
         if lease.state is not KEPT and not has_run_out:
-            return False
+            return False  # the lease still runs
         replicas = self._replica_sets.at(lease.address)
         if has_run_out and replicas.syncing_since is not None:
-            return True
+            return True  # the synchronisation will show whether the address has a new client (Renewal)
         return self.is_in_doubt(lease.address, now) and not self.is_reserved_everywhere(lease.address, replicas, now)
 
     def _may_bind(self, address: Address, state: AuthorityState, now: float) -> bool:
@@ -330,9 +347,9 @@ class Authority(Component):
         """
         reassigned = []
         if old.hosts.local.fingerprints != new.hosts.local.fingerprints:  # else none is reassigned
-            reassigned += _reassigned(old.hosts.by_address, new.hosts.by_address)
+            reassigned += _reserved_for_other_hosts(old.hosts.by_address, new.hosts.by_address)
         if old.slots is not None and new.slots is not None:
-            reassigned += _reassigned(old.slots.reserved, new.slots.reserved)
+            reassigned += _reserved_for_other_hosts(old.slots.reserved, new.slots.reserved)
         ended = {address: self._ledger.reserved_at.get(address, LONG_AGO) for address in reassigned}
         self._ledger.reserved_at.update(dict.fromkeys(ended, now))
         changed = sorted(new.changed_reservations(old))
@@ -341,7 +358,9 @@ class Authority(Component):
                 self._ledger.reserved_at[address] = now
             else:
                 ended[address] = self._ledger.reserved_at.pop(address, LONG_AGO)
-        self._alike_at = {peer.address: peer.heard_at for peer in self._peers if self._was_alike(peer)}
+        self._same_configuration_at = {
+            peer.address: peer.heard_at for peer in self._peers if self._had_same_configuration(peer)
+        }
         if changed or reassigned:
             self._note_hosts_edited(now)
         return ended
@@ -352,6 +371,7 @@ class Authority(Component):
         self._ledger.note_changed()
 
     def _note_hosts_edited(self, now: float) -> None:
+        """After an edit, count every partner as unaware of the reservations until it shows that it knows them."""
         self.note_hosts()
         self._ledger.hosts_edited_at = now
         for row in self._ledger.rows.values():
@@ -359,18 +379,21 @@ class Authority(Component):
         for peer in self._peers.partners.values():
             self._partners.compare_hosts(peer, now)
 
-    def _was_alike(self, peer: Peer) -> bool:
+    def _had_same_configuration(self, peer: Peer) -> bool:
         """Return whether a peer had this node's configuration when it was last heard."""
         # Example: a partner dies, and the operator then adds a host. The configurations now differ, but the hosts that
         # the partner knows must keep their addresses.
-        return not plan_differs(peer) or self._alike_at.get(peer.address) == peer.heard_at
+        return not plan_differs(peer) or self._same_configuration_at.get(peer.address) == peer.heard_at
 
     def is_reserved_everywhere(self, address: Address, replicas: ReplicaSet | None, now: float) -> bool:
         """Return whether all nodes that could lease ``address`` know its reservation."""
         if not self.is_reserved_at_partners(address, replicas):
             return False
-        is_safe = now >= self._ledger.leases_end_at or not self._leases.plan.is_in_ranges(address)
-        return is_safe or now >= self._waits.for_reservation(address).ends_at
+        if now >= self._ledger.leases_end_at:
+            return True  # no lease of a lost server can still run
+        if not self._leases.plan.is_in_ranges(address):
+            return True  # a server that lacks the reservation has not leased the address either
+        return now >= self._waits.for_reservation(address).ends_at
 
     def is_reserved_at_partners(self, address: Address, replicas: ReplicaSet | None) -> bool:
         """Return whether the partners and a block's members know the reservation of ``address``.
@@ -383,12 +406,13 @@ class Authority(Component):
         if replicas is not None and replicas.syncing_since is not None and not replicas.has_active(SELF):
             return False  # this node is still fetching the block's leases
         if not plan.is_in_ranges(address):
-            return True
+            return True  # a node that lacks the reservation does not lease the address either
         reserved_at = self._ledger.reserved_at.get(address, LONG_AGO)
         peers = [*self._peers.partners.values(), *(replicas.peers if replicas is not None else [])]
-        # A stopped partner learns of it when it returns. Until then it allocates only the few addresses that it kept.
+        # A stopped partner learns of the reservation when it returns. Until then it allocates only the few addresses
+        # that it kept.
         peers = [peer for peer in peers if not self._partners.is_stopped(peer)]
-        return all(self._was_alike(x) and self._hosts_known_at(x) >= reserved_at for x in peers)
+        return all(self._had_same_configuration(x) and self._hosts_known_at(x) >= reserved_at for x in peers)
 
     def _hosts_known_at(self, peer: Peer) -> float:
         """Return the instant up to which a peer has learned this node's reservations."""

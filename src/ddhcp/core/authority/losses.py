@@ -8,7 +8,9 @@ Example: A dies, B declares it down at noon, and C then replaces A. B records th
 met A, and copies that record from B. If B dies before C has it, C assumes that A has served until now.
 
 * *Terms*: the lease times and the lead time under which a store's server grants leases.
-* *Loss*: the record that a server was declared down, or that its store was replaced.
+* *Loss*: the record that a server was declared down, or that its store was replaced. Until ``Loss.at`` the server can
+  have granted short leases unseen, and until ``Loss.alone_until`` even full-length ones; ``LONG_AGO`` means never.
+  Its ``certainty`` rises from GUESSED over IN_DOUBT and WITNESSED to OVERRULED.
 * *Witness*: a server that has been in contact with a store, and so has its row at first hand. B is a witness of A.
 * *Stand-in*: a row that this node writes for a store whose real row has not arrived.
 * *Confirmed*: this node has synchronised with its partners since its own last absence (``standing.py``).
@@ -70,14 +72,17 @@ class Losses(Component):
         self._standing = standing
 
     def unmet(self) -> list[Row]:
-        """Return the rows of the servers that do not know this node, and are lost or may be."""
+        """Return the rows of the stores that have never been in contact with this node, and may have unknown leases."""
         ledger = self._ledger
-        return [
-            row
-            for row in ledger.rows.values()
-            if not ledger.is_witness(row)
-            and (row.loss is not None or row.node in self._peers.partners or self._replica_sets.is_unmet(row.node))
-        ]
+        rows = []
+        for row in ledger.rows.values():
+            if ledger.is_witness(row):
+                continue
+            # A peer that this node hears, and that is no partner, counts only once it is lost. A partner is unmet until
+            # it has sent its ledger.
+            if row.loss is not None or row.node in self._peers.partners or self._replica_sets.is_unmet(row.node):
+                rows.append(row)
+        return rows
 
     def ends_at(self, node: NodeIdentity) -> float:
         """Return when the last wait for a server's free addresses ends."""
@@ -91,8 +96,8 @@ class Losses(Component):
 
         If this node was absent, the partner may have served alone until ``off_since``.
         """
-        row = self._partner_row(peer)
-        if row.is_partner or row.loss is None:
+        row = self._find_or_add_partner_row(peer)
+        if row.is_partner or row.loss is None:  # a non-partner keeps the loss that is already recorded
             self._record_loss(row, off_since, now)
 
     def alone_until_timer(self, node: NodeIdentity, lost_at: float) -> float:
@@ -104,34 +109,35 @@ class Losses(Component):
         row = self._ledger.present(node)
         if row is None or row.loss is not None or not row.is_partner:
             return LONG_AGO
-        return self._loss_of(row, min(lost_at, self._standing.unconfirmed_at), lost_at).alone_until
+        return self._estimate_loss(row, min(lost_at, self._standing.unconfirmed_at), lost_at).alone_until
 
     def _record_loss(self, row: Row, off_since: float, now: float) -> None:
         if row.is_partner:  # after this node's clean stop, the partner was free to claim this node's blocks
             row.has_our_share = self._standing.is_back_from_stop
-        self._set_loss(row, self._loss_of(row, off_since, now))
+        self._set_loss(row, self._estimate_loss(row, off_since, now))
 
-    def _loss_of(self, row: Row, off_since: float, now: float) -> Loss:
+    def _estimate_loss(self, row: Row, off_since: float, now: float) -> Loss:
         """Return the loss to record for a store.
 
         The loss says whether the store may have full-length leases that no running server knows. If this node is
         unconfirmed, the lost server may have granted such leases until ``off_since``.
         """
         is_confirmed = self._standing.state.is_confirmed
-        if not row.is_partner:
+        if not row.is_partner:  # this node has not watched the server, and assumes the worst unless it has handed over
             never_served_alone = row.has_stopped and is_confirmed
             return Loss(now, alone_until=LONG_AGO if never_served_alone else now)
+        # The partner may have been declared down before, and have served on. Those leases still count.
         alone_until = LONG_AGO if row.loss is None else max(row.loss.alone_until, row.loss.heard_until)
         if not is_confirmed:
             alone_until = max(alone_until, off_since)
-        return self._witnessed_loss(now, alone_until, lacks_copy=not self._has_copies(row))
+        return self._witnessed_loss(now, alone_until, lacks_copy=not self._are_copies_available(row))
 
     def _witnessed_loss(self, at: float, alone_until: float, *, lacks_copy: bool = False) -> Loss:
         """Return the loss of a partner. The record is in doubt if this node may have missed some of its leases."""
         is_sure = self._standing.state.is_confirmed and not lacks_copy
         return Loss(at, alone_until, WITNESSED if is_sure else IN_DOUBT, lacks_copy=lacks_copy)
 
-    def _has_copies(self, row: Row) -> bool:
+    def _are_copies_available(self, row: Row) -> bool:
         """Return whether the running servers have every lease that a lost partner has replicated.
 
         A partner replicates only to partners, so no other peer is considered.
@@ -149,10 +155,12 @@ class Losses(Component):
             has_lost_copy = bool(stores) and all(x.is_replaced for x in stores)
             if other.is_unreachable or has_lost_copy:
                 missing.append(other)
-        if peer is None or len(missing) >= self._context.config.replicas:
+        if peer is None:
             return False
+        if len(missing) >= self._context.config.replicas:
+            return False  # all replicas of some lease may be among the missing partners
         if len(missing) < len(replicas):
-            return True
+            return True  # another replica runs
         # No other replica is left, so each must have been down before this node last heard the lost partner.
         # Prevents: this node is cut off; two partners claim a block and grant full leases there; both are lost, and
         # this node waits only for the lead time.
@@ -170,9 +178,13 @@ class Losses(Component):
         return row is not None and row.loss is not None and row.loss.heard_until >= until
 
     def allow_for_service(self, peer: Peer, until: float, *, is_alone: bool) -> None:
-        """Prolong the wait for the leases of a partner that was declared down, but shows that it runs."""
-        row = self._partner_row(peer)
-        alone_until = until if is_alone else (row.loss or NOTHING_MISSING).alone_until
+        """Prolong the wait for the leases of a partner that was declared down, but shows that it runs.
+
+        ``is_alone``: the partner says that it serves alone, and so grants full-length leases.
+        """
+        row = self._find_or_add_partner_row(peer)
+        known_alone_until = LONG_AGO if row.loss is None else row.loss.alone_until
+        alone_until = until if is_alone else known_alone_until
         self._set_loss(row, Loss(until, alone_until, IN_DOUBT, heard_until=until))
 
     def on_synchronised(self, peer: Peer, *, is_confirmed: bool) -> None:
@@ -186,7 +198,7 @@ class Losses(Component):
             if row.node == peer.address and not row.is_replaced:
                 row.has_our_share = False
                 self._set_loss(row, None)
-            elif loss.lacks_copy and row.is_partner and self._has_copies(row):
+            elif loss.lacks_copy and row.is_partner and self._are_copies_available(row):
                 self._set_loss(row, self._witnessed_loss(loss.at, loss.alone_until))
             elif row.is_stand_in and loss.certainty == GUESSED and is_confirmed:
                 # Version 0.6 sends no ledger. That it counts itself as confirmed is its only word on the loss.
@@ -205,7 +217,7 @@ class Losses(Component):
 
     # --- lost stores ------------------------------------------------------------------------------
 
-    def _replace(self, row: Row, now: float) -> None:
+    def _record_replacement(self, row: Row, now: float) -> None:
         """Record that a server no longer has the store of ``row``.
 
         An earlier loss of that row is not cleared, since the new store knows no more than this node.
@@ -226,8 +238,8 @@ class Losses(Component):
             # If this node has been absent since the loss, the old store may have served again meanwhile.
             row.loss = self._witnessed_loss(loss.at, loss.alone_until)
         row.is_replaced = True
-        row.has_our_share = row.has_our_share or row.node == SELF
-        self._set_loss(row, row.loss)
+        row.has_our_share = row.has_our_share or row.node == SELF  # this node's former store has claimed from it
+        self._set_loss(row, row.loss)  # has the changed row stored and sent
 
     def on_replaced_after_handover(self, peer: Peer) -> None:
         """Record that no lease is missing: a partner has a new store, but handed over before it lost the old one."""
@@ -254,7 +266,7 @@ class Losses(Component):
         """When this node turns out to be a clone, make it a newcomer that no server in its copied ledger has met."""
         self._ledger.begin_row(self._context.incarnation, now)
         for row in self._ledger.rows.values():
-            row.node = row.node or original
+            row.node = row.node or original  # the lost stores of ``SELF`` are the original's
             row.witnesses.discard(self._ledger.own.identifier)
             row.is_partner = row.has_our_share = False
 
@@ -268,17 +280,17 @@ class Losses(Component):
         ledger = self._ledger
         if theirs.own.node != sender.address or theirs.own.identifier == ledger.own.identifier:
             return  # the sender has changed its identity since, or is a clone of this node
-        present = self._copy_of(theirs.own)
+        present = self._find_or_add_row(theirs.own)
         for received in theirs.rows.values():
             # The peer knows this node's store as replaced, so this node runs on an earlier disk again.
             if received.identifier == ledger.own.identifier and received.is_replaced:
                 self.on_own_store_lost(now, now, is_rolled_back=True)
             if received.identifier != ledger.own.identifier and ledger.has_room_for(received):
-                self._merge_row(self._copy_of(received), received, now)
+                self._merge_row(self._find_or_add_row(received), received, now)
         # A server has one store at a time, so the sender has lost any other.
         for row in ledger.of(sender.address):
             if row is not present and not row.is_replaced:
-                self._replace(row, now)
+                self._record_replacement(row, now)
         has_changed = _adopt_terms(present.terms, theirs.own.terms, now, is_rolled_back=is_rolled_back)
         if has_changed or present.has_stopped or not ledger.is_witness(present):
             present.has_stopped = False
@@ -286,7 +298,7 @@ class Losses(Component):
             ledger.note_changed()
         present.hosts_digest = theirs.own.hosts_digest
 
-    def _copy_of(self, received: Row) -> Row:
+    def _find_or_add_row(self, received: Row) -> Row:
         """Return this node's row for the store of a received row. A new row takes the place of any stand-in."""
         ledger = self._ledger
         row = ledger.rows.get(received.identifier)
@@ -310,9 +322,9 @@ class Losses(Component):
         row.name = row.name or received.name
         was_replaced = row.is_replaced
         if not was_replaced and not row.is_partner:
-            self._follow(row, received)
+            self._copy_stop_and_loss(row, received)
         if not was_replaced and (received.is_replaced or row.node == SELF):
-            self._replace(row, now)
+            self._record_replacement(row, now)
         # Of two records of a replaced store, the more certain one wins. At equal certainty, the peer's record wins if
         # the peer knew of the replacement first.
         if received.is_replaced and received.loss is not None and row.loss is not None:
@@ -320,22 +332,27 @@ class Losses(Component):
             if is_first or received.loss.certainty > row.loss.certainty:
                 self._set_loss(row, received.loss)
 
-    def _follow(self, row: Row, received: Row) -> None:
+    def _copy_stop_and_loss(self, row: Row, received: Row) -> None:
         """Copy from a peer's row ``received`` whether a server that is not this node's partner has stopped or is lost.
 
         The peer is trusted if it is that server's partner, or knows more than this node.
         """
-        knows_stop_better = received.is_partner or (received.has_stopped and row.loss is None)
+        is_from_partner = received.is_partner  # the peer is a partner of the row's server
+        # Any peer may tell of a clean stop, but only a partner may tell that the server runs again.
+        knows_stop_better = is_from_partner or (received.has_stopped and row.loss is None)
         if row.has_stopped != received.has_stopped and knows_stop_better:
             row.has_stopped = received.has_stopped
             self._ledger.note_changed()
         if row.loss is None:
-            is_news = received.is_partner or not self._ledger.is_witness(row)
+            # The peer may know of a loss. If this node has met the server, it believes only the server's partner.
+            is_news = is_from_partner or not self._ledger.is_witness(row)
         elif received.loss is None:
-            is_news = received.is_partner and not self._is_declared_down(row.node)
+            # The peer says that the server runs. That does not undo a declaration at this node.
+            is_news = is_from_partner and not self._is_declared_down(row.node)
         else:
+            # Both know of a loss. The more certain record wins, and a partner's wins over all but the operator's word.
             is_more_certain = received.loss.certainty > row.loss.certainty
-            is_news = is_more_certain or (received.is_partner and row.loss.certainty < OVERRULED)
+            is_news = is_more_certain or (is_from_partner and row.loss.certainty < OVERRULED)
         if is_news and not _is_same(row.loss, received.loss):
             self._set_loss(row, received.loss)
 
@@ -353,18 +370,20 @@ class Losses(Component):
         if self._context.has_partner:
             self._review_stand_ins()
         for row in self.unmet():
-            if row.loss is None and not row.is_stand_in and self._is_abandoned(row):
+            if row.loss is None and not row.is_stand_in and self._is_left_to_this_node(row):
                 self._record_unmet_loss(row, now)
         for row in ledger.rows.values():
             self._assume_terms(row, now)
+        # Block claims must cover the longest lease that any server may have granted.
         for row in self._times.rows_with_leases(None, now):
             self._context.cover_lease(row.terms.longest_s(LONGEST, now))
+        # ``leases_end_at`` lets the packet path skip all waits once no unknown lease can run.
         lost = [*self.unmet(), *[row for row in ledger.rows.values() if row.loss is not None]]
         ledger.leases_end_at = max([self._times.leases_end_at(x, None, x.lost_at()) for x in lost], default=LONG_AGO)
-        self._agree()
+        self._use_acknowledged_terms()
         ledger.needs_review = False
 
-    def _agree(self) -> None:
+    def _use_acknowledged_terms(self) -> None:
         """Begin to use this node's new terms once every partner has stored them.
 
         A partner that is down counts too, because it may return.
@@ -372,16 +391,18 @@ class Losses(Component):
         ledger = self._ledger
         terms = self._ledger.own.terms.seconds
         partners = [peer for peer in self._peers.partners.values() if peer.address not in self._peers.retired]
-        if not ledger.agreed or ledger.agreed == terms or all(peer.known_terms == terms for peer in partners):
+        is_first_or_unchanged = not ledger.agreed or ledger.agreed == terms
+        if is_first_or_unchanged or all(peer.known_terms == terms for peer in partners):
             ledger.is_unsaved = ledger.is_unsaved or ledger.agreed != terms
             ledger.agreed = terms
 
     def _review_partner(self, peer: Peer) -> None:
         """Mark a partner's row as a partner's, and copy into it the partner's name and whether it has stopped."""
-        row = self._ledger.present(peer.address) if tells_terms(peer) else self._partner_row(peer)
+        # A partner before version 0.7 sends no row, so this node writes one.
+        row = self._ledger.present(peer.address) if tells_terms(peer) else self._find_or_add_partner_row(peer)
         if row is None or (tells_terms(peer) and not self._ledger.is_witness(row)):
-            return
-        # A partner that runs again may have another store, and the former one has stopped for good.
+            return  # the partner has yet to send its ledger
+        # A partner that runs again may have another store. So its row stays stopped until its ledger names that row.
         has_stopped = peer.has_handed_over or (row.has_stopped and tells_terms(peer) and not peer.is_down)
         if not row.is_partner or row.has_stopped != has_stopped or row.name != peer.name:
             row.name = peer.name
@@ -391,7 +412,7 @@ class Losses(Component):
             row.has_stopped = has_stopped
             self._ledger.note_changed()
 
-    def _partner_row(self, peer: Peer) -> Row:
+    def _find_or_add_partner_row(self, peer: Peer) -> Row:
         """Return a partner's row. If the partner has sent none, create the row."""
         row = self._ledger.present(peer.address)
         if row is None:
@@ -414,12 +435,13 @@ class Losses(Component):
             row = ledger.present(node)
             if row is not None and row.is_stand_in and row.loss is None and lost_at < math.inf:
                 self._set_loss(row, Loss(lost_at, lost_at))
+        # Drop the stand-in of a member that this node has now met, or that has left all sets without being lost.
         for row in [x for x in ledger.rows.values() if x.is_stand_in and not ledger.is_witness(x)]:
             if not sets.is_unmet(row.node) or (row.loss is None and not sets.shared_with(row.node)):
                 del ledger.rows[row.identifier]
                 ledger.note_changed()
 
-    def _is_abandoned(self, row: Row) -> bool:
+    def _is_left_to_this_node(self, row: Row) -> bool:
         """Return whether this node must itself record the loss of a server that it has never met.
 
         That is so if the server was declared down, or if neither this node nor a reachable witness watches it.
@@ -477,9 +499,11 @@ class Losses(Component):
         if not is_lost or not peer.partner_address or self._ledger.of(peer.address):
             return
         lead_s = with_margin_s(self._context.config.lead_time_s)
+        # ``known_until`` is the end of the wait, so the loss was a lead time earlier. Version 0.6 stored the instant
+        # itself. ``protected_until`` was set if the partner may have served alone.
         at = min(now, stored.known_until - lead_s) if stored.served_until is None else stored.served_until
         alone_until = LONG_AGO if stored.protected_until is None else at
-        row = self._partner_row(peer)
+        row = self._find_or_add_partner_row(peer)
         row.has_our_share = self._standing.is_back_from_stop
         if stored.protected_until is None and stored.known_until <= now:
             row.loss = Loss(min(at, now - lead_s), certainty=WITNESSED)  # the wait is over, by time or by command

@@ -4,6 +4,11 @@ A partner is normal, interrupted, stopped or down. Partners that cannot reach ea
 link. A beacon shows that its sender runs, and carries the sender's *takeover rank*: how far it has gone in serving
 alone. The node with the lower takeover rank leaves new clients to the other.
 
+Beacons may pass in one direction only. A *deaf* partner does not hear this node, so it cannot learn that it should
+yield. If a deaf partner has declared this node down, it has *taken over*, and this node yields whatever the ranks are.
+``Peer.beacon_rank`` is the rank in any partner's latest beacon. ``Peer.takeover_rank`` is set only by such a takeover,
+and is stored, because the partner's leases stay unknown after its beacons have ceased.
+
 Example: the cable between A and B breaks, and the operator declares B down at A. A's beacons now carry
 ``AFTER_DECLARATION``, and B's ``TOGETHER``. B hears them, and gives no address to a new client.
 
@@ -35,14 +40,14 @@ from .standing import Standing
 
 LATE_S: Final = 2.5  # the last messages of a stopping peer may arrive this long after its farewell
 PROPAGATION_S: Final = 5.0  # within which a reachable peer learns of a new reservation
-PROTECTION_STEPS: Final = 8  # writes per lease time while a partner that is down is heard
+PROLONGATION_STEPS: Final = 8  # the wait for a partner that is down but heard is stored this often per lease time
 
 # The takeover ranks: how far a node serves without its partner.
 TOGETHER: Final = 0
-AFTER_STOP: Final = 1
-AFTER_DECLARATION: Final = 2
-WITH_NEW_LEASES: Final = 3  # and it has bound addresses since they parted
-AFTER_RETIREMENT: Final = 4  # and it has removed the partner
+AFTER_STOP: Final = 1  # the partner has stopped cleanly
+AFTER_DECLARATION: Final = 2  # the node has declared the partner down
+WITH_NEW_LEASES: Final = 3  # the node has also bound addresses since the partner failed
+AFTER_RETIREMENT: Final = 4  # the node has retired the partner
 
 # Flags of a beacon.
 HEARS_NO_PARTNER: Final = 1  # no beacon of the receiver arrives
@@ -50,10 +55,13 @@ HEARS_NO_CLIENT: Final = 2  # nor has any client's message for a lead time
 
 
 class Reuse(enum.Enum):
-    """Whether a node may free the address of an expired lease alone, if the partner never learned of that lease."""
+    """Whether a node may free the address of an expired lease alone, if the partner never learned of that lease.
+
+    The values are the texts of the manual's table.
+    """
 
     NO = "when both agree"
-    # In a partition, a client may change sides and be believed there.
+    # Only if the timer is on. In a partition, a client may change sides and be believed there; the timer accepts that.
     WITH_TIMER = 'at once; with `"never"`, as any other lease'
     YES = "at once"
 
@@ -96,7 +104,8 @@ class Partners(Component):
         self._losses = losses
         self._standing = standing
         self._bound_at = LONG_AGO  # when this node last began a binding
-        self.was_replaced = False  # a partner has a ``takeover_rank``
+        # A partner has taken over without hearing this node, and the two have not synchronised since.
+        self.was_replaced = False
 
     def state(self, peer: Peer) -> PartnerState:
         """Return the state of a partner or replica."""
@@ -140,17 +149,18 @@ class Partners(Component):
         has_listened = self._context.has_clock_run_since(peer.stopped_at)
         return self.is_stopped(peer) and has_listened and peer.back_at > restarted_at - LATE_S
 
-    def believes(self, allocator: NodeIdentity | None, now: float) -> bool:
-        """Return whether a client may have got an address from a partner that now cannot answer.
+    def may_have_granted_unseen(self, allocator: NodeIdentity | None, now: float) -> bool:
+        """Return whether a partner is silent on all links, and may have granted a lease that it could not replicate.
 
-        ``allocator`` is the partner in question, or None for any partner.
+        Only then may this node believe a client. ``allocator`` is the partner in question, or None for any partner.
         """
         for peer in self._peers.partners.values():
             state = self.state(peer)
             # After a start, a partner counts as reachable until it has failed to answer.
             if state is NORMAL and not self._standing.state.is_confirmed:
                 state = INTERRUPTED
-            is_allowed = state.believes and (state is DOWN or self._standing.may_believe)
+            # After its own handover, this node believes clients only once the partner is declared down.
+            is_allowed = state.believes and (state is DOWN or self._standing.allows_belief)
             if is_allowed and allocator in (None, peer.address) and not self.is_heard(peer, now):
                 return True
         return False
@@ -170,16 +180,22 @@ class Partners(Component):
         If this node fails, a partner waits only for the lease times that it knows. A longer lease is safe only if all
         partners can be told before the ACK.
         """
-        # The limit applies while some partner has yet to store this node's terms, or is away.
+        # The first limit is the longest term that all partners have stored. It applies while some partner has yet to
+        # store this node's present terms, or is away.
         is_capped = self._ledger.agreed is not self._ledger.own.terms.seconds
-        renewal_s = NEVER  # the longest renewal that every partner would allow for unasked
+        # The second limit is for renewals. A partner that cannot be told allows for the binding's term or the default
+        # lease time, whichever is longer. An older partner has no ledger, and allows only for its own lease time.
+        renewal_s = NEVER
         for peer in self._peers.partners.values():
             state = self.state(peer)
-            has_shorter_leases = peer.shorter_lease_s < NEVER
-            if (state is not NORMAL or has_shorter_leases) and peer.address not in self._peers.retired:
-                is_capped = is_capped or state is not NORMAL
-                if state is INTERRUPTED or has_shorter_leases:
-                    renewal_s = min(renewal_s, peer.shorter_lease_s, self._times.agreed_s(DEFAULT, address))
+            has_shorter_leases = peer.shorter_lease_s < NEVER  # only an older partner
+            if state is NORMAL and not has_shorter_leases:
+                continue
+            if peer.address in self._peers.retired:
+                continue
+            is_capped = is_capped or state is not NORMAL
+            if state is INTERRUPTED or has_shorter_leases:
+                renewal_s = min(renewal_s, peer.shorter_lease_s, self._times.agreed_s(DEFAULT, address))
         if not is_capped and renewal_s == NEVER:
             return NEVER
         known_s = self._times.agreed_s(LONGEST, address) if is_capped else NEVER
@@ -204,15 +220,17 @@ class Partners(Component):
         allocator = self._leases.allocator(lease.address)
         if not peer.is_unreachable or lease.since is None:
             return False
-        if not peer.partner_address:  # a newcomer has sent its predecessor nothing, and the witness must agree too
-            return self._is_vouched_for(peer, replicas)
+        # Example: this node replaces the member, and has never sent it a record. The remaining partner may have, but
+        # that partner must agree to the end anyway.
+        if not peer.partner_address:
+            return self._is_known_through_witness(peer, replicas)
         if allocator == peer.address or not replicas.has_live(allocator):
             return False  # the address is the member's own, so the client may have got it there
         if reuse is Reuse.WITH_TIMER:  # the partner may have believed the client until it heard this node
             return self.has_timer and lease.since > max(peer.failed_at, peer.beacons_since + TRANSIT_S)
         return reuse is Reuse.YES and lease.since > peer.failed_at
 
-    def _is_vouched_for(self, unmet: Peer, replicas: ReplicaSet) -> bool:
+    def _is_known_through_witness(self, unmet: Peer, replicas: ReplicaSet) -> bool:
         """Return whether this node has never met a member, and can reach another that has."""
         row = self._ledger.present(unmet.address)
         if row is None or not self._replica_sets.is_unmet(unmet.address):
@@ -223,7 +241,8 @@ class Partners(Component):
     def counts_as_off_since(self, peer: Peer, at: float) -> bool:
         """Return whether a partner that is down has been silent on all links since before an instant.
 
-        Only a client that changes sides in a partition can have reached it since, which the timer accepts anyway.
+        Such a partner may still run beyond a partition, and a client that changes sides can have reached it. With the
+        timer, the operator has accepted that risk; without the timer, the result is always False.
         """
         silent_at = max(
             peer.failed_at, peer.heard_at, peer.beacon_at + MISSED_BEACONS * self._context.config.heartbeat_s
@@ -242,10 +261,14 @@ class Partners(Component):
         """Return this node's takeover rank towards a partner. Takes time for each stored block."""
         rank = self.state(peer).rank
         # A partner that is heard in one direction is no longer down, but has yet to learn what it missed.
-        members = (replicas.members.get(peer.address) for replicas in self._replica_sets.all())
-        if rank == AFTER_DECLARATION or any(x and x.lost_at is not None and x.state != ACTIVE for x in members):
+        if rank == AFTER_DECLARATION or self._has_yet_to_rejoin(peer):
             return WITH_NEW_LEASES if self._bound_at >= peer.failed_at else AFTER_DECLARATION
         return rank
+
+    def _has_yet_to_rejoin(self, peer: Peer) -> bool:
+        """Return whether any replica set lists a peer as lost, and not as active again."""
+        members = (replicas.members.get(peer.address) for replicas in self._replica_sets.all())
+        return any(member and member.lost_at is not None and member.state != ACTIVE for member in members)
 
     def outranks(self, peer: Peer, now: float) -> bool:
         """Return whether a partner's beacons tell this node to leave new clients to that partner.
@@ -259,10 +282,10 @@ class Partners(Component):
         own = self.rank(peer)
         if own != peer.beacon_rank:
             return own < peer.beacon_rank
-        return own == WITH_NEW_LEASES or self._context.address < peer.address
+        return own == WITH_NEW_LEASES or self._context.address < peer.address  # at equal ranks, the lower identity
 
     def serves_in_place(self, peer: Peer, now: float) -> bool:
-        """Return whether a running partner has declared this node down and does not hear it, so it cannot yield."""
+        """Return whether a deaf partner has taken over, and still runs."""
         if peer.takeover_rank == AFTER_RETIREMENT:  # after a restart it sends no beacons, but announces its claims
             is_heard = peer.last_sign_at > max(self._context.started_at, now - self._context.claim_lifetime_s)
             return is_heard and peer.is_unreachable and not peer.is_down
@@ -277,11 +300,13 @@ class Partners(Component):
 
         The result is ``LONG_AGO`` if the partner has not taken over.
         """
-        return self._last_sign_at(peer) + self._context.config.heartbeat_s if peer.takeover_rank else LONG_AGO
+        return self._last_served_alone_at(peer) + self._context.config.heartbeat_s if peer.takeover_rank else LONG_AGO
 
-    def _last_sign_at(self, peer: Peer) -> float:
+    def _last_served_alone_at(self, peer: Peer) -> float:
         """Return when a partner last showed that it serves alone, or could have while this node was off."""
+        # A partner that has retired this node sends no more beacons, so any of its messages counts.
         shown_at = peer.last_sign_at if peer.takeover_rank == AFTER_RETIREMENT else peer.alone_at
+        # The partner may have served up to this node's start, unless it is known to have been silent or lost earlier.
         off_since = min(peer.silent_since, self._losses.served_until(peer) if peer.is_down else math.inf)
         return max(shown_at, min(self._context.started_at, off_since))
 
@@ -291,10 +316,14 @@ class Partners(Component):
 
     def may_have_ended_leases(self, now: float) -> bool:
         """Return whether a partner that serves new clients has declared this node down."""
-        return any(
-            self.outranks(peer, now) and peer.beacon_rank != AFTER_STOP and self.rank(peer) != WITH_NEW_LEASES
-            for peer in self._peers.partners.values()
-        )
+        for peer in self._peers.partners.values():
+            if not self.outranks(peer, now):
+                continue
+            if peer.beacon_rank == AFTER_STOP:
+                continue  # a stopped node's leases end only with its agreement
+            if self.rank(peer) != WITH_NEW_LEASES:  # else this node has served alone too
+                return True
+        return False
 
     def note_bound(self, now: float) -> None:
         """Record that this node has given an address to a new client."""
@@ -349,10 +378,15 @@ class Partners(Component):
     def on_synchronised(self, peer: Peer, now: float, *, is_unconfirmed: bool, has_own_grants: bool) -> None:
         """Record that this node knows a peer's leases again, and whether that peer was itself back from an absence."""
         peer.is_unconfirmed = is_unconfirmed
+        # A takeover is over only if the peer could report all its grants. A retirement is over in either case.
         self._set_takeover_rank(peer, TOGETHER if has_own_grants else min(peer.takeover_rank, WITH_NEW_LEASES))
         self._losses.on_synchronised(peer, is_confirmed=not is_unconfirmed)
-        for lost in self._peers.partners.values():  # this peer may be the second copy that was missing
-            if lost.is_down and (ends_at := max(now, self._losses.ends_at(lost.address))) < lost.gone_at - LATE_S:
+        # This peer may have had the missing copy of a third partner's leases, which shortens the wait for those.
+        for lost in self._peers.partners.values():
+            if not lost.is_down:
+                continue
+            ends_at = max(now, self._losses.ends_at(lost.address))
+            if ends_at < lost.gone_at - LATE_S:
                 lost.gone_at = ends_at
                 self._context.internal_events.append(PeerChanged(lost))
 
@@ -363,22 +397,24 @@ class Partners(Component):
         """
         if not self._note_service(peer, rank or TOGETHER, flags, now):
             return False
+        is_deaf = bool(flags & HEARS_NO_PARTNER)  # the partner does not hear this node
         if not peer.has_beacon(self._context.config.heartbeat_s, now):  # the first beacon after a gap
             peer.beacons_since = now
             peer.deaf_since = math.inf
-        elif flags & HEARS_NO_PARTNER:  # the partner still believes this node's clients
+        elif is_deaf:  # the partner still believes this node's clients
             peer.beacons_since = now
         peer.beacon_at = now
         peer.beacon_rank = rank
-        if now >= peer.stopped_at + LATE_S:
+        if now >= peer.stopped_at + LATE_S:  # an earlier beacon may have been sent before the stop
             peer.back_at = min(peer.back_at, now)
-        peer.deaf_since = min(peer.deaf_since, now) if flags & HEARS_NO_PARTNER else math.inf
-        has_missed_answer = now >= peer.deaf_since + self._context.config.heartbeat_s / 2  # to its previous beacon
+        peer.deaf_since = min(peer.deaf_since, now) if is_deaf else math.inf
+        # One such beacon may have been sent before this node could answer. A second one shows that the answer was lost.
+        has_missed_answer = now >= peer.deaf_since + self._context.config.heartbeat_s / 2
         if has_missed_answer:
             self._note_takeover(peer, rank or TOGETHER, flags, now)
-        elif not flags & HEARS_NO_PARTNER:
+        elif not is_deaf:
             peer.takeover_told_at = LONG_AGO
-        self._protect(peer, now)
+        self._prolong_wait_for(peer, now)
         return True
 
     def on_beacon_copy(self, peer: Peer, rank: int, flags: int, now: float) -> None:
@@ -402,6 +438,7 @@ class Partners(Component):
             peer.alone_at = now
         elif rank == peer.takeover_rank == AFTER_DECLARATION:  # the partner hears no client, so it leased nothing
             self._set_takeover_rank(peer, TOGETHER)
+        # The partner has missed a broadcast if this node has heard one since the partner began to hear no client.
         return peer.idle_since >= self._context.absence.broadcast_heard_at
 
     def _note_takeover(self, peer: Peer, rank: int, flags: int, now: float) -> None:
@@ -411,6 +448,8 @@ class Partners(Component):
         if not self.serves_in_place(peer, now):
             self._context.internal_events.append(PeerChanged(peer))
         peer.takeover_told_at = now
+        # A partner that hears no client has leased nothing, so nothing needs to be stored. But after a retirement no
+        # later beacon would report a change.
         if rank == AFTER_RETIREMENT or not flags & HEARS_NO_CLIENT:
             self._set_takeover_rank(peer, max(peer.takeover_rank, rank))
 
@@ -420,16 +459,17 @@ class Partners(Component):
             self.was_replaced = any(each.takeover_rank for each in self._peers.partners.values())
             self._context.internal_events.append(PeerChanged(peer))
 
-    def _protect(self, peer: Peer, now: float) -> None:
+    def _prolong_wait_for(self, peer: Peer, now: float) -> None:
         """When a partner that was declared down still runs, prolong the wait for its leases.
 
         The partner goes on renewing leases, which this node would otherwise end.
         """
         config = self._context.config
         lease_s = with_margin_s(self._context.longest_term_s)
-        unnoticed_until = now + MISSED_BEACONS * config.heartbeat_s
+        unnoticed_until = now + MISSED_BEACONS * config.heartbeat_s  # lost beacons can hide its service until then
         if not self._losses.allows_for_service(peer, unnoticed_until) and self.rank(peer) >= AFTER_DECLARATION:
-            until = unnoticed_until + min(lease_s / PROTECTION_STEPS, config.lead_time_s)
+            # Go a step further than necessary, so that not every beacon causes a write.
+            until = unnoticed_until + min(lease_s / PROLONGATION_STEPS, config.lead_time_s)
             self._losses.allow_for_service(peer, until, is_alone=bool(peer.beacon_rank))
             if peer.is_down and now < peer.gone_at:
                 peer.gone_at = self._losses.ends_at(peer.address)

@@ -83,7 +83,7 @@ class Standing(Component):
         return self._forgotten_until is not None and now < self._forgotten_until
 
     @property
-    def may_believe(self) -> bool:
+    def allows_belief(self) -> bool:
         """Whether this node may grant a silent partner's clients the addresses that they request.
 
         At a handover, this node has promised not to.
@@ -123,7 +123,7 @@ class Standing(Component):
     def wait(self, now: float) -> None:
         """Hold new clients back until the partners have had the time to boot too. A restart begins the wait anew."""
         self._enter(WAITING, now)
-        self._doubt(now)
+        self._discard_synchronisations(now)
         self._alive_at = None
 
     def note_forgotten(self, now: float) -> None:
@@ -151,7 +151,7 @@ class Standing(Component):
     def demote(self, now: float) -> None:
         """Leave new clients to a partner that serves without this node."""
         self._enter(DEMOTED, now)
-        self._doubt(now)
+        self._discard_synchronisations(now)
         self._alive_at = None
 
     def hand_over(self) -> None:
@@ -161,10 +161,10 @@ class Standing(Component):
 
     def _enter(self, state: StandingState, now: float) -> None:
         if self.state.is_confirmed and not state.is_confirmed:
-            self._doubt(now)
+            self._discard_synchronisations(now)
         self.state = state
 
-    def _doubt(self, now: float) -> None:
+    def _discard_synchronisations(self, now: float) -> None:
         """Let no earlier synchronisation count any more."""
         self.unconfirmed_at = now
         self.informed_by = set()

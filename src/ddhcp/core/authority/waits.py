@@ -127,7 +127,7 @@ class Wait:
         return other if other.ends_at > self.ends_at else self
 
 
-NO_WAIT: Final = Wait(UNREPLICATED, LONG_AGO)
+NO_WAIT: Final = Wait(UNREPLICATED, LONG_AGO)  # any reason would do
 
 
 def _longest(waits: list[Wait]) -> Wait:
@@ -159,13 +159,14 @@ class Waits(Component):
         is_own_store = row is not None and row.node == SELF
         return Wait(ON_LOST_STORE[reason] if is_own_store else reason, ends_at)
 
-    def _for_rows(self, rows: list[Row], index: BlockIndex) -> Wait:
+    def _for_stores(self, rows: list[Row], index: BlockIndex) -> Wait:
         return _longest([self._for_store(row, row.loss, index) for row in rows])
 
-    def _for_members(self, replicas: ReplicaSet, *, lacks_copy: bool, lease: Lease | None = None) -> Wait:
+    def _for_lost_members(self, replicas: ReplicaSet, *, lacks_copy: bool, lease: Lease | None = None) -> Wait:
         """Return the longest wait for a set's lost members, and for lost partners that served outside the set.
 
-        ``lacks_copy`` says that even leases which those members had replicated may be missing.
+        ``lacks_copy`` says that even leases which those members had replicated may be missing. A replica set records
+        only when a member was lost, so the ``Loss`` values here are made up for the computation, and are not stored.
         """
         ledger = self._ledger
         index = replicas.index
@@ -173,10 +174,11 @@ class Waits(Component):
         for member in replicas.members.values():
             if member.lost_at is None or member.is_cleared:  # not lost, or its leases are known again
                 continue
+            # First the loss that the set records, then each former store of that member.
             is_back = replicas.has_live(member.node)
             alone_until = LONG_AGO if is_back else self._losses.alone_until_timer(member.node, member.lost_at)
             loss = Loss(member.lost_at, alone_until, lacks_copy=lacks_copy)
-            waits.append(self._for_store(self._lost_row(replicas, member.node), loss, index, lease))
+            waits.append(self._for_store(self._store_of_loss(replicas, member.node), loss, index, lease))
             for row in ledger.lost_stores(member.node):
                 waits.append(self._for_store(row, Loss(row.lost_at(), lacks_copy=lacks_copy), index, lease))
         # A server that served alone may have leases in a block without being a member of its set.
@@ -186,7 +188,7 @@ class Waits(Component):
                 waits.append(self._for_store(row, served_alone, index, lease))
         return _longest(waits)
 
-    def _lost_row(self, replicas: ReplicaSet, node: NodeIdentity) -> Row | None:
+    def _store_of_loss(self, replicas: ReplicaSet, node: NodeIdentity) -> Row | None:
         """Return the store whose leases a member's loss stands for.
 
         A member that is back tells the leases of its present store, so only those of its former store are unknown.
@@ -220,18 +222,19 @@ class Waits(Component):
         context = self._context
         ledger = self._ledger
         has_partner = context.has_partner or any(row.node != SELF for row in ledger.rows.values())
-        # A mesh node does not wait for its own lost store. It knows that it is one once no partner has shown up.
+        # A mesh node does not wait for its own lost store. After such a loss, this node cannot know whether it has
+        # partners. It counts as a mesh node if none has shown up within a few seconds.
         is_in_mesh = not has_partner and now >= context.absence.loss_noticed_at + RECOGNISES_WITHIN_S
         rows = [] if is_in_mesh else [row for row in ledger.rows.values() if row.has_our_share]
-        return self._for_rows(rows, index).or_longer(self.for_missed_leases(index))
+        return self._for_stores(rows, index).or_longer(self.for_missed_leases(index))
 
     def knows_own_share(self, index: BlockIndex, now: float) -> bool:
         """Return whether the wait of :meth:`for_own_share` is over.
 
         Only then may this node consent to another node's claim of the block (``model/consents.pml``).
         """
-        may_doubt = self._partners.was_replaced or now < self._ledger.leases_end_at
-        return not may_doubt or now >= self.for_own_share(index, now).ends_at
+        may_any_wait_run = self._partners.was_replaced or now < self._ledger.leases_end_at  # a shortcut
+        return not may_any_wait_run or now >= self.for_own_share(index, now).ends_at
 
     def may_claim(self, index: BlockIndex, now: float) -> bool:
         """Return whether this node may claim a block, as far as the waits for unclaimed blocks are concerned."""
@@ -245,10 +248,11 @@ class Waits(Component):
         """Return the wait for a block that a server may have claimed unheard; endless unless that server is lost."""
         peer = self._peers.get(node)
         rows = self._ledger.of(node)
-        wait = self._for_rows(rows, index)
+        wait = self._for_stores(rows, index)
         if peer is None or (rows and self._replica_sets.is_unmet(node)):
-            return wait
-        # ``gone_at`` is the end of the wait as computed when the peer was declared down; infinity before that.
+            return wait  # this node has not watched the server, so the ledger alone decides
+        # ``gone_at`` is the end of the wait for any block, as computed when the peer was declared down, and infinity
+        # before that. The ledger may give an earlier end for this block.
         is_shorter = peer.is_down and bool(rows) and wait.ends_at < peer.gone_at
         return wait if is_shorter else Wait(wait.reason, peer.gone_at)
 
@@ -256,21 +260,22 @@ class Waits(Component):
         """Return whether a partner that is not down has yet to tell what it did in this node's absence."""
         standing = self._standing
         if standing.state is not ALONE:
-            return not standing.state.is_confirmed
+            return not standing.state.is_confirmed  # no if CURRENT; yes if WAITING or DEMOTED
         return not all(x.is_down or x.address in standing.informed_by for x in self._peers.partners.values())
 
     def for_takeover(self, replicas: ReplicaSet) -> Wait:
         """Return the wait for the free addresses of a block's former members."""
-        return self._for_members(replicas, lacks_copy=self.has_lost_copies(replicas))
+        return self._for_lost_members(replicas, lacks_copy=self.has_lost_copies(replicas))
 
     def has_lost_copies(self, replicas: ReplicaSet) -> bool:
         """Return whether all copies of a lease may have been lost. Members that have handed over lose no lease."""
-        stopped = [x for x in replicas.uncovered() if (row := self._ledger.present(x.node)) and row.has_stopped]
+        rows = [self._ledger.present(member.node) for member in replicas.uncovered()]
+        stopped = [row for row in rows if row is not None and row.has_stopped]
         return replicas.losses() > max(1, len(stopped))  # after a single loss, this node has the other copy
 
     def for_full_copy(self, replicas: ReplicaSet) -> Wait:
         """Return the wait until even a full-length lease from a lost member has ended."""
-        return Wait(ON_LOST_STORE[SERVED_ALONE], self._for_members(replicas, lacks_copy=True).ends_at)
+        return Wait(ON_LOST_STORE[SERVED_ALONE], self._for_lost_members(replicas, lacks_copy=True).ends_at)
 
     # --- what a server may have leased that does not know this node, or a reservation ---------------
 
@@ -280,15 +285,19 @@ class Waits(Component):
         return [row for row in rows if now < self._for_store(row, row.loss, index).ends_at]
 
     def may_others_wait(self, index: BlockIndex, now: float) -> bool:
-        """Return whether the partners of an unmet server may still wait for its leases, even if this node does not."""
+        """Return whether the partners of an unmet server may still wait for its leases, even if this node does not.
+
+        Unlike :meth:`unmet_with_leases`, this assumes the worst: full-length leases up to the server's loss.
+        """
         rows = self._losses.unmet() if now < self._ledger.leases_end_at else []
         return any(now < self._times.leases_end_at(row, index, row.lost_at()) for row in rows)
 
     def lacks_confirmation(self, index: BlockIndex, now: float) -> bool:
         """Return whether this node joined in a server's absence, and may lack that server's full-length leases."""
         if not self._context.served and self._replica_sets.unmet_members():
-            return True
+            return True  # this node is still joining, and serves no link yet
         losses = [row.loss for row in self.unmet_with_leases(index, now) if not row.is_replaced]
+        # Such leases are possible if the server may still run, or has served without a replica that runs.
         return any(loss is None or loss.uncovered_until > LONG_AGO for loss in losses)
 
     def for_reservation(self, address: Address) -> Wait:
@@ -300,7 +309,7 @@ class Waits(Component):
         rows = [
             x for x in self._ledger.rows.values() if x.is_replaced and x.is_partner and x.hosts_known_at < reserved_at
         ]
-        return self._for_rows(rows + self._losses.unmet(), self._context.pool.index_of(address))
+        return self._for_stores(rows + self._losses.unmet(), self._context.pool.index_of(address))
 
     # --- the free addresses of a member that has lost records ---------------------------------------
 
@@ -309,12 +318,12 @@ class Waits(Component):
         member = replicas.members[node]
         if member.lost_at is None or member.is_cleared:
             return NO_WAIT
-        wait = self._for_store(self._lost_row(replicas, node), Loss(member.lost_at), replicas.index)
+        wait = self._for_store(self._store_of_loss(replicas, node), Loss(member.lost_at), replicas.index)
         return wait.or_longer(self.for_lost_stores(node, replicas.index))
 
     def for_lost_stores(self, node: NodeIdentity, index: BlockIndex) -> Wait:
         """Return the wait for the stores that a server no longer has."""
-        return self._for_rows(self._ledger.lost_stores(node), index)
+        return self._for_stores(self._ledger.lost_stores(node), index)
 
     def for_own_addresses(self, replicas: ReplicaSet) -> Wait:
         """Return the wait for the addresses that this node allocates in a block."""
@@ -339,12 +348,16 @@ class Waits(Component):
         A server may have renewed the binding just before it went down or lost its store.
         """
         wait = NO_WAIT
-        # A server that was lost before the binding began cannot have renewed it.
-        began_at = LONG_AGO if lease.since is None or self._partners.has_deaf_partner else lease.since - 2 * TRANSIT_S
+        # A server that was lost before the binding began cannot have renewed it. That argument fails beside a partner
+        # that does not hear this node, since such a partner grants any client the address that it says it has.
+        began_at = LONG_AGO
+        if lease.since is not None and not self._partners.has_deaf_partner:
+            began_at = lease.since - 2 * TRANSIT_S  # the instant may stem from a delayed message
         members = replicas.members.values()
         if began_at <= replicas.lost_at and any(self._may_have_granted(each, lease, replicas) for each in members):
-            wait = self._for_members(replicas, lacks_copy=False, lease=lease)
-        # A replica set may have forgotten a lost store, or have been founded after the loss.
+            wait = self._for_lost_members(replicas, lacks_copy=False, lease=lease)
+        # The ledger may know of lost stores that the replica set has forgotten, or that were lost before its founding.
+        # After a release, only a store that was lost later can have granted the address again.
         grants_matter_from = max(began_at, lease.ending.released_at if lease.ending.is_early else LONG_AGO)
         for row in self._ledger.rows.values():
             if row.is_replaced and grants_matter_from <= row.lost_at() and self._leases.plan.is_dynamic(lease.address):
@@ -364,6 +377,6 @@ class Waits(Component):
             return False
         is_release_dated = ending.is_early and self._context.has_clock_run_since(ending.released_at)
         if not is_release_dated:
-            return True
+            return True  # there was no release, or a restart or suspension has made its time unreliable
         was_silent = peer is not None and self._partners.counts_as_off_since(peer, ending.released_at)
         return ending.released_at <= member.lost_at and not was_silent

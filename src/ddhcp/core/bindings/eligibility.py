@@ -136,13 +136,16 @@ class Eligibility(Component):
             if refusal is not None:
                 return refusal
         # A believed client replaces another client's ended binding, whose address the partner may have reused.
-        if holder is not None and is_taken(holder.state) and not (is_believed and own is None and holder.state is KEPT):
+        replaces_ended = is_believed and own is None and holder is not None and holder.state is KEPT
+        if holder is not None and is_taken(holder.state) and not replaces_ended:
             return self._check_binding(client, holder, own is not None, request_type, now)
         # A node that was no replica may have leased the address, before this one took over the block.
         may_be_leased = request_type in CLAIMS_A_LEASE and self._authority.may_have_unknown_lease(address, now)
         refusal = self._check_unbound(client, address, own is not None, request_type, is_believed, may_be_leased)
-        if refusal is not None or own is not None or may_be_leased:
+        if refusal is not None:
             return refusal
+        if own is not None or may_be_leased:
+            return None  # only an address that is new to the client is probed
         return self._check_unused(client, address, holder, request_type, now)
 
     def _check_configuration(
@@ -171,28 +174,31 @@ class Eligibility(Component):
 
         A BOOTP client gets no lease, so there is nothing to decide if the address has a record here.
         """
-        if self._authority.node_for(address, now) != SELF and (request_type is not BOOTP or holder is None):
+        needs_decision = request_type is not BOOTP or holder is None
+        if needs_decision and self._authority.node_for(address, now) != SELF:
             return Refusal.OTHER_NODE
         is_offer = request_type is OFFER or request_type is LOAN
         if not self._context.can_commit and (is_offer or request_type is LOOKUP):
-            return Refusal.NOT_AVAILABLE
+            return Refusal.NOT_AVAILABLE  # the lease could not be stored
         if is_offer and not self._lease_times.can_cover(address, min(client.lease_s, SHORTEST_GRANT_S), now):
-            return Refusal.NOT_AVAILABLE
+            return Refusal.NOT_AVAILABLE  # the block's claim ends before even the shortest lease would
         if own is None or own.state is not LEASED:
             return None
-        if request_type is RENEWING or not self._authority.is_in_doubt(address, now):
+        if request_type is RENEWING:
+            return None  # the client still uses the address, and names this node as its server
+        if not self._authority.is_in_doubt(address, now):
             return None
         # The client has a lease here, but a partner may have ended that lease while this node was away.
-        if self._authority.is_taken_over(address, now):
+        if self._authority.is_taken_over(address, now):  # a running partner serves alone, and does not hear this node
             # A rebinding client still uses the address. Any other may have released it at the partner.
             return None if request_type is REBINDING else Refusal.UNKNOWN_CLIENT
-        if self._authority.may_be_stale(own, now):
+        if self._authority.may_be_stale(own, now):  # a running partner has declared this node down, and knows better
             return Refusal.UNKNOWN_CLIENT
-        # So the address is probed. Example: this node is off, the client's lease ends, and the partner leases the
-        # address to another client. This node returns alone, and would confirm the address when the first client
-        # reboots.
+        # No partner is there to answer, so the address is probed. Example: this node is off, the client's lease ends,
+        # and the partner leases the address to another client. This node returns alone, and would confirm the address
+        # when the first client reboots.
         is_probed = request_type in (OFFER, SELECTING, REBOOTING) and self._can_probe(client)
-        return self._probe_refusal(client, address, now) if is_probed else None
+        return self._check_own_by_probe(client, address, now) if is_probed else None
 
     def _check_binding(
         self, client: Applicant, holder: Lease, is_own: bool, request_type: RequestType, now: float
@@ -226,15 +232,15 @@ class Eligibility(Component):
         if self._is_same_host(client, holder):
             if related is OTHER_IDENTIFIER:
                 return self._check_guest(client, holder, request_type, now)
-            return self._probe_refusal(client, address, now) if client.may_be_clone_of(holder) else None
+            return self._check_own_by_probe(client, address, now) if client.may_be_clone_of(holder) else None
         if client.peer is not None:
-            # Through a peer, even the same identifier is refused on other hardware. The forwarded REQUEST that follows
-            # a lookup is matched by hardware address alone.
+            # Through a peer, even the same identifier is refused on other hardware: a forwarded REQUEST carries no
+            # identifier, and is matched by hardware address alone. Only the simulator turns the safeguard off.
             return Refusal.IN_USE if self._context.has(Safeguard.CORRECT_OWNER) else None
         if not is_own:
             return Refusal.IN_USE
         # The same identifier on other hardware: a replaced interface, or a clone while the original runs.
-        return self._probe_refusal(client, address, now) if holder.state in HELD else None
+        return self._check_own_by_probe(client, address, now) if holder.state in HELD else None
 
     def _check_guest(self, client: Applicant, holder: Lease, request_type: RequestType, now: float) -> Refusal | None:
         """Decide about a client that has a reserved host's MAC address, but another client identifier.
@@ -266,8 +272,8 @@ class Eligibility(Component):
         # A renewal after a DECLINE shows that the DECLINE was forged. Another request may follow an offer from a
         # replica that had not yet received the DECLINE.
         may_be_offered = request_type in CLAIMS_A_LEASE and bool(self._replica_sets.at(holder.address).peers)
-        is_vetted = client.peer is None or applies_policy(client.peer)
-        return is_own and is_vetted and (is_renewal(request_type) or may_be_offered)
+        is_via_ddhcpd = client.peer is not None and not applies_policy(client.peer)
+        return is_own and not is_via_ddhcpd and (is_renewal(request_type) or may_be_offered)
 
     def _check_unbound(
         self,
@@ -278,11 +284,18 @@ class Eligibility(Component):
         is_believed: bool,
         may_be_leased: bool,
     ) -> Refusal | None:
-        """Step 4. An unbound address must be available, and the client must be allowed another address."""
+        """Step 4. An unbound address must be available, and the client must be allowed another address.
+
+        ``is_own``: the address was last this client's. ``may_be_leased``: a node outside the replica set may have
+        leased the address to this client.
+        """
         peer = client.peer
         is_reserved = self._leases.plan.reservation(address) is not None
-        if peer is not None and (refusal := self._check_peer(client, peer, is_own or is_reserved, request_type)):
-            return refusal
+        if peer is not None:
+            is_entitled = is_own or is_reserved
+            refusal = self._check_peer(client, peer, is_entitled, request_type)
+            if refusal is not None:
+                return refusal
         if request_type is not OFFER and self._granting.has_max_identities(client.chaddr, client.scope):
             return Refusal.TOO_MANY_IDENTITIES  # its next DISCOVER reclaims one of the others
         if is_believed:
@@ -291,7 +304,8 @@ class Eligibility(Component):
             return Refusal.NOT_AVAILABLE
         # RFC 2131 4.3.2: without a record of the client, a server remains silent. A peer offers a reserved address
         # without leaving a record here.
-        is_unknown = request_type in CLAIMS_A_LEASE and not is_own and not (is_reserved and peer is not None)
+        may_be_offered_by_peer = is_reserved and peer is not None
+        is_unknown = request_type in CLAIMS_A_LEASE and not is_own and not may_be_offered_by_peer
         return Refusal.UNKNOWN_CLIENT if is_unknown and not self._context.config.policy.authoritative else None
 
     def _check_peer(
@@ -312,6 +326,7 @@ class Eligibility(Component):
 
     def _is_available(self, client: Applicant, address: Address, request_type: RequestType, is_reserved: bool) -> bool:
         """Return whether an unbound address may go to this client, which must not already lease another one."""
+        # Step 1 has already matched the client to any reservation of the address.
         if not self._leases.is_available_to(address, client.key, client.chaddr, is_matched_by_peer=True):
             return False
         if is_reserved:
@@ -350,7 +365,7 @@ class Eligibility(Component):
         is_on_link = (peer is None or bool(peer.partner_address)) and self._probes.can_probe_scope(client.scope)
         return mode is Probe.ALWAYS and is_on_link and not is_renewal(request_type)
 
-    def _probe_refusal(self, client: Applicant, address: Address, now: float) -> Refusal | None:
+    def _check_own_by_probe(self, client: Applicant, address: Address, now: float) -> Refusal | None:
         """Refuse a client its own address if a probe is still needed, or if another device has answered the probe."""
         responder = self._probes.responder(address, now)
         if responder is None and self._probes.can_probe_scope(client.scope):
@@ -385,16 +400,18 @@ class Eligibility(Component):
             return False
         lease = self._leases.at(address)
         if lease is not None and lease.state is LEASED and client.owns(lease):
-            # If the client last renewed at the partner, the partner's configuration applied.
-            if lease.place == SELF and lease.renewed_at < lease.granted_at + SAME_GRANT_S < now:
-                return False  # the latest grant is this node's, and did not answer a duplicate of this request
-            if request_type is REBINDING and self._has_no_partner_answered(lease, now):
+            # This node answers if the latest grant is its own. A grant of a moment ago does not count, since it may
+            # have answered a duplicate of this very request.
+            is_latest_grant_ours = lease.place == SELF and lease.renewed_at < lease.granted_at + SAME_GRANT_S
+            if is_latest_grant_ours and lease.granted_at + SAME_GRANT_S < now:
+                return False
+            if request_type is REBINDING and self._is_unanswered_by_partners(lease, now):
                 return False  # no configuration allows the address, and each node would leave it to the others
         if request_type is RENEWING and (lease is None or lease.place == SELF):
             return False  # the client names this node as its server
-        return any(self._may_allow(peer, address, now) for peer in self._peers.partners.values())
+        return any(self._may_have_other_configuration(peer, address, now) for peer in self._peers.partners.values())
 
-    def _may_allow(self, peer: Peer, address: Address, now: float) -> bool:
+    def _may_have_other_configuration(self, peer: Peer, address: Address, now: float) -> bool:
         """Return whether a partner runs, and may have another configuration for an address."""
         if peer.is_unreachable:  # this node may have missed an edit while it was away
             return not self._standing.state.is_confirmed and peer.has_beacon(self._context.config.heartbeat_s, now)
@@ -402,16 +419,22 @@ class Eligibility(Component):
         # blocks, so an address in a block that this node lists too proves nothing.
         is_unknown = self._leases.plan.scope_at(address) is None and address not in self._context.served_addresses
         may_differ = plan_differs(peer) or is_unknown
-        return not peer.has_left and (peer.served is None or (peer.serves(address) and may_differ))
+        if peer.has_left:
+            return False
+        if peer.served is None:
+            return True  # the partner has yet to tell its subnets
+        return peer.serves(address) and may_differ
 
-    def _has_no_partner_answered(self, lease: Lease, now: float) -> bool:
+    def _is_unanswered_by_partners(self, lease: Lease, now: float) -> bool:
         """Return whether a lease is about to expire, although this node left the previous request to the partners."""
         last = self._decisions.latest(lease.chaddr)
         if last is None or last.reason != Refusal.PARTNER_DIFFERS.value or last.address != lease.address:
             return False
         granted_s = min(lease.term_s, lease.expires_at - lease.renewed_at)
         is_ending = now > lease.renewed_at + _T2_FRACTION * granted_s  # before that, a packet may have been lost
-        return is_ending and lease.renewed_at + SAME_GRANT_S < last.at < now - SAME_GRANT_S
+        is_unrenewed_since = lease.renewed_at + SAME_GRANT_S < last.at
+        is_earlier_request = last.at < now - SAME_GRANT_S  # rather than a duplicate of the present one
+        return is_ending and is_unrenewed_since and is_earlier_request
 
     def at_peer(self, peer: Peer, key: bytes, chaddr: bytes, address: Address) -> Applicant:
         """Describe the client for which ``peer`` asks about ``address``.

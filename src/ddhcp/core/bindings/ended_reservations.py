@@ -7,6 +7,13 @@ A therefore writes a record for the address, which is replicated and outlasts a 
 unreachable partner the address's *allocator*: the only node that may assign it. If the address is dynamic now, the
 record also holds an expired lease of a made-up "former host". Like any other, that lease is freed when the partners
 agree, or a lease time after a partner is declared down.
+
+What happens at the edit depends on the partners:
+
+* One is unreachable: the record is written at once, as above.
+* One is down or has lost its store, and its leases may still run: only the former host's lease is written.
+* All seem reachable: the address is noted. It gets the former host's lease at its block's next review, unless every
+  partner has been heard by then.
 """
 
 from __future__ import annotations
@@ -35,25 +42,25 @@ class EndedReservations(Component):
         self._losses = losses
         self._publisher = publisher
         self._unclaimed = unclaimed
-        # By block and address: when the reservation ended, until the block's next review.
-        self._unconfirmed: dict[BlockIndex, dict[Address, float]] = {}
+        # The addresses of the third case, by block, each with the time at which its reservation ended.
+        self._awaiting_partners: dict[BlockIndex, dict[Address, float]] = {}
 
     def on_ended(self, reserved_at: Mapping[Address, float], now: float) -> None:
         """React to an edit that has taken addresses from their hosts. ``reserved_at``: when each was reserved."""
+        if not self._context.has_partner:
+            return
         plan = self._leases.plan
         missing = self._missing_partners()
         has_live_partner = not all(peer.is_down for peer in self._peers.partners.values())
-        if not self._context.has_partner:
-            return
         for address in filter(plan.is_in_ranges, reserved_at):
             index = self._context.pool.index_of(address)
             lost = self._lost_stores_knowing(reserved_at[address], index, now)
             if missing:
-                self._leave_to(missing[0], address, now)
+                self._withhold_for_missing(missing[0], address, now)
             if lost:
                 self._withhold_for_lost(lost, address, now)
             elif has_live_partner and not missing:  # the partners seem reachable, but may just have failed
-                self._unconfirmed.setdefault(index, {})[address] = now
+                self._awaiting_partners.setdefault(index, {})[address] = now
                 self._replica_sets.to_review[index] = None
 
     def review(self, index: BlockIndex, now: float) -> None:
@@ -61,7 +68,7 @@ class EndedReservations(Component):
 
         The partner must have been heard since the edit, as it counts as reachable for some seconds after a failure.
         """
-        for address, ended_at in self._unconfirmed.pop(index, {}).items():
+        for address, ended_at in self._awaiting_partners.pop(index, {}).items():
             partners = self._peers.partners.values()
             is_unheard = any(peer.heard_at <= ended_at and not peer.is_down for peer in partners)
             if is_unheard and self._is_unbound_and_dynamic(address):
@@ -71,10 +78,10 @@ class EndedReservations(Component):
         """When a partner fails before it has learned of an edit, withhold the addresses whose block is not stored."""
         if not peer.partner_address or not peer.is_unreachable:
             return
-        for addresses in self._unconfirmed.values():
+        for addresses in self._awaiting_partners.values():
             for address, ended_at in addresses.items():
                 if peer.heard_at <= ended_at and self._leases.plan.is_in_ranges(address):
-                    self._leave_to(peer, address, now)
+                    self._withhold_for_missing(peer, address, now)
 
     def _missing_partners(self) -> list[Peer]:
         """Return the partners that are unreachable but not down, including a predecessor that this node never met."""
@@ -101,20 +108,23 @@ class EndedReservations(Component):
             if reserved_at < row.lost_at() or not (row.is_partner or self._losses.has_running_witness(row))
         ]
 
-    def _leave_to(self, peer: Peer, address: Address, now: float) -> None:
+    def _withhold_for_missing(self, peer: Peer, address: Address, now: float) -> None:
         """Withhold an address for an unreachable partner, which becomes its allocator unless a third node is."""
         self._unclaimed.open_with([peer], address, now)
         replicas = self._replica_sets.get(self._context.pool.index_of(address))
         if replicas is None:
-            return
+            return  # the block could not be opened, as when another node serves it
         if peer.address not in replicas.members:  # the block was claimed by a server that has not met the partner
             self._replica_sets.join(replicas, peer.address)
-        is_ours = self._leases.allocator(address) in (SELF, NOBODY) and replicas.has_live(peer.address)
-        if (lease := self._leases.binding(address)) is not None:
-            lease.since = None  # the partner may have the binding too, so its end needs agreement
+        can_pass_on = self._leases.allocator(address) in (SELF, NOBODY) and replicas.has_live(peer.address)
+        lease = self._leases.binding(address)
+        if lease is not None:
+            # A binding that began during a partner's absence can end without that partner. But this partner may have
+            # the binding too, so its beginning must count as unknown.
+            lease.since = None
         elif self._leases.plan.is_dynamic(address):
-            self._record_former_host(address, peer.address if is_ours else None, now)
-        elif is_ours:
+            self._record_former_host(address, peer.address if can_pass_on else None, now)
+        elif can_pass_on:  # the address is reserved for another host now, or excluded
             self._publisher.publish(address, REASSIGN, now, peer.address)
 
     def _withhold_for_lost(self, lost: list[Row], address: Address, now: float) -> None:
@@ -125,6 +135,7 @@ class EndedReservations(Component):
         replicas = self._replica_sets.get(self._context.pool.index_of(address))
         if replicas is None:
             return
+        # The binding ends only after the wait for the set's lost members, so list these servers as such.
         for row in lost:
             if not row.is_replaced:
                 self._replica_sets.list_loss(replicas, row.node, row.lost_at())
@@ -140,7 +151,7 @@ class EndedReservations(Component):
         ``allocator``: the address's new allocator, or None to leave that unchanged.
         """
         plan = self._leases.plan
-        ia_kind = 0  # 0 for IPv4
+        ia_kind = 0  # for IPv6, whether the former host had an address or a delegated prefix; 0 for IPv4
         if address >= FIRST_SLOT and (slot := plan.binding6(address, b"")) is not None:
             ia_kind = keys.IA_NA if slot.length == BITS else keys.IA_PD
         key = keys.for_former_host(address, ia_kind)
@@ -148,7 +159,7 @@ class EndedReservations(Component):
         lease = self._leases.bind(address, key, chaddr, KEPT, now, FORMER_HOST.encode())
         index = self._context.pool.index_of(address)
         rows = self._times.rows_with_leases(index, now) or [self._ledger.own]
-        lease.since = None
+        lease.since = None  # unknown, so that the end needs every partner's agreement
         # The binding's lease time decides for how long the address is withheld.
         lease.term_s = max([self._times.longest_of_s(row.node, index, min(now, row.lost_at())) for row in rows])
         lease.ipv6 = plan.binding6(address, key) if ia_kind else None

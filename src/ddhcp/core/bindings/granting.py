@@ -118,8 +118,9 @@ class Granting(Component):
             lease.since = now
             lease.place = SELF
             self._partners.note_bound(now)
-        self._record(lease, client, length.seconds, step, now)
-        if not step and index not in self._table.ours:
+        self._store_and_replicate(lease, client, length.seconds, step, now)
+        is_renewal = step == 0
+        if is_renewal and index not in self._table.ours:
             self._context.count("swarm.renewals_from_replica")
         if old_binding is not None:
             self._end_old_binding(old_binding, address, client, now)
@@ -155,6 +156,7 @@ class Granting(Component):
         ipv6 = client.ipv6
         if address >= FIRST_SLOT and ipv6 is None and lease.ipv6 is None:  # a forwarded request does not carry it
             ipv6 = self._leases.plan.binding6(address, key)
+        # ``describe`` ignores these empty values, which saves reading the client's name again.
         hostname, fqdn_flags = (b"", -1) if has_same_details else (client.name(), client.fqdn_flags())
         lease.describe(hostname, client.relay_info, ipv6, fqdn_flags, length.term_s)
         return lease
@@ -165,7 +167,7 @@ class Granting(Component):
         if other is not None and other.identity == key:
             self._end_old_binding(other, chosen, None, now)
 
-    def _record(self, lease: Lease, client: Applicant, granted_s: int, step: int, now: float) -> None:
+    def _store_and_replicate(self, lease: Lease, client: Applicant, granted_s: int, step: int, now: float) -> None:
         """Store and replicate a granted lease. ``step``: the increase of its record's version, 0 for a renewal."""
         place = SELF if client.peer is None else client.peer.address
         address = lease.address
@@ -174,15 +176,16 @@ class Granting(Component):
             self._publisher.report_location(lease, place, now)
         slack_s = self._context.config.renewal_slack_s
         is_changed = lease.is_unsaved() or granted_s > lease.granted_s
-        if step:
+        if step:  # no mere renewal: a new version of the record, which is stored and sent at once
             self._order.stamp(lease)
             lease.cover(granted_s, slack_s)
             self._publisher.publish(address, step, now)
             return
-        # The client may have released the lease at another member. Only a newly stored stamp shows that this grant is
-        # later.
+        # A renewal is stored only if the stored row does not cover it, or if the client is not known to be using the
+        # address. Such a client may have released the lease at another member, and only a newly stored stamp shows that
+        # this grant is later.
         may_follow_release = not client.is_renewing() and self._is_shared(address)
-        if lease.is_covered(granted_s) and not may_follow_release:  # the stored row allows for this renewal
+        if lease.is_covered(granted_s) and not may_follow_release:
             claim = self._lease_times.required_announcement(self._context.pool.index_of(address), granted_s, now)
             self._context.effects.append(ProlongLease(address, claim))
         else:
@@ -193,10 +196,11 @@ class Granting(Component):
         # has another configuration. Such a partner answers for the lease while it assumes that it made the last grant.
         partners = self._peers.partners
         is_move_urgent = has_moved and (not partners or any(map(plan_differs, partners.values())))
-        if is_changed or lease.is_pending or is_move_urgent or (may_follow_release and place == SELF):
+        is_stamp_urgent = may_follow_release and place == SELF
+        if is_changed or lease.is_pending or is_move_urgent or is_stamp_urgent:
             self._publisher.send(address, now)
         else:
-            self._publisher.send_renewal(lease, now)
+            self._publisher.send_renewal(lease, now)  # later, in a batch
 
     def _is_shared(self, address: Address) -> bool:
         """Return whether another node stores an address's record, even one that is down."""
@@ -206,6 +210,7 @@ class Granting(Component):
         """Store and replicate who the client of a running lease is, and where, without prolonging the lease."""
         if lease.ipv6 != ipv6 and self._authority.node_for(lease.address, now) == SELF:
             if lease.identity != key:  # a peer grants a reserved slot knowing only a digest of the client's key
+                # ``bind`` resets these two fields for a new key, but the grant is the same.
                 granted_s = lease.granted_s
                 renewed_at = lease.renewed_at
                 self._leases.bind(lease.address, key, lease.chaddr, LEASED, lease.expires_at, lease.hostname)
@@ -231,13 +236,18 @@ class Granting(Component):
         return 0 < most <= self._leases.taken_by(chaddr, scope)
 
     def _end_old_binding(self, other: Lease, chosen: Address, client: Applicant | None, now: float) -> None:
-        """End a client's old binding after it has chosen another address in the same subnet (RFC 2131 2.1)."""
+        """End a client's old binding after it has chosen another address in the same subnet (RFC 2131 2.1).
+
+        ``client`` is None in the call from :meth:`leave_former`.
+        """
         if other.state is OFFERED:
             self._leases.withdraw_offer(other)
         elif other.state is LEASED:
             # A DHCPv6 client uses its old lease until the Reply, whose sender then calls ``leave_former``.
-            if chosen >= FIRST_SLOT and client is not None and (client.peer is None or client.peer.partner_address):
-                return
+            if chosen >= FIRST_SLOT and client is not None:
+                is_here_or_at_partner = client.peer is None or bool(client.peer.partner_address)
+                if is_here_or_at_partner:
+                    return
             # If the client may return to the old address, another member's grant of it may be on its way. The release
             # then counts as older than such a grant.
             host = self._leases.plan.reservation(other.address)
@@ -250,6 +260,8 @@ class Granting(Component):
         plan = self._leases.plan
         if chosen >= FIRST_SLOT:  # a DHCPv6 client keeps the old address if the Reply is lost
             return False
-        is_allowed = plan.is_in_ranges(other.address) or plan.reservation(other.address) is not None
-        is_alike = not any(plan_differs(peer) for peer in self._replica_sets.at(other.address).peers)
-        return is_alike and (plan.reservation(chosen) is not None or not is_allowed)
+        if any(plan_differs(peer) for peer in self._replica_sets.at(other.address).peers):
+            return False  # a member with another configuration may still allow the old address
+        if plan.reservation(chosen) is not None:
+            return True  # the client moves to its reserved address
+        return not plan.is_in_ranges(other.address) and plan.reservation(other.address) is None

@@ -146,8 +146,9 @@ class LeaseTimes(Component):
             length.limit(LONGEST_GRANT_S, OLDER_NODES)
         # An offer from this node's own block ignores the claim, which will be prolonged before the ACK.
         if purpose is TO_GRANT or not self._context.link_up or index not in self._table.ours:
-            claimed_s = self._covered_s(index, length.seconds, now)
-            length.limit(claimed_s if claimed_s >= min(length.seconds, SHORTEST_GRANT_S) else 0, CLAIM_ENDS)
+            claimed_s = self._allowed_by_claim_s(index, length.seconds, now)
+            is_worth_granting = claimed_s >= min(length.seconds, SHORTEST_GRANT_S)
+            length.limit(claimed_s if is_worth_granting else 0, CLAIM_ENDS)
         if self._authority.is_taken_over(address, now):  # a partner serves alone, and would not learn of a longer lease
             length.limit(_certain_rest_s(holder, now), TAKEN_OVER)
         length.is_pending = self._is_pending(client, address, holder, length.term_s, now)
@@ -158,7 +159,9 @@ class LeaseTimes(Component):
     def limit_to_lead_time(self, length: Length, address: Address) -> None:
         """Shorten a lease that no replica has stored (MCLT, RFC 8156 4.4)."""
         length.limit(self._times.lead_s, LEAD_TIME)
-        if self._exceeds(DEFAULT, address, length.seconds):  # the replicas may have the binding with a shorter term
+        if self._exceeds_agreed(
+            DEFAULT, address, length.seconds
+        ):  # the replicas may have the binding with a shorter term
             length.limit(self._times.agreed_s(DEFAULT, address), PARTNER_LEASE_TIME)
 
     def granted_elsewhere(self, client: Applicant, address: Address, granted_s: int, now: float) -> Length:
@@ -194,8 +197,9 @@ class LeaseTimes(Component):
         That is decided at the offer, and the ACK follows the offer.
         """
         if holder is not None and client.owns(holder):
-            if holder.granted_s != FIRST_LEASE_S:
+            if holder.granted_s != FIRST_LEASE_S:  # ``Granting.offer`` marks the offer of a short lease in this field
                 return False
+            # The mark holds for the first REQUEST and its retransmissions, and not for a renewal.
             return holder.state is OFFERED or (holder.since is not None and now < holder.since + REPEATED_S)
         plan = self._leases.plan
         return plan.reservation(address) is None and self._usage.is_scarce(plan.scope_at(address) or HOME_SCOPE, now)
@@ -203,11 +207,16 @@ class LeaseTimes(Component):
     def _is_pending(self, client: Applicant, address: Address, holder: Lease | None, term_s: int, now: float) -> bool:
         """Return whether a lease needs a replica, because it would outlast the wait after this node's loss."""
         if holder is not None and not begins_binding(client, holder):
-            needs_replica = holder.is_pending or (term_s > holder.term_s and self._exceeds(DEFAULT, address, term_s))
+            # For a binding that they have stored, the replicas allow for its term or the default, whichever is longer.
+            needs_replica = holder.is_pending or (
+                term_s > holder.term_s and self._exceeds_agreed(DEFAULT, address, term_s)
+            )
         elif self._context.config.replicas_before_ack > 0:
             needs_replica = True
         elif term_s <= self._times.lead_s or self._is_known_host(address, now):
-            needs_replica = self._exceeds(LONGEST, address, term_s)
+            # A new lease is safe without a replica if it is short or its address is reserved, unless the partners do
+            # not know of such a lease time.
+            needs_replica = self._exceeds_agreed(LONGEST, address, term_s)
         else:
             needs_replica = True
         return needs_replica and self._partners.need_lead_time(self._replica_sets.at(address), now)
@@ -216,7 +225,7 @@ class LeaseTimes(Component):
         """Return whether all nodes know an address's reservation, so that none would give it to another client."""
         return self._authority.is_reserved_everywhere(address, self._replica_sets.at(address), now)
 
-    def _exceeds(self, kind: int, address: Address, seconds: int) -> bool:
+    def _exceeds_agreed(self, kind: int, address: Address, seconds: int) -> bool:
         """Return whether a lease in a dynamic range is longer than the partners expect of this node.
 
         ``kind``: which of the lease times that they have stored applies, the ``DEFAULT`` or the ``LONGEST``.
@@ -243,7 +252,11 @@ class LeaseTimes(Component):
         return self._context.pool.is_home(index) and self.has_older_nodes(now)
 
     def is_capped(self, index: BlockIndex, now: float) -> bool:
-        """Return whether leases in an address block must end before its claim does."""
+        """Return whether leases in an address block must end before its claim does.
+
+        Normally the other nodes stay out of a block even after its claim has ended. That does not hold with etcd,
+        beside classic or older nodes, or while this node's server link is down.
+        """
         is_defended = self._context.link_up and self._claims.is_defended_by_peers
         return not is_defended or self._is_beside_older_nodes(index, now)
 
@@ -252,8 +265,10 @@ class LeaseTimes(Component):
         index = self._context.pool.index_of(address)
         block = self._table.ours.get(index)
         if block is None:
-            return self._replica_limit_s(index, lease_s, now) >= lease_s
-        return self._context.link_up or block.expires_at >= now + lease_s + self._announcer.margin_s(block, now)
+            return self._allowed_by_peers_claim_s(index, lease_s, now) >= lease_s
+        if self._context.link_up:
+            return True  # this node can prolong its claim
+        return block.expires_at >= now + lease_s + self._announcer.margin_s(block, now)
 
     def _claim_needed_s(self, index: BlockIndex, lease_s: int, now: float) -> int:
         """Return how long a block's claim must last for a lease of ``lease_s`` seconds."""
@@ -261,19 +276,20 @@ class LeaseTimes(Component):
             return min(lease_s, LONGEST_GRANT_S)
         return COVERS_ANY_LEASE_S
 
-    def _covered_s(self, index: BlockIndex, lease_s: int, now: float) -> int:
+    def _allowed_by_claim_s(self, index: BlockIndex, lease_s: int, now: float) -> int:
         """Return how many seconds of a lease the block's present claim allows."""
         block = self._table.ours.get(index)
         if block is None:
-            return self._replica_limit_s(index, lease_s, now)
+            return self._allowed_by_peers_claim_s(index, lease_s, now)
         needed_s = self._claim_needed_s(index, lease_s, now)
         covered_s = self._announcer.covered_s(block, needed_s, now)
         if covered_s < needed_s or needed_s == lease_s:
             return covered_s
-        # The claim is long enough for any lease, so only the lifetime of an etcd registration limits this one.
+        # The lease is longer than the claim, but the claim has the length that suffices for any lease. So only the
+        # lifetime of an etcd registration limits the lease.
         return int(max(covered_s, min(lease_s, self._claims.left_s(index, now) - CLAIM_MARGIN_S)))
 
-    def _replica_limit_s(self, index: BlockIndex, lease_s: int, now: float) -> int:
+    def _allowed_by_peers_claim_s(self, index: BlockIndex, lease_s: int, now: float) -> int:
         """Return how many seconds of a lease this node may grant in a block that another node claims."""
         block = self._table.get(index)
         if block is None or block.state is not BlockState.CLAIMED:

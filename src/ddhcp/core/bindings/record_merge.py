@@ -11,6 +11,7 @@ binding is KEPT if it has ended here, but is not yet free. A *stamp* numbers a m
 from __future__ import annotations
 
 import logging
+from typing import Final
 
 from ...dhcp import keys
 from ...primitives.identifiers import NodeIdentity
@@ -34,6 +35,10 @@ from .grant_order import (
 )
 from .record_publisher import LATEST_RENEWAL_S, REAFFIRM, REASSIGN, Publisher
 
+# Prefixes for the order of concurrent records. Both sort above a node's address, which stands for a free record.
+_BOUND: Final = b"\xff\0"
+_DECLINED: Final = b"\xff\1"
+
 
 class RecordMerger(Component):
     """Merges lease records received from replicas into the lease table."""
@@ -50,20 +55,20 @@ class RecordMerger(Component):
             self._context.count("swarm.drop.replica-refused")
             return False
         ours = self._leases.binding(record.address)
-        order = self._compare(record, ours)
-        if order and ours is not None and self._is_duplicate(ours, record):
+        senders_lead = self._compare(record, ours)
+        if senders_lead and ours is not None and self._is_duplicate(ours, record):
             index = self._context.pool.index_of(record.address)
             self._context.log(logging.WARNING, "addresses-contested", block=index, addresses=1)
             until = min(ours.expires_at, now + record.remaining_s)
             self._decisions.outcomes.contest(record.address, (ours.chaddr, record.chaddr), until, now)
-        if order < 0:  # this node's record is newer, but the sender may have renewed the lease
+        if senders_lead < 0:  # this node's record is newer, but the sender may have renewed the lease
             is_running = record.state == wire.RECORD_LEASED
             if ours is not None and is_running and relation(ours, record.identity, record.chaddr).owns:
-                self._on_renewed(ours, record, sender, now)
+                self._merge_expiry(ours, record, sender, now)
             return True
-        if order > 0:  # the sender's record is newer
-            # Keep the lease, under a generation above the sender's.
-            if ours is not None and self._is_still_in_use(ours, record, now):
+        if senders_lead > 0:  # the sender's record is newer
+            if ours is not None and self._wins_over_newer(ours, record, now):
+                # Keep the lease, and send it to all members under a generation above the sender's.
                 self._leases.set_version(record.address, record.generation, self._allocator_of(record))
                 self._publisher.publish(record.address, REAFFIRM, now)
                 return False
@@ -72,52 +77,55 @@ class RecordMerger(Component):
         elif ours is not None and (record.state == wire.RECORD_LEASED or self._has_agreed_too_soon(ours, record, now)):
             # Both have the same version, so only the expiry can differ.
             known_stamps = ours.peer_stamps
-            self._on_renewed(ours, record, sender, now)
-            # A member that has stamped its leases after an upgrade has not learned this node's stamps either.
+            self._merge_expiry(ours, record, sender, now)
+            # A new stamp without a known grant: the sender has stamped its stored leases after an upgrade, and so has
+            # not learned this node's stamps either.
             lacks_stamp = ours.peer_stamps != known_stamps and not record.flags & wire.IS_CONFIRMED
             return ours.ending.has_agreed or lacks_stamp
+        # Both nodes now have the same version. What remains is the sender's part in agreeing on the binding's end.
         if ours is None:
             return False
         if record.flags & wire.PROPOSES_END:
             self._agreement.on_proposal(ours, record)
         if record.flags & wire.HAS_AGREED:
             self._agreement.on_agreed(ours, record, sender, now)
-        return bool(record.flags & wire.PROPOSES_END)
+        return bool(record.flags & wire.PROPOSES_END)  # this node's record answers the proposal
 
     def _compare(self, record: AddressRecord, ours: Lease | None) -> int:
         """Return a positive number if a peer's lease ``record`` is newer than this node's, negative if older."""
         difference = record.generation - self._leases.generation(record.address)
-        if difference or not record.generation:
+        if difference or not record.generation:  # at generation 0, neither node has a record
             return difference
         # Equal generations: the changes were concurrent. Any order will do, if all nodes use the same one and a binding
-        # wins over a free address. So compare byte strings: a declined binding sorts above another binding, and both
-        # above a bare allocator.
+        # wins over a free address. So compare byte strings made of the state, the allocator and the client.
         theirs: bytes = record.allocator
         if record.state != wire.RECORD_FREE:
-            theirs = (b"\xff\1" if record.state == wire.RECORD_DECLINED else b"\xff\0") + theirs + record.identity
+            theirs = (_DECLINED if record.state == wire.RECORD_DECLINED else _BOUND) + theirs + record.identity
         own: bytes = self._leases.allocator(record.address) or self._context.address
         if ours is not None:
-            own = (b"\xff\1" if ours.state is DECLINED else b"\xff\0") + own + ours.identity
+            own = (_DECLINED if ours.state is DECLINED else _BOUND) + own + ours.identity
         return (theirs > own) - (theirs < own)
 
     def _is_duplicate(self, ours: Lease, record: AddressRecord) -> bool:
         """Return whether two clients hold the address, rather than one record being stale."""
-        if ours.state is not LEASED or record.state != wire.RECORD_LEASED or self._is_one_holder(ours, record):
+        if ours.state is not LEASED or record.state != wire.RECORD_LEASED or self._names_same_host(ours, record):
             return False
         ahead = record.generation - self._leases.generation(record.address)
         if abs(ahead) < 2 * REASSIGN:  # too close for the address to have been freed and bound again
             return True
         # The record with the lower generation is merely stale, unless its node has seen a grant since its start.
-        return ours.renewed_at > LONG_AGO if ahead > 0 else bool(record.flags & wire.IS_CONFIRMED)
+        if ahead > 0:
+            return ours.renewed_at > LONG_AGO
+        return bool(record.flags & wire.IS_CONFIRMED)
 
-    def _is_one_holder(self, ours: Lease, record: AddressRecord) -> bool:
+    def _names_same_host(self, ours: Lease, record: AddressRecord) -> bool:
         """Return whether a record names a lease's client, or another identity of the host that has it reserved."""
         reservation = self._leases.plan.reservation(ours.address)
         if reservation is None or not reservation.recognises(record.identity, record.chaddr):
             return relation(ours, record.identity, record.chaddr).owns
         return relation(ours, record.identity, record.chaddr, reservation).is_same_host
 
-    def _is_still_in_use(self, ours: Lease, record: AddressRecord, now: float) -> bool:
+    def _wins_over_newer(self, ours: Lease, record: AddressRecord, now: float) -> bool:
         """Return whether this node's running lease wins over a peer's newer record.
 
         An address is reused without this node's agreement only after this node was declared down, or after two nodes
@@ -129,15 +137,20 @@ class RecordMerger(Component):
         if record.state == wire.RECORD_DECLINED:
             # The sender lacked the lease, so its conflict probe may have found this very client.
             is_found = record.identity in (keys.for_conflict(ours.chaddr), keys.for_conflict(UNIDENTIFIED))
-            return is_found or (self._is_one_holder(ours, record) and was_granted_after_decline(ours, record, now))
+            return is_found or (self._names_same_host(ours, record) and was_granted_after_decline(ours, record, now))
         # A grant from before a start or a suspension cannot be dated, so anything may have followed it.
-        is_confirmed = ours.renewed_at > self._context.absence.clock_resumed_at
-        is_same_client = self._is_one_holder(ours, record)
+        is_dated_here = ours.renewed_at > self._context.absence.clock_resumed_at
+        is_same_client = self._names_same_host(ours, record)
         if record.state == wire.RECORD_FREE:
-            return is_confirmed or not (is_same_client and record.flags & wire.IS_RELEASED)
-        is_dated = record.flags & wire.IS_CONFIRMED and not record.flags & wire.IS_AGE_OF_GRANT
-        is_better_known = is_confirmed and not is_dated
-        return (record.state == wire.RECORD_ENDED or is_better_known) and not is_same_client
+            has_client_released = is_same_client and bool(record.flags & wire.IS_RELEASED)
+            return is_dated_here or not has_client_released
+        if is_same_client:
+            return False  # the client keeps its address under the sender's record too
+        if record.state == wire.RECORD_ENDED:
+            return True
+        # Two clients have running leases. This node's wins only if the sender cannot date its own, and this node can.
+        is_dated_there = bool(record.flags & wire.IS_CONFIRMED) and not record.flags & wire.IS_AGE_OF_GRANT
+        return is_dated_here and not is_dated_there
 
     def _release_stands(self, ours: Lease, record: AddressRecord, sender: NodeIdentity, now: float) -> bool:
         """Return whether a record is of a binding that was released here, and shows no grant after that."""
@@ -156,6 +169,7 @@ class RecordMerger(Component):
         return is_granted_after(record, ours.ending.released_at + 2 * TRANSIT_S, now)
 
     def _allocator_of(self, record: AddressRecord) -> NodeIdentity:
+        """Return a record's allocator as the lease table names it."""
         if record.allocator == self._context.address:
             return SELF
         peer = self._peers.get(record.allocator)
@@ -183,12 +197,12 @@ class RecordMerger(Component):
     def _adopt_free(self, record: AddressRecord, now: float) -> None:
         """Replace this node's binding by a peer's record of a free address, and remember its last client."""
         leases = self._leases
-        is_ours = record.allocator == self._context.address
+        is_allocator = record.allocator == self._context.address
         lease = leases.at(record.address)
-        if lease is not None and lease.state is OFFERED and (is_ours or leases.plan.reservation(record.address)):
+        if lease is not None and lease.state is OFFERED and (is_allocator or leases.plan.reservation(record.address)):
             return  # this node may offer the address, so its offer stays
         if lease is not None:
-            if lease.state is DECLINED and is_ours:
+            if lease.state is DECLINED and is_allocator:
                 leases.mark_for_probe(record.address)
             leases.forget(lease)
         if keys.names_client(record.identity):
@@ -198,17 +212,20 @@ class RecordMerger(Component):
             former.relay_info, former.ipv6 = read_relay_field(record.address, record.identity, record.relay_info)
             leases.remember(former)
         self._replica_sets.to_review[self._context.pool.index_of(record.address)] = None
-        if is_ours:
+        if is_allocator:
             self._context.internal_events.append(AddressesFree())
 
     def _adopt_binding(self, record: AddressRecord, previous: Lease | None, sender: NodeIdentity, now: float) -> None:
         """Store a binding received from a replica. ``previous``: this node's older one for the same client."""
+        # A lease that runs here stays running, even if it has ended at the sender.
         was_running = previous is not None and previous.state is LEASED
         state = LEASED if record.state == wire.RECORD_LEASED or was_running else KEPT
         if record.state == wire.RECORD_DECLINED:
             state = DECLINED
         replaced = self._leases.binding(record.address)
         expires_at = now + record.remaining_s
+        # The address stays taken for as long as the replaced binding may run. But the expiry of an ended or declined
+        # binding includes a margin or a quarantine, which must not become the time of a running lease.
         if replaced is not None and (replaced.state is LEASED or state is not LEASED):
             expires_at = max(expires_at, replaced.expires_at)
         offer = self._leases.other_binding(record.address, record.identity)
@@ -217,11 +234,10 @@ class RecordMerger(Component):
         lease = self._leases.bind(record.address, record.identity, record.chaddr, state, expires_at)
         self._agreement.on_adopted(lease, record)
         self._order.learn(lease, record, sender)
-        lease.is_pending = False
+        lease.is_pending = False  # two nodes have the lease now
         if previous is None:
-            # Whether ``age_s`` tells when the binding began.
-            is_dated = record.age_s > 0 and not record.flags & wire.IS_AGE_OF_GRANT
-            lease.since = now - record.age_s if is_dated else None
+            is_age_of_binding = record.age_s > 0 and not record.flags & wire.IS_AGE_OF_GRANT
+            lease.since = now - record.age_s if is_age_of_binding else None
             lease.place = sender
         self._copy_details(lease, record, sender, now)
         if state is LEASED:
@@ -229,8 +245,8 @@ class RecordMerger(Component):
         elif state is DECLINED:
             self._leases.extend_quarantine(record.address, expires_at)
 
-    def _on_renewed(self, lease: Lease, record: AddressRecord, sender: NodeIdentity, now: float) -> None:
-        """Update a lease's expiry from a replica at which it is active."""
+    def _merge_expiry(self, lease: Lease, record: AddressRecord, sender: NodeIdentity, now: float) -> None:
+        """Apply a member's record that shows the same binding as running: take its expiry, unless a release stands."""
         expires_at = now + record.remaining_s
         was_running = lease.state is LEASED
         granted_at = now - record.granted_ago_ms / 1000
@@ -242,7 +258,8 @@ class RecordMerger(Component):
             self._agreement.on_client_returned(lease, expires_at, now)
         has_new_stamp = lease.state is not DECLINED and self._order.learn(lease, record, sender)
         is_later_grant = bool(record.flags & wire.IS_OWN_GRANT) and granted_at >= lease.renewed_at
-        if was_running and expires_at <= lease.expires_at + ROUNDING_S and not is_later_grant:
+        is_expiry_known = expires_at <= lease.expires_at + ROUNDING_S and not is_later_grant
+        if was_running and is_expiry_known:
             if has_new_stamp:
                 self._publisher.save(lease.address)
             return
@@ -250,7 +267,7 @@ class RecordMerger(Component):
             self._follow_lowered_term(lease, record, granted_at, expires_at)
         self._leases.extend(lease, max(expires_at, now + 1))
         self._copy_details(lease, record, sender, now)
-        is_covered = lease.is_covered(record.remaining_s)
+        is_covered = lease.is_covered(record.remaining_s)  # the stored row allows for this renewal, and needs no write
         if lease.state is LEASED and not is_covered:
             lease.cover(max(record.remaining_s, lease.granted_s), self._slack_s(record))
         if has_new_stamp or not is_covered:

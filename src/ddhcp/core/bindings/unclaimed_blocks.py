@@ -36,36 +36,49 @@ class UnclaimedBlocks(Component):
     def open_reserved(self, address: Address, now: float) -> None:
         """Begin to store the block of a reserved address if it is unclaimed, or its owner is an unreachable partner."""
         index = self._context.pool.index_of(address)
-        if self._is_unserved(index, now) and self._authority.is_reserved_everywhere(address, None, now):
+        if self._may_open(index, now) and self._authority.is_reserved_everywhere(address, None, now):
             owner = self._authority.owner_address(index)
             self._open(index, [peer for peer in self._peers.partners.values() if peer.address == owner])
 
     def open_for_belief(self, address: Address, now: float) -> None:
-        """Begin to store the block of an address that a silent partner may have claimed and leased unnoticed."""
+        """Begin to store the block of an address that a silent partner may have claimed and leased unnoticed.
+
+        This grants nothing. ``Authority.believes`` then decides about the client, which it can only in a stored block.
+        """
         index = self._context.pool.index_of(address)
-        if self._leases.has_block(index) or not self._authority.may_believe(address):
+        if self._leases.has_block(index) or not self._authority.is_belief_possible(address):
             return
-        if self._is_unserved(index, now) and self._partners.believes(self._authority.owner_address(index), now):
+        owner = self._authority.owner_address(index)  # None for an unclaimed block, which any partner may have claimed
+        if self._may_open(index, now) and self._partners.may_have_granted_unseen(owner, now):
             self._open(index, [peer for peer in self._peers.partners.values() if not peer.is_down])
 
     def open_with(self, partners: list[Peer], address: Address, now: float) -> None:
         """Begin to store the block of an address with these partners, unless a reachable node serves that block."""
         index = self._context.pool.index_of(address)
-        if self._is_unserved(index, now):
+        if self._may_open(index, now):
             self._open(index, partners)
 
-    def _is_unserved(self, index: BlockIndex, now: float) -> bool:
-        """Return whether this node does not store a block, and its owner is nobody or an unreachable partner."""
-        if self._leases.has_block(index) or self._lease_times.is_capped(index, now):
+    def _may_open(self, index: BlockIndex, now: float) -> bool:
+        """Return whether this node may begin to store a block without a claim, as no reachable node serves it."""
+        if self._leases.has_block(index):
             return False
-        if self._learning.is_running and self._standing.state.is_confirmed:
-            return False  # this node has just started, and may not have heard the block's claim yet
+        if self._lease_times.is_capped(index, now):
+            return False  # leases here must end before the block's claim does, so there must be a claim
+        # A node that has just started may not have heard the block's claim yet, and so listens first. The exception is
+        # a node that is back from an absence, and has yet to synchronise with its partners.
+        is_back_from_absence = not self._standing.state.is_confirmed
+        if self._learning.is_running and not is_back_from_absence:
+            return False
         block = self._table.get(index)
-        partner = self._peers.partners.get(self._authority.owner_address(index) or NO_PEER)
-        is_unclaimed = block is None or (
-            block.state in (BlockState.TENTATIVE, BlockState.CLAIMING) and not block.orphan_until
-        )
-        return is_unclaimed or (partner is not None and partner.is_unreachable)
+        if block is None:
+            return True
+        # A block that some node only inquires about has no owner yet. But if it is an orphan, the leases of its former
+        # owner may still run.
+        is_only_inquired = block.state in (BlockState.TENTATIVE, BlockState.CLAIMING)
+        if is_only_inquired and not block.orphan_until:
+            return True
+        owning_partner = self._peers.partners.get(self._authority.owner_address(index) or NO_PEER)
+        return owning_partner is not None and owning_partner.is_unreachable
 
     def _open(self, index: BlockIndex, members: list[Peer]) -> None:
         """Create the replica set of an unclaimed block, with these other members."""

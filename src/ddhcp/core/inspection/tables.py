@@ -342,7 +342,7 @@ class Inspection(Component):
 
     def believes_clients(self, now: float) -> bool:
         """Return whether a client may renew an address that this node does not know, because a partner is silent."""
-        return self._partners.believes(None, now)
+        return self._partners.may_have_granted_unseen(None, now)
 
     def sighting(self, address: Address) -> Sighting:
         """Return where and when the client of ``address`` was last seen."""
