@@ -66,7 +66,7 @@ class Absences(Component):
 
     def catch_up(self, now: float) -> None:
         """Notice a pause of the process, and the end of a wait. Called before every event."""
-        if now > self._channels.deadline() + PAUSED_S:
+        if now > self._channels.deadline() + PAUSED_S:  # a heartbeat or retransmission is long overdue
             self.on_absence(Cause.PAUSE, now, now - self._channels.deadline())
             self._channels.run(now)
         if now >= self._standing.ends_at:
@@ -79,30 +79,13 @@ class Absences(Component):
         """
         context = self._context
         sets = self._replica_sets
-        absence = context.absence
-        is_unregistered = cause is Cause.UNREGISTERED
-        absence.ended_at = now
-        clock_stopped_s = absent_s if cause is Cause.CLOCK_STOP else 0.0
+        context.absence.ended_at = now
         if not context.config.has_registry:
             self._lower_standing(cause, absent_s, now)
         if cause is Cause.CLOCK_STOP:
-            absence.clock_stopped_s += clock_stopped_s
-            absence.clock_resumed_at = now
-            if clock_stopped_s > context.claim_lifetime_s / 2:
-                # Peers may have given this node up, since its last message may be much older than the stop.
-                absence.bypassed_until = now + context.claim_lifetime_s
-        # A node with a partner is not fenced: its clock may merely have been stepped, and it may be its clients' only
-        # server.
-        is_timed_out = clock_stopped_s > context.claim_lifetime_s and not context.has_partner
-        for replicas in sets.all():
-            if is_unregistered:
-                # Readmit the members that were down, if etcd lists them again.
-                returned = [node for node in replicas.members if node in context.nodes and not replicas.has_live(node)]
-                for node in returned:
-                    sets.join(replicas, node)
-            if is_unregistered or (is_timed_out and not all(peer.has_left for peer in replicas.peers)):
-                # One member may have seen this node unregistered although another did not.
-                sets.fence(replicas, needs_all=context.config.has_registry)
+            self._note_clock_stop(absent_s, now)
+        elif cause is Cause.UNREGISTERED:
+            self._readmit_and_fence()
         self._channels.reconnect(now)
         self._detector.send_beacons(now)  # the answers arrive before the partners count as unreachable
         for replicas in sets.all():
@@ -112,7 +95,34 @@ class Absences(Component):
             # The claims may have expired during the stop. That matters only if there are nodes other than partners: a
             # partner stores the blocks, so it needs no claim to keep out.
             has_outsiders = context.config.has_registry or not self._peers.are_all_partners(MAX_PARTNERS)
-            self._ownership.on_clock_stop(clock_stopped_s if has_outsiders else 0.0, now)
+            self._ownership.on_clock_stop(absent_s if has_outsiders else 0.0, now)
+
+    def _note_clock_stop(self, stopped_s: float, now: float) -> None:
+        """Record for how long the clock stood still. If that was longer than a claim lasts, fence the blocks."""
+        context = self._context
+        absence = context.absence
+        absence.clock_stopped_s += stopped_s
+        absence.clock_resumed_at = now
+        if stopped_s > context.claim_lifetime_s / 2:
+            # Peers may have given this node up, since its last message may be much older than the stop.
+            absence.bypassed_until = now + context.claim_lifetime_s
+        # A node with a partner is not fenced: its clock may merely have been stepped, and it may be its clients' only
+        # server.
+        if stopped_s > context.claim_lifetime_s and not context.has_partner:
+            for replicas in self._replica_sets.all():
+                if not all(peer.has_left for peer in replicas.peers):
+                    self._replica_sets.fence(replicas, needs_all=context.config.has_registry)
+
+    def _readmit_and_fence(self) -> None:
+        """After this node's etcd registration has lapsed, readmit the members that etcd lists, and fence all blocks."""
+        context = self._context
+        sets = self._replica_sets
+        for replicas in sets.all():
+            returned = [node for node in replicas.members if node in context.nodes and not replicas.has_live(node)]
+            for node in returned:
+                sets.join(replicas, node)
+            # All members must answer, as one may have seen this node unregistered although another did not.
+            sets.fence(replicas, needs_all=context.config.has_registry)
 
     # --- a node that has forgotten its partners ----------------------------------------------------
 
@@ -122,7 +132,9 @@ class Absences(Component):
         absent_s = self._standing.absent_s(now)
         if event.node is None and not event.leases:
             self._empty_until = now + GRACE_S
-        if event.is_damaged or (standing.has_forgotten(now) and absent_s == math.inf):
+        # An earlier run that waited for a forgotten partner, and was never confirmed, has stored no time of running.
+        was_still_waiting = standing.has_forgotten(now) and absent_s == math.inf
+        if event.is_damaged or was_still_waiting:
             self.on_unknown_partner(now)
         self.on_absence(Cause.START, now, absent_s)
 
@@ -147,7 +159,9 @@ class Absences(Component):
         self._standing.note_forgotten(now)
         if not was_waiting:
             self._supervisor.review_all()
-        if self._context.address != UNKNOWN_ADDRESS and (not was_waiting or now >= self._noted_at + GRACE_S):
+        # Store the wait, so that it outlasts a restart; but not for every beacon, and not before there is an identity.
+        is_write_due = not was_waiting or now >= self._noted_at + GRACE_S
+        if is_write_due and self._context.address != UNKNOWN_ADDRESS:
             self.note_alive(now)
 
     def _review_forgotten(self, now: float) -> None:
@@ -163,11 +177,12 @@ class Absences(Component):
         has_synchronised = any(self._channels.has_compared(peer, self._context.started_at) for peer in partners)
         # If this node has claimed blocks without its partner, they are synchronised only once the partner's competing
         # claims are known.
-        if is_in_mesh or (has_synchronised and (is_introduced or not self._table.ours)):
+        are_claims_settled = is_introduced or not self._table.ours
+        if is_in_mesh or (has_synchronised and are_claims_settled):
             self.overrule(now)
 
     def overrule(self, now: float) -> None:
-        """Stop waiting for the partners, whether this node knows them or has forgotten them."""
+        """Like :meth:`end_wait`, and also stop allowing for a partner that this node may have forgotten."""
         self._empty_until = LONG_AGO
         self.end_wait(now)
         if self._standing.has_forgotten(now):
@@ -187,16 +202,18 @@ class Absences(Component):
         if cause is Cause.CLOCK_STOP:  # after a mere step of the clock, a dead partner's clients must not wait
             partners = [peer for peer in partners if not peer.is_unreachable]
         is_back_from_stop = cause is Cause.START and standing.is_back_from_stop
-        if is_back_from_stop:  # the commit shows a partner of version 0.5 that this process has run
+        if is_back_from_stop:  # a higher commit sequence shows a partner of version 0.5 that this process has run
             self._data_loss.sequence(now)
         # A partner takes over no sooner than the lead time. If all partners have stopped cleanly, it takes a whole
         # lease time.
         are_stopped = all(map(self._partners.is_stopped, partners))
         takeover_s = context.longest_term_s if are_stopped else self._times.lead_s
-        is_long = absent_s > max(takeover_s, 2 * MIN_NOTE_INTERVAL_S)
+        is_long = absent_s > max(takeover_s, 2 * MIN_NOTE_INTERVAL_S)  # ``absent_s`` is no more exact than the notes
         # Version 0.4 counts a partner as down as soon as it has stopped.
         is_replaced = is_back_from_stop and not all(map(takes_handovers, partners))
-        if (partners and (is_long or is_replaced)) or (cause is Cause.NEW_ADDRESS and context.has_partner):
+        may_be_declared_down = bool(partners) and (is_long or is_replaced)
+        may_be_clone = cause is Cause.NEW_ADDRESS and context.has_partner
+        if may_be_declared_down or may_be_clone:
             standing.wait(now)
             self.note_alive(now)
         elif is_back_from_stop:
@@ -212,9 +229,10 @@ class Absences(Component):
             if before is not DEMOTED:
                 standing.demote(now)
         elif before is DEMOTED and any(peer.takeover_rank for peer in self._peers.partners.values()):
-            standing.serve_alone(now)  # that partner has taken over, so a longer wait applies
+            # The partner has fallen silent after a takeover. This node's addresses wait for a lease time anyway.
+            standing.serve_alone(now)
         elif before is DEMOTED:
-            standing.wait(now)
+            standing.wait(now)  # the partner no longer demotes this node, and gets the usual time to answer
         if not standing.state.is_confirmed and standing.state is not DEMOTED:
             self._review_unconfirmed(now)
         if standing.state is not before:
@@ -246,13 +264,17 @@ class Absences(Component):
         # Only a partner that is confirmed itself can confirm this node. Otherwise two stale nodes would confirm each
         # other, while the one that carried on is still off.
         is_confirmed_by_one = any(not peer.is_unconfirmed for peer in synchronised)
+        # The wait also ends if every partner has synchronised, or shows by its beacons how far it has served alone.
         are_ranks_known = bool(live) and all(self._partners.has_told_rank(peer, now) for peer in missing)
-        if standing.state is WAITING and (is_confirmed_by_one or are_ranks_known) and not standing.has_forgotten(now):
+        have_partners_answered = is_confirmed_by_one or are_ranks_known
+        if standing.state is WAITING and have_partners_answered and not standing.has_forgotten(now):
             standing.serve_alone(now)
-        if standing.state is not WAITING and self._is_confirmed(missing, now, is_confirmed_by_one=is_confirmed_by_one):
+        if standing.state is not WAITING and self._may_become_current(
+            missing, now, is_confirmed_by_one=is_confirmed_by_one
+        ):
             standing.become_current(now)
 
-    def _is_confirmed(self, missing: list[Peer], now: float, *, is_confirmed_by_one: bool) -> bool:
+    def _may_become_current(self, missing: list[Peer], now: float, *, is_confirmed_by_one: bool) -> bool:
         """Return whether this node may trust its tables, although the ``missing`` partners have not synchronised."""
         if is_confirmed_by_one:
             # A missing partner may still count this node as stopped, unless it has handed over itself.
@@ -266,7 +288,7 @@ class Absences(Component):
             self.overrule(now)
 
     def end_wait(self, now: float) -> None:
-        """Stop waiting for the partners to boot."""
+        """Stop waiting for the partners to boot: go from WAITING to ALONE."""
         if self._standing.state is WAITING:
             if now >= self._standing.ends_at:
                 self._context.log(logging.WARNING, "serving-unconfirmed", seconds=int(GRACE_S))
@@ -275,7 +297,7 @@ class Absences(Component):
             self._context.internal_events.append(WaitEnded())
 
     def note_alive(self, now: float) -> None:
-        """Store that this node runs, so that its next start can tell how long it was off."""
+        """Store this node's row with its standing and the time, so that the next start can tell how long it was off."""
         self._noted_at = now
         self._standing.note_alive(now)
         self._context.effects.append(self._data_loss.row())

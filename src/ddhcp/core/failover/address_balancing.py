@@ -28,7 +28,7 @@ from .address_takeover import AddressTakeover
 
 INTERVAL_S: Final = 0.5  # between two rounds of balancing
 RETRY_S: Final = 5.0  # while blocks are claimed for a partner
-SCOPES_AT_ONCE: Final = 128
+SCOPES_AT_ONCE: Final = 128  # per round; the others wait for the next
 SAMPLED_BLOCKS: Final = 64  # of a subnet, to estimate the unclaimed shares without a scan
 FAIR: Final = 0.7  # a partner with less than this fraction of this node's free addresses gets more
 KEEP_ONE_IN: Final = 8  # a node that stops keeps one in so many of its free addresses
@@ -51,11 +51,11 @@ class AddressBalancer(Component):
         self._retry: dict[ScopeNumber, None] = {}
         self._retry_at = math.inf
         # By scope and partner: the free addresses of all nodes together when that partner was last balanced.
-        self._balanced: dict[tuple[ScopeNumber, NodeIdentity], int] = {}
+        self._balanced_at_total: dict[tuple[ScopeNumber, NodeIdentity], int] = {}
 
     def reset(self) -> None:
         """Schedule a rebalancing of all free addresses, as the failover partners or the subnets have changed."""
-        self._balanced.clear()
+        self._balanced_at_total.clear()
         self._leases.changed_scopes.update(dict.fromkeys(self._leases.plan.scope_numbers))
 
     def return_unneeded(self, replicas: ReplicaSet, now: float) -> None:
@@ -80,6 +80,7 @@ class AddressBalancer(Component):
                 is_useful_here = address in served or self._stands_by_for(peer, address)
                 is_useful_there = peer.serves(address)
                 is_needed_only_there = is_useful_there and not is_useful_here
+                # The collector gets an address that both can use, or neither.
                 if is_needed_only_there or (is_collector and is_useful_there == is_useful_here):
                     self._publisher.transfer(address, peer.address, now)
 
@@ -105,6 +106,7 @@ class AddressBalancer(Component):
         address = self._leases.plan.address_in(scope)
         if peer.serves(address):
             return True
+        # This node serves the scope from the router's address (VRRP), which would move to the partner.
         return scope in self._demand.floating and stands_by(peer) and peer.knows(address) and not peer.differences
 
     def _can_allocate(self, replicas: ReplicaSet, peer: Peer, now: float) -> bool:
@@ -154,28 +156,35 @@ class AddressBalancer(Component):
         total = leases.free_in_scope(scope) + sum(leases.free_at(scope, peer.address) for peer in partners)
         # A partner is balanced once for each total. Partners that store different blocks can each count fewer addresses
         # at the other, and would otherwise pass addresses back and forth for ever.
-        unbalanced = [peer for peer in partners if self._balanced.get((scope, peer.address)) != total]
+        unbalanced = [peer for peer in partners if self._balanced_at_total.get((scope, peer.address)) != total]
         if not unbalanced:
             return
         shares, claimable = self._unclaimed_shares(scope, unbalanced, now)
         for peer in unbalanced:
-            self._balanced.pop((scope, peer.address), None)
+            self._balanced_at_total.pop((scope, peer.address), None)
             ours = leases.free_in_scope(scope) + shares.get(self._context.address, 0)
             theirs = leases.free_at(scope, peer.address) + shares.get(peer.address, 0)
-            count = min((ours - theirs) // 2, PLENTY - theirs)
-            if count <= 0 or theirs >= FAIR * ours or not self._needs_addresses(peer, scope):
+            owed = min((ours - theirs) // 2, PLENTY - theirs)
+            if owed <= 0 or theirs >= FAIR * ours or not self._needs_addresses(peer, scope):
                 continue
             # This node keeps its spare addresses, or its own clients would have to wait until it claims a block.
-            at_hand = max(0, leases.free_in_scope(scope) - min(self._context.config.spare_leases, ours - count))
-            lacking = count - at_hand
-            passed = self._pass(scope, peer, min(count, at_hand), now) if at_hand else 0
-            if lacking > 0 and not any(scope in leases.plan.scopes_in(index) for index in self._table.claiming):
-                for index in claimable[: math.ceil(lacking / self._context.pool.block_size)]:
-                    self._claimer.want_if_available(index, now)
-            if passed == count or (passed and self._is_ready(peer, now)):
-                self._balanced[scope, peer.address] = total
-            if passed < count:
+            kept = min(self._context.config.spare_leases, ours - owed)
+            at_hand = max(0, leases.free_in_scope(scope) - kept)
+            passed = self._pass(scope, peer, min(owed, at_hand), now) if at_hand else 0
+            if owed > at_hand:
+                self._claim_for(owed - at_hand, scope, claimable, now)
+            # A part counts as enough for this total, unless there is a block in which the partner may not allocate
+            # yet, and from which it can get more later.
+            if passed == owed or (passed and self._is_ready(peer, now)):
+                self._balanced_at_total[scope, peer.address] = total
+            if passed < owed:
                 self._retry_later(scope, now)
+
+    def _claim_for(self, lacking: int, scope: ScopeNumber, claimable: list[BlockIndex], now: float) -> None:
+        """Claim blocks for ``lacking`` more addresses, unless a block of the scope is being claimed already."""
+        if not any(scope in self._leases.plan.scopes_in(index) for index in self._table.claiming):
+            for index in claimable[: math.ceil(lacking / self._context.pool.block_size)]:
+                self._claimer.want_if_available(index, now)
 
     def _retry_later(self, scope: ScopeNumber, now: float) -> None:
         self._retry[scope] = None
@@ -216,6 +225,7 @@ class AddressBalancer(Component):
         claimable = []
         for index in sample:
             if self._table.state(index) is BlockState.FREE and plan.is_useful(index, scope):
+                # A block is in the share of the first node before it on the hash ring.
                 node = self._placement.arbiters(index, 1, lambda address: True, now)[0]
                 shares[node] = shares.get(node, 0) + weight * len(plan.dynamic_addresses(index))
                 if node == self._context.address:

@@ -3,7 +3,10 @@
 ``supervisor.py`` calls these steps for each block's replica set, whose members store the block's leases. A member is
 JOINING until it has all records, then ACTIVE, and may later be DOWN. It is *lost* if it was declared down or lost its
 disk, and *intact* if it rejoins with all the records that it had. A loss is *covered* once this node has every lease
-that the member replicated, and *cleared* once it knows every lease that the member granted.
+that the member replicated, and *cleared* once it knows every lease that the member granted. A set's
+``uncompared`` members have yet to complete the current lease synchronisation.
+
+Each step returns when the block needs its next review; infinity if only a message or a command can change anything.
 """
 
 from __future__ import annotations
@@ -36,8 +39,11 @@ class AddressTakeover(Component):
 
     def activate(self, replicas: ReplicaSet, now: float) -> float:
         """Make this node an active member of a replica set once it has all records. Returns when to recheck."""
-        if replicas.has_active(SELF) or (replicas.uncompared and not self._knows_as_much_as_partner(replicas)):
+        if replicas.has_active(SELF):
             return math.inf
+        if replicas.uncompared and not self._has_copied_from_partner(replicas):
+            return math.inf  # some members have yet to send their records
+        # If no member could supply all leases, this node has them all only once the missing ones have expired.
         complete_at = self._waits.for_full_copy(replicas).ends_at
         if self._may_lack_leases(replicas) and complete_at > now:
             return complete_at
@@ -55,7 +61,8 @@ class AddressTakeover(Component):
         lost_at = replicas.members[SELF].lost_at
         # An intact store lacks nothing, even without an active member to copy from. Example: the owner releases an
         # empty block, and this node drops the block; the owner is then restored from an older backup.
-        if SELF in replicas.intact and (lost_at is None or lost_at < replicas.joined_at):
+        is_lost_since_joining = lost_at is not None and lost_at >= replicas.joined_at
+        if SELF in replicas.intact and not is_lost_since_joining:
             return False
         # After a long partition each side has declared the other down, but no record was lost.
         if all(
@@ -64,9 +71,12 @@ class AddressTakeover(Component):
         ):
             return False
         has_source = any(replicas.has_active(peer.address) for peer in replicas.peers)
-        return not has_source or (lost_at is not None and replicas.losses() > 1)
+        if not has_source:
+            return True
+        # If this node and another member were both lost, they may have had the only two copies of a lease.
+        return lost_at is not None and replicas.losses() > 1
 
-    def _knows_as_much_as_partner(self, replicas: ReplicaSet) -> bool:
+    def _has_copied_from_partner(self, replicas: ReplicaSet) -> bool:
         """Return whether this joining member has an active partner's records, and all other sources are unreachable.
 
         Example: C replaces A, and B dies before A is declared down. Without this rule, C would have no addresses.
@@ -77,8 +87,10 @@ class AddressTakeover(Component):
         own = replicas.members[SELF]
         missing = [peer for peer in replicas.peers if peer.address in replicas.uncompared]
         has_own_addresses = own.lost_at is None or (own.is_cleared and all(map(self._partners.is_stopped, missing)))
-        if not has_own_addresses or replicas.syncing_since is not None:
+        if not has_own_addresses:
             return False
+        if replicas.syncing_since is not None:
+            return False  # the reachable members have yet to answer
         has_source = any(
             peer.partner_address and replicas.has_active(peer.address) for peer in replicas.current_peers()
         )
@@ -86,8 +98,10 @@ class AddressTakeover(Component):
 
     def cover_losses(self, replicas: ReplicaSet, now: float) -> float:
         """Once this node has the survivors' leases, mark the lost replicas as covered. Returns when to recheck."""
-        if not replicas.uncovered() or replicas.uncompared or not replicas.has_active(SELF):
+        if not replicas.uncovered():
             return math.inf
+        if replicas.uncompared or not replicas.has_active(SELF):
+            return math.inf  # this node may still lack some of the survivors' leases
         complete_at = self._waits.for_full_copy(replicas).ends_at
         if self._waits.has_lost_copies(replicas) and complete_at > now:
             return complete_at
@@ -109,10 +123,16 @@ class AddressTakeover(Component):
         index = replicas.index
         former = [node for node in self._leases.allocators(index) if not replicas.has_live(node)]
         former = [node for node in former if not self._partners.keeps_addresses(node)]
-        if not former or not replicas.epoch or replicas.uncompared or self._waits.awaits_partner():
+        if not former:
             return math.inf
+        if not replicas.epoch:
+            return math.inf  # no member has claimed the block, which is stored only for single leases
+        if replicas.uncompared:
+            return math.inf  # a member that has yet to answer may know leases of the former members
+        if self._waits.awaits_partner():
+            return math.inf  # a partner may have taken the addresses in this node's absence
         if any(sets.seniority(replicas, peer.address) < sets.seniority(replicas, SELF) for peer in replicas.peers):
-            return math.inf
+            return math.inf  # only one member may take them
         safe_at = self._waits.for_takeover(replicas).ends_at
         if safe_at > now:
             return safe_at

@@ -32,6 +32,13 @@ TRANSFER_POLL_S: Final = 0.75  # while etcd is asked to transfer a block
 QUIET_S: Final = 5.0
 
 
+def _may_be_members_claim(replicas: ReplicaSet, block: Block) -> bool:
+    """Return whether a peer's claim of a block is that of a member, or its owner is unknown and may be a member."""
+    if replicas.is_represented_by(block.owner_address):
+        return True
+    return block.owner_address == UNKNOWN_ADDRESS and bool(replicas.peers)
+
+
 class ClaimTakeover(Component):
     """Takes a block's claim over when this node is the leader, and drops abandoned blocks."""
 
@@ -52,17 +59,18 @@ class ClaimTakeover(Component):
         leases = self._leases
         index = replicas.index
         block = self._table.get(index)
-        if replicas.syncing_since is not None or index in self._table.ours or index in self._table.claiming:
+        if replicas.syncing_since is not None:
+            return math.inf  # the synchronisation may bring leases
+        if index in self._table.ours or index in self._table.claiming:
             return math.inf
         if block is not None and block.state is BlockState.CLAIMED:
-            is_claimed_by_member = replicas.is_represented_by(block.owner_address)
-            may_be_claimed_by_member = block.owner_address == UNKNOWN_ADDRESS and bool(replicas.peers)
-            if is_claimed_by_member or may_be_claimed_by_member:
+            if _may_be_members_claim(replicas, block):
                 return math.inf
             # An outsider claims the block. It may be about to join the set, so even an empty block stays for a moment.
             joined_at = block.announced_at + QUIET_S if replicas.peers else LONG_AGO
             ends = [lease.expires_at for lease in leases.in_block(index) if is_taken(lease.state)]
             return max(ends, default=joined_at)
+        # No node claims the block. It stays if it is in use, or the members count on this node for free addresses.
         is_allocator = bool(replicas.peers) and bool(leases.unbound_at(index, SELF))
         if is_allocator or not leases.is_vacant(index):
             return math.inf
@@ -70,7 +78,7 @@ class ClaimTakeover(Component):
         is_wanted = block is not None and block.state is BlockState.TENTATIVE and bool(replicas.peers)
         if is_wanted or self._channels.has_undelivered(replicas):
             return now + RESCAN_S
-        return replicas.joined_at + QUIET_S
+        return replicas.joined_at + QUIET_S  # after an invitation, the claim may be about to arrive
 
     def drop(self, replicas: ReplicaSet) -> None:
         """Stop storing an abandoned address block and its leases."""
@@ -90,9 +98,7 @@ class ClaimTakeover(Component):
             return math.inf
         is_leader = self._replica_sets.is_leader(replicas)
         if block is not None and block.state is BlockState.CLAIMED:
-            is_claimed_by_member = replicas.is_represented_by(block.owner_address)
-            may_be_claimed_by_member = block.owner_address == UNKNOWN_ADDRESS and bool(replicas.peers)
-            may_take = is_leader and replicas.epoch and (is_claimed_by_member or may_be_claimed_by_member)
+            may_take = is_leader and replicas.epoch and _may_be_members_claim(replicas, block)
             return self._take_over(block, now) if may_take else math.inf
         return self._review_unclaimed(replicas, block, now, is_leader=is_leader)
 
@@ -108,10 +114,10 @@ class ClaimTakeover(Component):
         index = replicas.index
         if not is_leader:
             self._ask_for_claim(replicas, now)
-        elif not replicas.epoch:
+        elif not replicas.epoch:  # the block is stored for single leases, and has never been claimed
             self._claimer.want_if_available(index, now)
         elif block is None or (block.state is BlockState.ORPHAN and replicas.is_represented_by(block.owner_address)):
-            self._claimer.reclaim(index, now)
+            self._claimer.reclaim(index, now)  # the set's claim has expired
         return now + (RESCAN_S if replicas.epoch else max(RESCAN_S, context.config.heartbeat_s))
 
     def _ask_for_claim(self, replicas: ReplicaSet, now: float) -> None:
@@ -126,8 +132,8 @@ class ClaimTakeover(Component):
         """Take a claim from another member, once that member is quiet and etcd agrees. Returns when to recheck."""
         former = self._peers.get(block.owner_address)
         quiet_at = block.announced_at + QUIET_S
-        is_contested = former is not None and not former.has_left and not block.is_relayed
-        if is_contested and now < quiet_at:
+        may_still_announce = former is not None and not former.has_left and not block.is_relayed
+        if may_still_announce and now < quiet_at:
             return quiet_at
         if not self._claimer.claims.may_take_over(block, now):
             return now + TRANSFER_POLL_S
@@ -155,7 +161,7 @@ class ClaimTakeover(Component):
             taken = self._unannounced
             self._unannounced = []
             self._announcer.announce(taken, now)
-            # Repeat the announcement, except in a mesh if no former owner has failed, as at a reboot.
+            # The announcement is repeated. A mesh saves that if no former owner has failed, as at a clean reboot.
             if self._may_be_contested or self._context.has_partner:
                 self._announcer.refresh_soon(now)
             else:

@@ -71,20 +71,24 @@ class OwnIdentity(Component):
         """Handle this node's present address on the server link."""
         context = self._context
         transport = self._context.transport
-        is_starting = not self._mac or transport.is_checking
         has_changed = address != transport.local
+        is_starting_elsewhere = has_changed and not self._mac  # this process has had no link yet
         self._mac = mac
         transport.local = address
-        if context.address == UNKNOWN_ADDRESS:
+        if context.address == UNKNOWN_ADDRESS:  # the very first start
             context.identify(mac, NodeIdentity(address))
-        elif is_starting and (has_changed or transport.is_checking) and not context.config.has_registry:
-            transport.is_checking = True
-            self._checks_left = CHECKS
-            self._check_at = now
-            for replicas in self._replica_sets.all():
-                self._replica_sets.close(replicas.index)
+        elif (is_starting_elsewhere or transport.is_checking) and not context.config.has_registry:
+            self._begin_clone_check(now)  # or begin it again, if the link went down in between
             return
         self._settle(now, has_changed=has_changed)
+
+    def _begin_clone_check(self, now: float) -> None:
+        """Stop allocating and sending, and schedule the CLONE-CHECKs."""
+        self._context.transport.is_checking = True
+        self._checks_left = CHECKS
+        self._check_at = now
+        for replicas in self._replica_sets.all():
+            self._replica_sets.close(replicas.index)
 
     def on_link_down(self) -> None:
         """Pause the check for a clone, which starts over with the link."""
@@ -105,11 +109,12 @@ class OwnIdentity(Component):
             if not peer.is_down and (peer.is_ddhcp or peer.is_pinned or peer.awaited_until > now)
         ]
         is_alone = not ddhcp_peers and not self._peers.partners and not transport.contacts
+        # With etcd, the identity is always the address. And a node without peers has nobody who knows its identity.
         must_follow = context.config.has_registry or is_alone or any(map(knows_nodes_by_address, ddhcp_peers))
         if transport.has_moved and must_follow:
-            self._follow_address(now)
+            self._take_address_as_identity(now)
         elif has_changed:
-            context.effects.append(self._data_loss.row())
+            context.effects.append(self._data_loss.row())  # stores the new address
         if transport.has_moved and self._peers.partners:
             self._check_at = now + context.config.heartbeat_s  # ``run`` goes on checking while no partner answers
         context.internal_events.append(IdentitySettled(may_be_clone))
@@ -120,7 +125,7 @@ class OwnIdentity(Component):
         if self._context.transport.has_moved and knows_nodes_by_address(peer) and is_trusted:
             self._settle(now, has_changed=False)
 
-    def _follow_address(self, now: float) -> None:
+    def _take_address_as_identity(self, now: float) -> None:
         """Take the present address as identity. To the peers, the former identity is a member that is down."""
         context = self._context
         former = self._context.address
@@ -187,7 +192,7 @@ class OwnIdentity(Component):
             self._settle(now, has_changed=True, may_be_clone=True)
 
     def _ask_all(self, now: float) -> None:
-        data = self._encode(self._check(now))
+        data = self._encode(self._build_check(now))
         self._context.effects.append(SendMulticast(data, for_ddhcp=True))
         self._context.effects += [SendUnicast(data, locator) for locator in self._context.transport.destinations()]
 
@@ -201,12 +206,13 @@ class OwnIdentity(Component):
                 context.authenticator.open_without_session(data, context.address)
             except DecodeError:
                 return
-        self._send(self._check(now), locator, now)
+        self._send(self._build_check(now), locator, now)
 
     def on_clone_check(self, data: bytes, source: NodeIdentity, locator: bytes, now: float) -> None:
         """Answer a CLONE-CHECK, or decide which of two processes gives up the identity.
 
-        This node yields only to a message that names its present incarnation, which defeats replays.
+        Two processes with one identity first exchange checks until each message names the other's incarnation as its
+        addressee, which defeats replays. One process then compares their uptimes, and yields or tells the other to.
         """
         context = self._context
         message = self._decode(data, source)
@@ -218,20 +224,19 @@ class OwnIdentity(Component):
                 self._send(CloneCheck(message.identity, locator=elsewhere), locator, now)
         elif message.locator != NO_LOCATOR:  # a third node knows this node's identity at another address
             if context.authenticator.has_key:
-                self._send(self._check(now), message.locator, now)
+                self._send(self._build_check(now), message.locator, now)
         elif message.incarnation == context.incarnation:  # this node's own check has come back
             self._roster.note_own(locator, now)
         elif message.addressee != context.incarnation:  # the sender has yet to learn this node's incarnation
-            self._send(self._check(now, message.incarnation), locator, now)
-        elif message.must_yield:
+            self._send(self._build_check(now, message.incarnation), locator, now)
+        elif message.must_yield:  # the other process has decided
             self._become_replica(locator, now)
-        # Only the higher incarnation decides, so that exactly one yields.
-        elif context.incarnation < message.incarnation:
-            self._send(self._check(now, message.incarnation), locator, now)
+        elif context.incarnation < message.incarnation:  # only the higher incarnation decides, so exactly one yields
+            self._send(self._build_check(now, message.incarnation), locator, now)
         elif message.uptime_ms / 1000 > now - context.started_at:  # the other process has run for longer
             self._become_replica(locator, now)
         else:
-            self._send(self._check(now, message.incarnation, must_yield=True), locator, now)
+            self._send(self._build_check(now, message.incarnation, must_yield=True), locator, now)
 
     def _become_replica(self, original: bytes, now: float) -> None:
         """Take a new identity, and leave the former one's blocks and free addresses to the process that keeps it."""
@@ -242,8 +247,11 @@ class OwnIdentity(Component):
         former_id = context.node_id
         local = NodeIdentity(transport.local)
         is_address_unused = transport.has_moved and self._peers.get(local) is None
-        mac = self._mac if self._mac != former_id[:6] else b"\x02" + rng.randbytes(5)  # a made-up MAC if it is copied
-        context.identify(mac, local if is_address_unused else NodeIdentity(former[:8] + rng.randbytes(8)))
+        # A copied machine may have the original's MAC or address too. It then makes up a locally administered MAC, or
+        # an identity with the same /64 prefix.
+        mac = self._mac if self._mac != former_id[:6] else b"\x02" + rng.randbytes(5)
+        identity = local if is_address_unused else NodeIdentity(former[:8] + rng.randbytes(8))
+        context.identify(mac, identity)
         context.log(logging.WARNING, "clone-detected", address=address_text(original))
         transport.learn(former, former_id, original, now)
         self._restorer.change_identity(former, now, is_running=True)
@@ -255,7 +263,7 @@ class OwnIdentity(Component):
         self._check_at = math.inf
         context.internal_events.append(IdentitySettled())
 
-    def _check(self, now: float, addressee: bytes = NO_INCARNATION, *, must_yield: bool = False) -> CloneCheck:
+    def _build_check(self, now: float, addressee: bytes = NO_INCARNATION, *, must_yield: bool = False) -> CloneCheck:
         """Build a CLONE-CHECK about this node's identity. ``addressee``: the other process's incarnation, if known."""
         context = self._context
         uptime_ms = max(0, int(1000 * (now - context.started_at)))

@@ -5,7 +5,12 @@ acknowledgements. Segment number 0 is outside the sequence, and is not acknowled
 
 Each segment also names its sender's *incarnation*, a random number for each run, and its *commit sequence*, a counter
 in its store. A peer that returns with a lower commit sequence has lost records. This node tells it so, by sending it
-the highest value seen before.
+the highest value seen before (``seen``).
+
+Example: the peer has reached 500, and restarts from a backup with 420. This node sends it 500, and the peer finds that
+its store began lower. But this node must not send 500 to a peer that started with 420 and has simply counted up since.
+So if it cannot tell whether the peer has restarted, it first keeps the value back (``_unchecked``), and sends it only
+if the peer's next message has a lower one.
 """
 
 from __future__ import annotations
@@ -72,9 +77,9 @@ class Channel:
         self._progress: deque[tuple[float, int]] = deque()  # (time, a ``base`` that the peer had reached by then)
         self._early: dict[int, Sync] = {}  # by number: the segments that have arrived after a gap
         # The peer's commit sequence.
-        self.seen = 0  # before its last restart; sent to the peer, which compares it with its store
+        self.seen = 0  # the highest before its last restart; 0 if there is nothing to report
         self.reported = 0  # the highest from its present process
-        self._remembered = peer.sequence  # from before this channel, of an unknown incarnation of the peer
+        self._unchecked = peer.sequence  # a former value that ``check_former_sequence`` has yet to compare, or 0
         # The ledger (the partners' lease times and losses), which travels in pages ahead of the records.
         self.ledger_version = -1  # the latest that was queued; -1 if the peer may lack it
         self.sent_terms: Seconds = {}  # this node's lease times in that version
@@ -120,15 +125,15 @@ class Channel:
 
         ``has_handed_over``: the peer stopped cleanly, so it may return with a new disk without any lease being lost.
         """
-        # Keep the stored sequence apart until ``check_remembered`` has compared it. Example: this node restores an
-        # unreplicated lease, which opens the channel before the peer's row is read. The peer has kept running, and
-        # would take the stored sequence as proof that its disk was rolled back.
-        if not self.incarnation or has_handed_over:
-            self._remembered = self.peer.sequence
+        # A first incarnation shows no restart: the peer may have kept running while this node restarted. The sequence
+        # is read again here, since the channel may have been opened before the peer's row was loaded from the store.
+        is_first_incarnation = not self.incarnation
+        if is_first_incarnation or has_handed_over:
+            self._unchecked = self.peer.sequence
         self.former_incarnation = self.incarnation
         self.incarnation = incarnation
         self.restarted_at = now
-        self.seen = 0 if self._remembered else self.peer.sequence
+        self.seen = 0 if self._unchecked else self.peer.sequence
         self.received = 0
         self.reported = 0
         self.has_named_store = False
@@ -139,36 +144,40 @@ class Channel:
     def has_gone_back(self, message: Sync, now: float) -> bool:
         """Record a segment's position, and return whether the peer's stream has gone back in time.
 
-        That is so if the segment lags further than a delay explains, as after a VM was reverted to a snapshot.
+        That is so if the segment lags further than a delay explains, as after a VM was reverted to a snapshot. Example:
+        the peer's ``base`` was 90 a minute ago. A segment with 80 now is no late copy, as none is under way that long.
         """
         progress = self._progress
         base = message.base + message.is_stopping  # a stop is a step forward, since a process that stops never resumes
         settled_before = now - TRANSIT_S  # no message that was sent earlier can still be under way
+        # Of the entries from before that time, keep only the latest. A mere delay cannot put a segment behind it.
         while len(progress) > 1 and progress[1][0] < settled_before:
             progress.popleft()
         if not progress or base > progress[-1][1]:
             # One entry stands for all progress within ``PROGRESS_STEP_S``, and has the time at which that ends.
-            reached_by = progress.pop()[0] if progress and now < progress[-1][0] else now + PROGRESS_STEP_S
+            is_same_step = bool(progress) and now < progress[-1][0]
+            reached_by = progress.pop()[0] if is_same_step else now + PROGRESS_STEP_S
             progress.append((reached_by, base))
         oldest_at, oldest_base = progress[0]
         return base < oldest_base and oldest_at < settled_before
 
     def is_store_new(self, sequence: int) -> bool:
         """Return whether the first commit sequence of a peer's process shows that its store was replaced."""
-        return sequence <= FIRST_SEQUENCE < self._remembered
+        was_store_used = self._unchecked > FIRST_SEQUENCE
+        return was_store_used and sequence <= FIRST_SEQUENCE
 
     def forget_sequence(self) -> None:
         """Forget a peer's former commit sequence, so that its new store is not reported as a loss."""
-        self._remembered = 0
+        self._unchecked = 0
 
-    def check_remembered(self, sequence: int) -> None:
+    def check_former_sequence(self, sequence: int) -> None:
         """Compare a peer's commit sequence with the one remembered from earlier, and report a rollback if it is lower.
 
         If it is not lower, nothing is reported, since the peer may never have restarted.
         """
-        if sequence < self._remembered:
-            self.seen = self._remembered
-        self._remembered = 0
+        if sequence < self._unchecked:
+            self.seen = self._unchecked
+        self._unchecked = 0
 
     def accept(self, message: Sync) -> list[Sync]:
         """Accept a replication segment, and return the segments that are now in sequence."""

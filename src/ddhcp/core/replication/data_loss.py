@@ -84,7 +84,10 @@ class DataLoss(Component):
         self._has_written = True
 
     def sequence(self, now: float) -> int:
-        """Return the commit sequence number for a peer message that is sent after the next commit."""
+        """Return the commit sequence for a message that is sent after the next commit.
+
+        If a lease was written meanwhile, the counter is first raised and stored.
+        """
         if self._has_written and now >= self._advanced_at + ADVANCE_EVERY_S:
             self._sequence = min(MAX_UINT32, self._sequence + 1)
             self._has_written = False
@@ -97,7 +100,7 @@ class DataLoss(Component):
         if seen <= self._started_with:
             return
         is_rolled_back = self._started_with > 0  # rather than empty
-        self._started_with = seen
+        self._started_with = seen  # so that the peer's next message does not report the same loss again
         self._sequence = max(seen, self._sequence)
         self._context.effects.append(self.row())
         self.recover(now, is_rolled_back=is_rolled_back)
@@ -111,8 +114,9 @@ class DataLoss(Component):
 
         A store without a commit sequence has never been used with a peer, so it may replace one that was lost.
         """
-        earlier_at = self._lost_before if self._started_with else self._context.started_at
-        return max(self._context.absence.loss_noticed_at, earlier_at)
+        has_used_store = self._started_with != 0
+        lost_before_start_at = self._lost_before if has_used_store else self._context.started_at
+        return max(self._context.absence.loss_noticed_at, lost_before_start_at)
 
     def lost_leases_end_at(self, index: BlockIndex) -> float:
         """Return when the last lease ends that this node can have granted in a block, and then forgotten."""
@@ -120,13 +124,15 @@ class DataLoss(Component):
         lost_by = self.lost_by()
         rows = sorted(ledger.lost_stores(SELF), key=Row.lost_at)
         ends = [self._times.leases_end_at(row, index, row.lost_at()) for row in rows]
-        return max([*ends, self._times.leases_end_at(rows[-1] if rows else None, index, lost_by)])
+        # The latest loss may have no row yet. It counts with the lease times of the last store that has one.
+        latest_row = rows[-1] if rows else None
+        return max([*ends, self._times.leases_end_at(latest_row, index, lost_by)])
 
     def review(self, replicas: ReplicaSet, now: float) -> float:
-        """Once the leases that this node may have forgotten have ended, tell the members. Returns when to recheck.
+        """Once the leases that this node may have forgotten have ended, *clear* its loss, and tell the members.
 
         The members would otherwise withhold its addresses for longer, if they declared this node down after it lost its
-        records.
+        records. Returns when to recheck.
         """
         own = replicas.members[SELF]
         if own.lost_at is None or own.is_cleared:
@@ -150,9 +156,10 @@ class DataLoss(Component):
     def recover(self, now: float, *, is_rolled_back: bool) -> None:
         """Rejoin all replica sets as a member that has lost its lease records."""
         if self.is_relearning(now):
-            return
+            return  # another peer has just reported the same loss
         absence = self._context.absence
         absence.loss_noticed_at = now
+        # The forgotten grants precede this start or, in a machine that was reverted to a snapshot, its resumption.
         lost_at = max(self._context.started_at, absence.clock_resumed_at)
         self._losses.on_own_store_lost(lost_at, now, is_rolled_back=is_rolled_back)
         self._context.log(logging.WARNING, "store-outdated")

@@ -218,7 +218,10 @@ class Channels(Component):
     def on_hello(self, peer: Peer, now: float) -> bool:
         """Update the channel of a peer that has restarted or stops. Returns whether it stops, as far as known."""
         channel = self._channels.get(peer.address)
-        if channel is None or not self._follow_incarnation(channel, peer.incarnation, now) or not peer.has_left:
+        if channel is None:
+            return False
+        is_from_present_process = self._follow_incarnation(channel, peer.incarnation, now)
+        if not is_from_present_process or not peer.has_left:
             return False
         self._set_unreachable(channel, now)
         return True
@@ -231,7 +234,7 @@ class Channels(Component):
         """Probe a peer that has never answered, without waiting for the first heartbeat."""
         channel = self.to(peer, now)
         if channel.acknowledged_at == LONG_AGO and not channel.in_flight and not peer.is_unreachable:
-            channel.sent_at = LONG_AGO
+            channel.sent_at = LONG_AGO  # makes the heartbeat due
             self._schedule(channel, now)
 
     def send_ledger(self, now: float) -> None:
@@ -274,7 +277,7 @@ class Channels(Component):
 
         The segments themselves cannot be sent later, since they give times as durations from when they were built.
         """
-        channel.ledger_version = -1
+        channel.ledger_version = -1  # the peer may lack the ledger
         channel.unsent_pages.clear()
         sections = channel.take_in_flight(channel.base + WINDOW)
         for section in sections:
@@ -293,10 +296,12 @@ class Channels(Component):
 
     def receive(self, message: Sync, peer: Peer, now: float) -> list[BlockSection]:
         """Process the header of a replication segment, and return the per-block sections to apply."""
-        if message.acknowledged > _MAX_NUMBER or not (peer.address in self._channels or self.has_room()):
+        is_corrupt = message.acknowledged > _MAX_NUMBER
+        if is_corrupt or not (peer.address in self._channels or self.has_room()):
             self._context.count("swarm.drop.replica-refused")
             return []
         channel = self.to(peer, now)
+        # First: has the peer restarted, or was its machine reverted?
         if not self._follow_incarnation(channel, message.incarnation, now):
             self._context.count("swarm.drop.stale")
             return []
@@ -306,18 +311,21 @@ class Channels(Component):
         elif channel.received and message.base > channel.received + WINDOW:
             # The peer has noticed by itself that it was reverted, and has skipped ahead.
             self._context.internal_events.append(PeerChanged(peer))
+        # Records that answer no synchronisation are new, and a client's ACK may wait for their acknowledgement.
         may_delay_client = any(section.records and not section.answers for section in message.sections)
         self._schedule(channel, now if may_delay_client else self._soon(peer, now))
+        # Second: has the peer lost its store?
         is_store_new = channel.is_store_new(message.sequence)
         if is_store_new and self._partners.has_not_run_since_handover(peer, channel.restarted_at):
             self._readmit(channel)
-        channel.check_remembered(message.sequence)
+        channel.check_former_sequence(message.sequence)
         channel.reported = max(channel.reported, message.sequence)
         if message.addressee != self._context.incarnation:  # the message is meant for an earlier run of this node
             channel.owes_ack = True  # the acknowledgement carries the current incarnation
             return []
         self._partners.on_sync(peer, is_stopping=message.is_stopping)
         self._peers.note_sequence(peer, message.sequence)
+        # Third: has this node lost its store, or was its own machine reverted?
         self._data_loss.check(message.seen, now)
         if message.acknowledged >= channel.base + len(channel.in_flight):
             # The peer has segments that this process does not remember: this machine was restored with its memory.
@@ -326,6 +334,7 @@ class Channels(Component):
             self._data_loss.recover(now, is_rolled_back=True)
         elif message.acknowledged >= channel.base:
             self._on_acknowledged(channel, message.acknowledged, now)
+        # Last the content, in the order in which the peer has sent it.
         sections: list[BlockSection] = []
         for segment in channel.accept(message):
             if segment.page:
@@ -392,6 +401,7 @@ class Channels(Component):
         self._queue_renewals(channel)
 
     def _queue_renewals(self, channel: Channel) -> None:
+        """Turn the delayed renewals into ordinary updates."""
         for address in channel.renewed:
             channel.update(self._context.pool.index_of(address)).addresses[address] = None
         channel.renewed = {}
@@ -435,6 +445,7 @@ class Channels(Component):
         if peer.is_unreachable:
             doubled_s = 2 * (channel.sent_at - peer.failed_at)  # exponential backoff
             return channel.sent_at + min(MAX_MESH_PROBE_S, max(MIN_MESH_PROBE_S, doubled_s))
+        # A reachable mesh node announces its claims three times per claim lifetime. Probe it once it misses that.
         return max(peer.heard_at, channel.sent_at) + min(MAX_MESH_SILENCE_S, context.claim_lifetime_s / 3 + TRANSIT_S)
 
     def _on_timeout(self, channel: Channel, now: float) -> None:
@@ -451,6 +462,7 @@ class Channels(Component):
             self._send(channel, channel.base + offset, channel.in_flight[offset], now)
 
     def _send(self, channel: Channel, number: int, sections: list[BlockSection], now: float) -> None:
+        """Send a segment after the next commit. ``number`` is 0 for a segment that needs no acknowledgement."""
         context = self._context
         address = channel.peer.address
         channel.owes_ack = False

@@ -30,11 +30,11 @@ INVITE_AGAIN_S: Final = 300.0  # for a set that lacks members; a node may have r
 # For so long an unreachable member is not replaced. It may only be restarting, and each change of members makes all of
 # them synchronise their leases.
 RESTART_S: Final = 30.0
-MESH_REBOOT_S: Final = 300.0
+MESH_REBOOT_S: Final = 300.0  # the same for a mesh node, as long as another member has a second copy
 SMALLEST_SUBNET: Final = 4  # addresses; a block is sampled at this distance to find the subnets in it
 
 
-def _stands_by(peer: Peer, index: BlockIndex) -> bool:
+def _stores_any_slots(peer: Peer, index: BlockIndex) -> bool:
     """Return whether a partner stores a block of IPv6 slots even if its configuration lacks the block.
 
     Example: a pool is added on this node first, which delegates a prefix and dies. The partner then gets the edit.
@@ -78,6 +78,7 @@ class ReplicaSelector(Component):
         """Begin to merge leases with a node that claims the block without being a live member."""
         block = self._table.get(replicas.index)
         is_claimed = block is not None and block.state is BlockState.CLAIMED
+        # The claimant is the block's known owner, or else a node that has disputed this node's own claim.
         address = block.owner_address if block is not None and is_claimed else replicas.contender
         claimant = self._peers.get(address)
         if claimant is None or not self._context.has(Safeguard.DISPUTES):
@@ -104,13 +105,14 @@ class ReplicaSelector(Component):
             return math.inf
         wanted = self._wanted(replicas, now)
         retry_at = math.inf
-        if replicas.refused and len(wanted) < self._context.config.replicas:
+        if replicas.refused and len(wanted) < self._context.config.replicas:  # ask those again that have refused
             last_loss_at = max(member.lost_at or 0.0 for member in replicas.members.values())
             retry_at = last_loss_at + INVITE_AGAIN_S  # a refusal is recorded as a loss
             if retry_at <= now:
                 self._replica_sets.reconsider_refusals(replicas)
                 wanted = self._wanted(replicas, now)
                 retry_at = math.inf
+        # After a failed invitation only some nodes are candidates. Look again soon, when more may have been heard.
         if len(wanted) < self._context.config.replicas and self._invitation_failed_at(replicas, now) > LONG_AGO:
             retry_at = min(retry_at, now + RESTART_S)
         for peer in wanted:
@@ -134,23 +136,29 @@ class ReplicaSelector(Component):
         index = replicas.index
         count = context.config.replicas if context.is_replicated else 0
         if context.stopping and context.has(Safeguard.HANDOVER):
-            count = max(count, 1)
+            count = max(count, 1)  # even without replication, a node that stops leaves its leases to another
         present = [
             peer for peer in replicas.peers if not peer.is_unreachable or now < self._awaited_until(replicas, peer)
         ]
-        partners = [peer for peer in self._peers.partners.values() if self._is_partner_for(replicas, peer, now)]
-        # The partners that serve the block come first, and among equals those that are members already.
-        partners.sort(key=lambda peer: not replicas.has_live(peer.address))
-        partners.sort(key=lambda peer: _stands_by(peer, index) and not self._serves(peer, index))
+        partners = self._partners_by_preference(replicas, now)
         # An unreachable partner stays a member, beyond the count. While it does, this node's unreplicated leases stay
         # short, and the partner relies on that if it declares this node down.
         missing = [peer for peer in partners if peer.is_unreachable and now >= self._awaited_until(replicas, peer)]
         chosen = {peer.address: peer for peer in partners if peer not in missing}
         for must_serve in (True, False):  # first the nodes that serve the block's subnet, then any
-            chosen |= {peer.address: peer for peer in present if not must_serve or self._may_serve(peer, index)}
+            chosen |= {peer.address: peer for peer in present if not must_serve or self._serves_or_unknown(peer, index)}
             if len(chosen) < count:
                 chosen |= self._from_ring(replicas, count, now, must_serve=must_serve)
         return list(chosen.values())[:count] + missing[:count]
+
+    def _partners_by_preference(self, replicas: ReplicaSet, now: float) -> list[Peer]:
+        """Return the partners for a set: first those that serve the block, and among equals the present members."""
+        index = replicas.index
+        partners = [peer for peer in self._peers.partners.values() if self._should_partner_join(replicas, peer, now)]
+        # Sorting is stable and puts False first, so the second key takes precedence.
+        partners.sort(key=lambda peer: not replicas.has_live(peer.address))
+        partners.sort(key=lambda peer: _stores_any_slots(peer, index) and not self._serves(peer, index))
+        return partners
 
     def _from_ring(self, replicas: ReplicaSet, count: int, now: float, *, must_serve: bool) -> dict[NodeIdentity, Peer]:
         """Return the first ``count`` suitable nodes on the hash ring. ``must_serve``: only from the block's subnet."""
@@ -177,13 +185,13 @@ class ReplicaSelector(Component):
         failed = [peer.failed_at for peer in replicas.peers if peer.is_unreachable and peer.address in invited]
         return max([at for at in failed if now < at + MESH_REBOOT_S], default=LONG_AGO)
 
-    def _is_partner_for(self, replicas: ReplicaSet, peer: Peer, now: float) -> bool:
+    def _should_partner_join(self, replicas: ReplicaSet, peer: Peer, now: float) -> bool:
         """Return whether a partner should be a member of a replica set."""
         if self._detector.down_at(peer, replicas.index) <= now:
             return False
         if not peer.is_ddhcp:  # this node knows the partner only from its store, and has not heard it yet
             return peer.address not in replicas.members or replicas.has_live(peer.address)
-        is_wanted = _stands_by(peer, replicas.index) or self._serves(peer, replicas.index)
+        is_wanted = _stores_any_slots(peer, replicas.index) or self._serves(peer, replicas.index)
         return is_wanted and self._may_join(replicas, peer)
 
     def _may_join(self, replicas: ReplicaSet, peer: Peer) -> bool:
@@ -194,7 +202,8 @@ class ReplicaSelector(Component):
         return peer.address not in replicas.refused and self._can_store(peer, replicas.index)
 
     def _can_store(self, peer: Peer, index: BlockIndex) -> bool:
-        has_block = _stands_by(peer, index) or peer.knows(self._context.pool.first_address(index))
+        """Return whether a peer is able to store a block: its version replicates, it is not down, and has the block."""
+        has_block = _stores_any_slots(peer, index) or peer.knows(self._context.pool.first_address(index))
         return joins_replica_sets(peer) and not peer.is_down and has_block
 
     def _serves(self, peer: Peer, index: BlockIndex) -> bool:
@@ -203,7 +212,7 @@ class ReplicaSelector(Component):
         samples = range(first, first + self._context.pool.block_size, SMALLEST_SUBNET)
         return any(peer.serves(Address(address)) for address in samples)
 
-    def _may_serve(self, member: Peer, index: BlockIndex) -> bool:
+    def _serves_or_unknown(self, member: Peer, index: BlockIndex) -> bool:
         """Return whether a member serves a block, or its subnets are still unknown.
 
         A node that has just started does not know its peers' subnets, and must not replace a member for that reason.
@@ -215,8 +224,11 @@ class ReplicaSelector(Component):
         has_second_copy = not all(peer.is_unreachable for peer in replicas.peers)
         if has_second_copy and not missing.partner_address:
             return missing.failed_at + MESH_REBOOT_S
-        return missing.heard_at + RESTART_S if missing.has_left and not self._context.stopping else LONG_AGO
+        if missing.has_left and not self._context.stopping:  # it has stopped cleanly, and may only be restarting
+            return missing.heard_at + RESTART_S
+        return LONG_AGO  # replace it at once
 
     def _add(self, replicas: ReplicaSet, peer: Peer) -> None:
+        """Invite a peer into a replica set, unless it is a member or there is no room."""
         if not replicas.has_live(peer.address) and len(replicas.peers) + 1 < MAX_MEMBERS and self._channels.has_room():
             self._replica_sets.join(replicas, peer.address)

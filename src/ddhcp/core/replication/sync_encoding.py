@@ -45,28 +45,31 @@ class Encoder(Component):
         self._partners = partners
 
     def next_segment(self, channel: Channel, now: float) -> list[BlockSection]:
-        """Take as many pending updates from a replication channel as fit into one datagram."""
+        """Take as many pending updates from a replication channel as fit into one datagram.
+
+        An update leaves the queue only once all of it is sent, so a block's records may fill several datagrams.
+        """
         sections: list[BlockSection] = []
         room = MAX_EXTENSION_TARGET - ENVELOPE_OVERHEAD
         while channel.updates:
             index = next(iter(channel.updates))
             update = channel.updates[index]
             replicas = self._replica_sets.get(index)
-            if update.gone_epoch is not None:
+            if update.gone_epoch is not None:  # first tell the peer that this node has left a set of this block
                 section = BlockSection(
                     self._context.pool.first_address(index), update.gone_epoch, NOBODY, [], wire.IS_GONE
                 )
             elif replicas is not None:
                 section = self._head(replicas, now)
-            else:
+            else:  # this node no longer stores the block
                 del channel.updates[index]
                 continue
             room -= section.head_size()
             if room < 0:
                 break
             sections.append(section)
-            if replicas is None or update.gone_epoch is not None:
-                # The loop returns to this block, which this node may store under another epoch.
+            if replicas is None or update.gone_epoch is not None:  # the section says only that this node has left
+                # The update stays queued, since this node may store the block in another set.
                 update.gone_epoch = None
                 continue
             if replicas.has_live(channel.peer.address):  # a peer that is no live member gets only the member list
@@ -152,7 +155,7 @@ class Encoder(Component):
             section.flags |= wire.CONFIRMS_CLAIM
         if replicas.members[SELF].is_cleared:
             section.flags |= wire.HAS_OWN_GRANTS
-        if replicas.is_fenced or not is_confirmed:
+        if replicas.is_fenced or not is_confirmed:  # this node's answer must not make the peer trust its own tables
             section.flags |= wire.IS_FENCED
         if update.may_leave:
             section.flags |= wire.MAY_LEAVE
@@ -178,27 +181,29 @@ class Encoder(Component):
         elif lease.state is DECLINED:
             record.state = wire.RECORD_DECLINED
         record.flags = _flags(lease, to)
-        if lease.ending.has_agreed:
+        if lease.ending.has_agreed:  # tell the proposer if no third member can have got the binding from this node
             replicas = self._replica_sets.at(address)
             if all(peer.address == to or self._partners.cannot_have(peer, lease, replicas) for peer in replicas.peers):
                 record.flags |= wire.IS_UNSHARED
         record.remaining_s = _whole(lease.expires_at - now)
         record.term_s = lease.term_s
-        record.age_s = 0 if lease.since is None else max(1, _whole(now - lease.since))
-        if lease.state in HELD and (granted_at := self._estimate_grant(lease, now)) is not None:
+        record.age_s = 0 if lease.since is None else max(1, _whole(now - lease.since))  # 0 means unknown
+        granted_at = self._estimate_undated_grant(lease, now) if lease.state in HELD else None
+        if granted_at is not None:  # the field then holds the age of the last grant, rather than of the binding
             record.age_s = max(1, _whole(now - granted_at))
             record.flags |= wire.IS_AGE_OF_GRANT
+        # Rounded down, since the receiver takes this for a time in which this node has certainly granted nothing.
         record.granted_ago_ms = _whole((now - max(lease.granted_at, self._context.started_at)) * 1000 - 1)
         relay_field = lease.relay_info if lease.ipv6 is None else lease.ipv6.encoded()
         record.relay_info = relay_field[:_MAX_TEXT]
         record.fqdn_flags = lease.fqdn_flags
         return record
 
-    def _estimate_grant(self, lease: Lease, now: float) -> float | None:
+    def _estimate_undated_grant(self, lease: Lease, now: float) -> float | None:
         """Return the earliest that a lease's last grant can have been, if a restart or suspension hides its time."""
         absence = self._context.absence
         if lease.renewed_at > absence.clock_resumed_at:
-            return None
+            return None  # the time of the grant is known
         is_restored = lease.since is None and lease.renewed_at == LONG_AGO and lease.held_until > lease.expires_at
         if not is_restored and not absence.clock_stopped_s:
             return None
@@ -236,6 +241,6 @@ def _flags(lease: Lease, to: NodeIdentity) -> int:
         flags |= wire.HAS_GRANTED
     if lease.renewed_at > LONG_AGO:
         flags |= wire.IS_CONFIRMED
-        if lease.granted_at == lease.renewed_at and not lease.place:
+        if lease.granted_at == lease.renewed_at and lease.place == SELF:
             flags |= wire.IS_OWN_GRANT
     return flags

@@ -6,7 +6,8 @@ epochs for one block mean that two nodes claimed it separately, as in a partitio
 
 A member is *live* unless it is down. Its *join rank* grows each time that it joins. A member's loss is *cleared* once
 all leases that it granted are known. In a *lease synchronisation*, one member ``asks`` with a digest of its records,
-and the other ``answers`` with all its records if its own digest differs.
+and the other ``answers`` with all its records if its own digest differs. A member is *intact* if it rejoins with all
+the records that it had.
 """
 
 from __future__ import annotations
@@ -97,14 +98,16 @@ class SyncReceiver(Component):
         replicas = self._replica_sets.get(index)
         if replicas is None or replicas.epoch != epoch or not replicas.has_live(peer.address):
             return
-        # If the peer assigned all addresses of an unused block, it has released the block, and the set ends.
-        if self._is_needed(index) or self._leases.allocator(self._context.pool.first_address(index)) != peer.address:
-            self._replica_sets.note_refusal(replicas, peer.address, now)
-        else:
+        # If the peer was the allocator of all addresses of an unused block, it has released the block.
+        first = self._context.pool.first_address(index)
+        is_released = not self._is_needed_here(index) and self._leases.allocator(first) == peer.address
+        if is_released:
             self._drop(replicas)
             self._peer_claims.on_set_dropped(index, peer, now)
+        else:
+            self._replica_sets.note_refusal(replicas, peer.address, now)
 
-    def _is_needed(self, index: BlockIndex) -> bool:
+    def _is_needed_here(self, index: BlockIndex) -> bool:
         """Return whether this node claims a block, or the block has bindings or free addresses at several nodes."""
         return self._leases.is_own(index) or not self._leases.is_vacant(index)
 
@@ -113,10 +116,14 @@ class SyncReceiver(Component):
         if not replicas.epoch and replicas.has_live(peer.address):
             return False  # a member has claimed the block; to drop the set and rejoin would look like a lost disk
         block = self._table.get(replicas.index)
-        owner = block.owner_address if block is not None and block.state is BlockState.CLAIMED else peer.address
-        # A member that has moved on to another set shows that the known claim is outdated.
-        is_claimed = owner != peer.address and replicas.is_represented_by(owner) and not replicas.has_live(peer.address)
-        return not is_claimed and not self._is_needed(replicas.index)
+        if block is not None and block.state is BlockState.CLAIMED:
+            is_third_members_claim = block.owner_address != peer.address and replicas.is_represented_by(
+                block.owner_address
+            )
+            # If the sender is a live member and yet has another set, then that claim is outdated.
+            if is_third_members_claim and not replicas.has_live(peer.address):
+                return False
+        return not self._is_needed_here(replicas.index)
 
     def _merge_set(self, index: BlockIndex, section: BlockSection, peer: Peer, now: float) -> ReplicaSet | None:
         """Merge the replica set in a replication message. Returns None if this node does not store that set.
@@ -131,10 +138,10 @@ class SyncReceiver(Component):
         is_needed_there = bool(section.claim_s or section.flags & wire.IS_USED)
         if replicas is not None and _is_other_set(replicas, section, peer):
             if not is_needed_there:
-                return None
+                return None  # the sender's set gives way
             if section.claim_s:
                 self._peer_claims.on_member_claim(replicas, peer, section.claim_s, now)
-            if self._is_superseded(replicas, peer):
+            if self._is_superseded(replicas, peer):  # this node's set gives way
                 self._replica_sets.drop(index)
                 replicas = None
         if replicas is None:
@@ -147,29 +154,45 @@ class SyncReceiver(Component):
         sets = self._replica_sets
         members = self._changed_members(replicas, section, now)
         if members and self._channels.has_room():
-            before = replicas.members[SELF]
+            own_before = replicas.members[SELF]
             known = {peer.address for peer in replicas.peers}
-            is_announced = replicas.is_announced(self._table.get(replicas.index))
+            was_announced = replicas.is_announced(self._table.get(replicas.index))
             sets.merge(replicas, members)
-            if before.lost_at is None or before.is_cleared:  # being declared down takes nothing from this node's store
-                sets.clear(replicas, SELF)
-            if not replicas.has_live(SELF):  # another member has declared this node down
-                sets.join(replicas, SELF)
-            if replicas.members[SELF].rank != before.rank:  # this node has rejoined
-                sets.note_intact(replicas, SELF, before.state == ACTIVE or SELF in replicas.intact)
-                sets.resynchronise(replicas, now)
-            # A new member may bring leases from another set, so allocation stops until its records have arrived.
-            # Example: this node has a stale set, and learns the new owner's members. A partition begins before their
-            # records arrive, and the stale set's founder would allocate under their claim.
+            self._rejoin_if_down(replicas, own_before, now)
             added = [peer.address for peer in replicas.peers if peer.address not in known]
-            # Within one set, a member is first seen joining. One that is already active comes from another set.
-            foreign = [node for node in added if not is_announced or replicas.has_active(node)]
-            if foreign and replicas.epoch:
-                sets.await_merge(replicas, foreign, now)
-        if replicas.epoch != section.epoch:  # two nodes claimed the block separately
+            self._await_foreign_members(replicas, added, now, was_announced=was_announced)
+        if replicas.epoch != section.epoch:  # two nodes claimed the block separately; the higher epoch wins
             if section.epoch > replicas.epoch:
                 sets.refound(replicas, section.epoch, self._node(section.founder))
             sets.resynchronise(replicas, now)
+
+    def _rejoin_if_down(self, replicas: ReplicaSet, before: StoredMember, now: float) -> None:
+        """After a merge, rejoin a set whose members have declared this node down. ``before``: its former entry."""
+        sets = self._replica_sets
+        # The others record the declaration as a loss. But this node still knows all its grants, if it did before.
+        if before.lost_at is None or before.is_cleared:
+            sets.clear(replicas, SELF)
+        if not replicas.has_live(SELF):
+            sets.join(replicas, SELF)
+        has_rejoined = replicas.members[SELF].rank != before.rank  # just now, or on another member's invitation
+        if has_rejoined:
+            has_all_records = before.state == ACTIVE or SELF in replicas.intact
+            sets.note_intact(replicas, SELF, has_all_records)
+            sets.resynchronise(replicas, now)
+
+    def _await_foreign_members(
+        self, replicas: ReplicaSet, added: list[NodeIdentity], now: float, *, was_announced: bool
+    ) -> None:
+        """Stop allocating until those ``added`` members that may come from another set have sent their leases.
+
+        Example: this node has a stale set, and learns the new owner's members. A partition begins before their records
+        arrive, and the stale set's founder would allocate under their claim.
+        """
+        # Within one set, a member is first seen joining, so one that is already active comes from another set. And if
+        # no member has announced the block's claim, any node may have founded another set.
+        foreign = [node for node in added if not was_announced or replicas.has_active(node)]
+        if foreign and replicas.epoch:
+            self._replica_sets.await_merge(replicas, foreign, now)
 
     def _join(self, index: BlockIndex, section: BlockSection, now: float, *, is_needed: bool) -> ReplicaSet | None:
         """Begin to store a block's leases as a replica. Returns None if this node declines.
@@ -180,9 +203,12 @@ class SyncReceiver(Component):
         pool = self._context.pool
         members = tuple(self._member(member, now) for member in section.members)
         own = next((member for member in members if member.node == SELF), None)
-        is_relearning = self._data_loss.is_relearning(now)
-        if own is None or own.state == DOWN or not (is_needed or is_relearning or own.state == JOINING):
-            return None
+        is_relearning = self._data_loss.is_relearning(now)  # this node has just found that it has lost its store
+        if own is None or own.state == DOWN:
+            return None  # the sender does not count this node as a member
+        is_invited = own.state == JOINING
+        if not (is_needed or is_relearning or is_invited):
+            return None  # an unused set that this node has dropped
         left = self._left.get(index)
         if left is not None:
             left_epoch, left_join_rank = left
@@ -217,6 +243,8 @@ class SyncReceiver(Component):
         for member in section.members:
             address, join_rank, state, lost_s = member
             known = replicas.members.get(self._node(address))
+            # A member that is down is forgotten after ``down_remembered_s``. Accepting it for only half of that time
+            # keeps a peer's copy from bringing it back.
             if known is None:
                 may_differ = state != DOWN or lost_s < self._context.down_remembered_s / 2
             else:
@@ -248,7 +276,7 @@ class SyncReceiver(Component):
             update.answers = section.asks
             if section.digest != self._encoder.digest(index):
                 update.addresses.update(dict.fromkeys(self._leases.recorded(index)))
-            elif peer.address in replicas.newcomers and not replicas.has_active(peer.address):
+            elif peer.address in replicas.newcomers and not replicas.has_active(peer.address):  # it is rejoining
                 update.addresses.update(dict.fromkeys(self._renewed_without(replicas, peer)))
         if section.answers:
             if section.answers == replicas.round:
@@ -273,6 +301,7 @@ class SyncReceiver(Component):
         if lost_at is None:
             return []
         running = [lease for lease in self._leases.in_block(replicas.index) if lease.state is LEASED]
+        # The last grant of a restored lease is unknown, and is estimated from its expiry.
         return [
             lease.address
             for lease in running
