@@ -7,6 +7,10 @@ rules:
 * If the multicast of a block's claim fails, the replies that may depend on it are *withheld*, that is, dropped. Peers
   would otherwise not know that they must stay out of the block while the lease runs.
 * A grant is logged, and its hook run, only when its reply is sent.
+
+A renewal may need no row, and still depend on a claim. Example: one event prolongs a block's claim, which waits for a
+commit, and the next event renews a lease under that claim. So the node and the outbox both number the durable
+multicasts, and ``ProlongLease`` names the multicast that the reply must follow.
 """
 
 from __future__ import annotations
@@ -69,10 +73,13 @@ class Outbox:
         self._rows: list[StoreEffect] = []
         self._waiting: list[Effect] = []
         self._unsaved: dict[Address, StoreEffect] = {}  # by address, the latest row that is not known to be on disk
-        self._unsent_claims = 0  # multicasts that failed
-        self._claims_done = 0  # durable multicasts that were sent or dropped
-        self._after_claim: dict[Address, int] = {}  # lease address -> the multicast that its reply waits for
-        # Deferred effects are numbered from 1, in order.
+        self._claim_failures = 0  # how often a multicast has failed
+        self._claims_finished = 0  # durable multicasts that were sent or dropped
+        self._after_claim: dict[
+            Address, int
+        ] = {}  # by lease address: the number of the multicast that its reply awaits
+        # A failed claim must withhold the replies that were deferred before it, also those in batches that the driver
+        # has already taken. So deferred effects are numbered from 1, in order.
         self._queued = 0  # how many have been handed to the driver with a batch
         self._released = 0  # how many of those have since been performed or dropped
         self._withhold_until = 0  # the number of the last one that was deferred before a claim failed
@@ -116,11 +123,11 @@ class Outbox:
         """Execute effects in order, deferring those that depend on a lease store commit."""
         # A grant's log line and hook follow its reply in the list, and share the reply's fate.
         is_deferred = is_withheld = False  # of the latest DHCP reply
-        unsent_claims = self._unsent_claims  # the counter grows if a claim fails to be sent during this loop
+        failures_before = self._claim_failures  # ``send`` raises the counter if a claim fails during this loop
         for effect in effects:
             # One flat switch, with the most frequent types first, since this runs for every packet.
             if isinstance(effect, (SendDhcp, SendDhcp6)):
-                is_withheld = effect.durable and self._unsent_claims != unsent_claims
+                is_withheld = effect.durable and self._claim_failures != failures_before
                 is_deferred = not is_withheld and self._send_or_wait(effect, now)
                 if is_withheld:
                     self.withheld()
@@ -139,12 +146,14 @@ class Outbox:
                 elif not is_withheld or effect.arguments[0] not in _GRANTED_HOOKS:
                     self.call(effect)
             elif isinstance(effect, ProlongLease):
-                if effect.after_claim > self._claims_done:
+                if effect.after_claim > self._claims_finished:
                     self._after_claim[effect.address] = effect.after_claim
             elif isinstance(effect, (ProbeAddress, AskRegistry)):
                 self.send(effect, now)
             elif (
-                isinstance(effect, SendUnicast) and effect.binding is not None and self._unsent_claims != unsent_claims
+                isinstance(effect, SendUnicast)
+                and effect.binding is not None
+                and self._claim_failures != failures_before
             ):
                 self.withheld()  # this grants a forwarded request, so the peer would send its client an ACK
             elif isinstance(effect, _OTHER_DATAGRAMS):
@@ -158,12 +167,12 @@ class Outbox:
 
     def claims_unsent(self) -> None:
         """Withhold the pending DHCP replies, because a block claim multicast that they may depend on failed."""
-        self._unsent_claims += 1
+        self._claim_failures += 1
         self._withhold_until = self._queued + len(self._waiting)
 
     def node_was_reset(self) -> None:
         """Count block claim multicasts from zero, as the node does. No effect may be waiting."""
-        self._claims_done = 0
+        self._claims_finished = 0
         self._after_claim = {}
 
     def _send_or_wait(self, effect: SendDhcp | SendDhcp6 | SendUnicast | SendMulticast, now: float) -> bool:
@@ -173,14 +182,14 @@ class Outbox:
             self._waiting.append(effect)
         else:
             if effect.durable and isinstance(effect, SendMulticast):
-                self._count_claims_done(1)
+                self._count_claims_finished(1)
             self.send(effect, now)
         return is_deferred
 
     def _must_wait(self, effect: SendDhcp | SendDhcp6 | SendUnicast | SendMulticast) -> bool:
         """Return whether a message must wait for an uncommitted store row or a deferred address block announcement."""
         binding = None if isinstance(effect, SendMulticast) else effect.binding
-        if binding is not None:
+        if binding is not None:  # the message depends on this one address, and not on everything before it
             return binding in self._unsaved or binding in self._after_claim
         return bool(self._rows) or bool(self._waiting) or not self.is_all_written()
 
@@ -221,7 +230,8 @@ class Outbox:
         """Perform the effects, such as ACKs, that waited for a lease store commit. Call :meth:`saved` first."""
         for effect in waiting:
             self._released += 1
-            if self._released <= self._withhold_until and _depends_on_claims(effect):
+            precedes_failed_claim = self._released <= self._withhold_until
+            if precedes_failed_claim and _depends_on_claims(effect):
                 if not isinstance(effect, _NOTIFICATIONS):
                     self.withheld()
             elif isinstance(effect, Log):
@@ -230,7 +240,7 @@ class Outbox:
                 self.call(effect)
             else:
                 if isinstance(effect, SendMulticast):
-                    self._count_claims_done(1)
+                    self._count_claims_finished(1)
                 self.send(effect, now)
 
     def failed(self, waiting: list[Effect]) -> tuple[int, SendFailed | None]:
@@ -242,15 +252,15 @@ class Outbox:
         self._released += len(waiting)
         datagrams = [effect for effect in waiting if not isinstance(effect, _NOTIFICATIONS)]
         claims = sum(isinstance(effect, SendMulticast) for effect in datagrams)
-        event = SendFailed(self._claims_done) if claims else None
-        self._count_claims_done(claims)
+        event = SendFailed(self._claims_finished) if claims else None
+        self._count_claims_finished(claims)
         return len(datagrams), event
 
-    def _count_claims_done(self, count: int) -> None:
+    def _count_claims_finished(self, count: int) -> None:
         """Count block claim multicasts that were sent or dropped."""
-        self._claims_done += count
+        self._claims_finished += count
         if self._after_claim:
-            done = self._claims_done
+            done = self._claims_finished
             self._after_claim = {address: number for address, number in self._after_claim.items() if number > done}
 
 

@@ -106,15 +106,20 @@ class AddressPlan:
         return tuple(each for each in self._policy.ranges if each.first <= network.last and network.prefix <= each.last)
 
     def _add_scopes(self) -> None:
-        """Add a scope for each subnet and link network, and then one for each class's ranges in each of those."""
+        """Add a scope for each subnet and link network, and then the scopes of the classes."""
         subnets = [*self._policy.subnets, *(Subnet(each) for each in self.networks if not self._encloses_prefix(each))]
         for subnet in subnets:
             ranges = subnet.ranges or self._global_ranges_in(subnet.network)
             is_configured = len(self.scopes) <= len(self._policy.subnets)  # rather than derived from a link
+            # If there are global ranges, a link's network without any of them leases nothing.
             is_dynamic = subnet.is_dynamic and (is_configured or bool(ranges) or not self._policy.ranges)
-            if not ranges and self._encloses_prefix(subnet.network):
+            if not ranges and self._encloses_prefix(subnet.network):  # such a subnet leases only from the home prefix
                 ranges = (AddressRange(self.prefix.prefix + 1, self.prefix.last - 1),)
             self.scopes.append(Scope(ScopeNumber(len(self.scopes)), subnet, ranges, subnet.only, is_dynamic))
+        self._add_class_scopes(subnets)
+
+    def _add_class_scopes(self, subnets: list[Subnet]) -> None:
+        """Add a scope for each class's ranges in each of the ``subnets``, whose scope numbers begin at 1."""
         subnet_at = finder([subnet.network for subnet in subnets])
         for client_class in self._policy.classes:
             by_network: dict[ScopeNumber, list[AddressRange]] = {}
@@ -146,14 +151,16 @@ class AddressPlan:
                 segments += [(first, last, number) for first, last in taken.gaps(network.prefix, network.last)]
         if self._policy.serves_prefix:
             taken = AddressSet([(first, last) for first, last, _ in segments])
-            # Scope 0 also gets the reserved addresses that lie outside the home prefix, but in a link network around
-            # it.
-            around = AddressSet([each.span for each in self.networks if self._encloses_prefix(each)])
-            outside = [gap for first, last in around.spans for gap in AddressSet([self.prefix.span]).gaps(first, last)]
-            reserved_outside = [(x, x) for first, last in outside for x in self._policy.hosts.addresses_in(first, last)]
-            for low, high in AddressSet([self.prefix.span, *reserved_outside]).spans:
+            for low, high in AddressSet([self.prefix.span, *self._reserved_around_prefix()]).spans:
                 segments += [(first, last, HOME_SCOPE) for first, last in taken.gaps(low, high)]
         return sorted(segments)
+
+    def _reserved_around_prefix(self) -> list[Span]:
+        """Return the reserved addresses outside the home prefix, but in a link network that encloses that prefix."""
+        around = AddressSet([network.span for network in self.networks if self._encloses_prefix(network)])
+        outside = [gap for first, last in around.spans for gap in AddressSet([self.prefix.span]).gaps(first, last)]
+        hosts = self._policy.hosts
+        return [(address, address) for first, last in outside for address in hosts.addresses_in(first, last)]
 
     def _add_ipv6_scopes(self) -> list[tuple[int, int, ScopeNumber]]:
         """Add a scope for each IPv6 pool, as a subnet of its own. Returns their segments."""
@@ -162,7 +169,7 @@ class AddressPlan:
         for pool, spans in zip(self.slots.pools, self.slots.dynamic, strict=True):
             # A pool without a length holds the reservations outside all pools.
             profile = self.slots.subnets[pool.subnet].profile if pool.length else self._policy.everyone
-            subnet = Subnet(Network(Address(FIRST_SLOT)), profile=profile)
+            subnet = Subnet(Network(Address(FIRST_SLOT)), profile=profile)  # a placeholder that carries the profile
             self.scopes.append(Scope(ScopeNumber(len(self.scopes)), subnet, (), pool.only, bool(spans)))
             self._dynamic_spans.append(spans)
         return [(run.first, run.last, ScopeNumber(self.ipv4_scopes + run.pool)) for run in self.slots.runs]
@@ -236,7 +243,8 @@ class AddressPlan:
             is_exact = not (is_ipv6 and networks6) and all(
                 self.network_of(scope or HOME_SCOPE) == each for scope, each in zip(scopes, networks, strict=True)
             )
-            for scope in scopes if scopes and is_exact else [None]:
+            affected: list[ScopeNumber | None] = scopes if scopes and is_exact else [None]
+            for scope in affected:
                 longest[scope] = max(longest.get(scope, 0), profile.lease_time_s or 0, profile.max_lease_s or 0)
         return longest
 

@@ -6,6 +6,14 @@ are withheld for about five minutes, or for a whole lease time if that partner m
 
 A *row* has the terms of one server's store (``ledger.py``). Only partners send rows, so for the nodes of a mesh this
 node assumes the highest terms that it has seen. A *scope* is a subnet, a class's ranges in a subnet, or an IPv6 pool.
+
+There are four kinds of term: the ``LEAD`` time, the ``DEFAULT`` lease time, the ``LONGEST`` dynamic lease, and
+``STORED``, the longest lease including those of reservations. This node keeps four sets of terms:
+
+* ``_configured``: what its configuration says now.
+* ``Ledger.own.terms``: the same, as it tells its partners once it serves clients; with lowered terms that still count.
+* ``Ledger.agreed``: what every partner has stored. Only these limit the leases that this node grants unseen.
+* ``assumed``: the highest that a node without a row may have.
 """
 
 from __future__ import annotations
@@ -44,6 +52,7 @@ MAX_EDITS: Final = 16  # changes of the terms that are remembered for the timers
 
 
 def _own_time_s(host: Reservation) -> int:
+    """Return the longest lease time that a reservation sets itself, 0 if it sets none."""
     return max(host.profile.lease_time_s or 0, host.profile.max_lease_s or 0)
 
 
@@ -62,9 +71,8 @@ class FailoverTimes:
         self._peers = peers
         self._ledger = ledger
         self._configured = Terms({})
-        # For the nodes of a mesh and of older versions, which tell no terms: the highest that they may have.
         self.assumed = Terms({})
-        self.assumes_former = False  # these include terms that this node has lowered since
+        self.assumes_former = False  # ``assumed`` includes terms that this node has lowered since
         self._edits: deque[tuple[float, Seconds]] = deque(maxlen=MAX_EDITS)  # until when this node had which terms
 
     # --- the wait ---------------------------------------------------------------------------------
@@ -76,14 +84,15 @@ class FailoverTimes:
         question, or None for the free addresses.
         """
         # First the leases that a server grants without a replica while its partners run: short ones, and renewals.
-        if lease is None:
-            short_end_at = min(self._ends_at(row, LEAD, None, loss.at), self._ends_at(row, LONGEST, index, loss.at))
-        else:
-            short_end_at = max(
-                self._renewal_ends_at(row, index, lease, loss.at), self._ends_at(row, DEFAULT, index, loss.at)
-            )
+        if lease is None:  # a new lease lasts the lead time, unless all leases in the block are shorter
+            lead_end_at = self._term_ends_at(row, LEAD, None, loss.at)
+            short_end_at = min(lead_end_at, self._term_ends_at(row, LONGEST, index, loss.at))
+        else:  # a renewal lasts the binding's term or the default, whichever is longer
+            renewal_end_at = self._renewal_ends_at(row, index, lease, loss.at)
+            short_end_at = max(renewal_end_at, self._term_ends_at(row, DEFAULT, index, loss.at))
         # Then those of full length. If no running server has stored the replicated ones, they are unknown too.
-        if loss.lacks_copy or row is None or not row.has_witness():
+        are_replicated_leases_known = not loss.lacks_copy and row is not None and row.has_witness()
+        if not are_replicated_leases_known:
             return max(short_end_at, self.leases_end_at(row, index, loss.uncovered_until))
         return max(short_end_at, self.unknown_leases_end_at(row, index, loss.uncovered_until))
 
@@ -96,15 +105,19 @@ class FailoverTimes:
         ends_at = lost_at + with_margin_s(lease.term_s)
         if row is None or STORED not in row.terms.seconds:
             return ends_at
-        return min(ends_at, max([self._ends_at(row, kind, index, lost_at) for kind in (STORED, LONGEST)]))
+        return min(ends_at, max([self._term_ends_at(row, kind, index, lost_at) for kind in (STORED, LONGEST)]))
 
     def unknown_leases_end_at(self, row: Row | None, index: BlockIndex | None, alone_until: float) -> float:
         """Return when the full-length leases end that a server can have granted without its partners."""
-        return self._ends_at(row, LONGEST, index, alone_until)
+        return self._term_ends_at(row, LONGEST, index, alone_until)
 
     def leases_end_at(self, row: Row | None, index: BlockIndex | None, lost_at: float) -> float:
-        """Return when even the full-length leases of a server end, known or not."""
-        ends = [self._ends_at(row, LONGEST, index, lost_at)]
+        """Return when all leases of a server end.
+
+        Unlike :meth:`unknown_leases_end_at`, this includes the leases under lowered terms that the partners have
+        stored.
+        """
+        ends = [self._term_ends_at(row, LONGEST, index, lost_at)]
         if row is not None and row.terms.former:
             ends += [row.terms.former_ends_at(key, lost_at) for key in self._keys_in(STORED, index)]
         return max(ends)
@@ -113,7 +126,8 @@ class FailoverTimes:
         """Return the rows under which a lease can still run in a block."""
         return [row for row in self._ledger.rows.values() if now < self.leases_end_at(row, index, row.lost_at())]
 
-    def _ends_at(self, row: Row | None, kind: int, index: BlockIndex | None, granted_until: float) -> float:
+    def _term_ends_at(self, row: Row | None, kind: int, index: BlockIndex | None, granted_until: float) -> float:
+        """Return when the last lease under one kind of term ends, if the server granted up to ``granted_until``."""
         if math.isinf(granted_until):
             return granted_until
         keys = self._keys_in(kind, index)
@@ -210,14 +224,15 @@ class FailoverTimes:
             self._key(LONGEST, scope): max(outside, by_scope[scope])
             for scope in sorted(by_scope, key=by_scope.__getitem__)
         }
-        return ends | {LONGEST: max(ends.values())}
+        return ends | {LONGEST: max(ends.values())}  # a kind alone is the key for all subnets
 
     def assume_configured(self, now: float) -> None:
         """Once the peers have lowered their lease times too, forget the higher ones that no binding still has."""
         self.assumes_former = False
         self.assumed = Terms(self._assumable().seconds | {LEAD: self.assumed.seconds[LEAD]})
         self._context.longest_term_s = self._configured.seconds[LONGEST]
-        self.assume_from([x.stored() for x in self._leases if x.term_s > self.agreed_s(LONGEST, x.address)], now)
+        longer = [lease.stored() for lease in self._leases if lease.term_s > self.agreed_s(LONGEST, lease.address)]
+        self.assume_from(longer, now)
         self._ledger.needs_review = True
         self._ledger.have_waits_changed = True
 
@@ -268,7 +283,7 @@ class FailoverTimes:
 
         The ACK of the first shorter lease may be lost. Only the client's next renewal shows that it has arrived.
         """
-        if term_s < lease.term_s and lease.expires_at <= now + with_margin_s(term_s):
+        if term_s < lease.term_s and lease.expires_at <= now + with_margin_s(term_s):  # the last grant was short too
             term_s = self.lowest_term_s(lease, term_s, now)
             if term_s < lease.term_s:
                 lease.term_s = term_s
@@ -279,16 +294,13 @@ class FailoverTimes:
 
         The term must cover the longest renewal that any server may still grant.
         """
-        is_retransmission = renewed_at < lease.renewed_at + term_s / 4
-        if (
-            not term_s
-            or is_retransmission
-            or not self._peers.partners
-            or not self._leases.plan.is_dynamic(lease.address)
-        ):
+        if not term_s or not self._peers.partners or not self._leases.plan.is_dynamic(lease.address):
+            return lease.term_s
+        # A client renews after half of its lease. A much earlier request repeats the last one, whose ACK may be lost.
+        if renewed_at < lease.renewed_at + term_s / 4:
             return lease.term_s
         if any(peer.is_unreachable and not peer.is_down for peer in self._peers.partners.values()):
-            return lease.term_s  # it may still have a reservation with that time
+            return lease.term_s  # that partner may still have a reservation with the longer time
         index = self._context.pool.index_of(lease.address)
         nodes = [self._ledger.own.node, *self._peers.partners]
         return max([term_s, *[self.longest_of_s(node, index, renewed_at) for node in nodes]])
@@ -312,7 +324,10 @@ class FailoverTimes:
         return self._key(kind, self._leases.plan.scope_at(address) or HOME_SCOPE)
 
     def _keys_in(self, kind: int, index: BlockIndex | None) -> list[int]:
-        """Return the keys of a block's subnets. A server that has yet to get its configuration does not know them."""
+        """Return the keys of a term in a block's subnets.
+
+        The result is the key for all subnets if ``index`` is None, or this node has yet to get its configuration.
+        """
         scopes = self._leases.plan.scopes_in(index) if index is not None and self._ledger.own.terms.seconds else ()
         return [self._key(kind, scope) for scope in scopes] or [kind]
 
@@ -321,8 +336,9 @@ class FailoverTimes:
         plan = self._leases.plan
         # Several scopes may begin at one address, such as a subnet and the home prefix. The last in this order wins:
         # a scope with addresses, and of those the one with the longest term.
-        found = sorted((plan.size_of(x) > 0, term_s, x) for x, term_s in zip(plan.scope_numbers, terms, strict=True))
-        by_first = {self._span(scope)[0]: (self._key(kind, scope), term_s) for _, term_s, scope in found}
+        pairs = zip(plan.scope_numbers, terms, strict=True)
+        ascending = sorted((plan.size_of(scope) > 0, term_s, scope) for scope, term_s in pairs)
+        by_first = {self._span(scope)[0]: (self._key(kind, scope), term_s) for _, term_s, scope in ascending}
         seconds = dict(by_first.values())
         seconds[kind] = max(seconds.values())
         return seconds

@@ -89,6 +89,7 @@ class _Session:
         # Bit n of ``seen`` stands for the sequence number ``highest - 1 - n``.
         ahead = number - self.highest
         if ahead > 0:
+            # Slide the window, and enter the former highest number.
             self.seen = (self.seen << ahead | 1 << (ahead - 1)) & _ALL_SEEN if ahead <= WINDOW else 0
             self.highest = number
             return True
@@ -115,7 +116,10 @@ class _Session:
         self.seen |= _ALL_SEEN >> fresh << fresh  # all numbers below the floor count as seen
 
     def is_recent(self, stamp: int, now: float) -> bool:
-        """Return whether a message's timestamp is fresh and the sender's last challenge response is still valid."""
+        """Return whether a message's timestamp is fresh and the sender's last proof is still valid.
+
+        A fast message also corrects the clock offset. A ``stamp`` of 0 comes from a version without timestamps.
+        """
         if now >= self.proved_at + _lasts_s(stamp):
             return False
         if not stamp:
@@ -188,8 +192,9 @@ class Authenticator:
             return
         self._sealer.stamp = int(now) % MAX_STAMP + 1
         if now - self._floor_at >= FLOOR_S:
-            former = self._floors[1] if now - self._floor_at < 2 * FLOOR_S else self._sealer.number + 1
-            self._floors = (former, self._sealer.number + 1)
+            next_number = self._sealer.number + 1
+            is_previous_fresh = now - self._floor_at < 2 * FLOOR_S  # else no event has occurred for a whole interval
+            self._floors = (self._floors[1] if is_previous_fresh else next_number, next_number)
             self._floor_at = now
 
     def start_over(self, evidence: bytes) -> None:
@@ -248,6 +253,7 @@ class Authenticator:
         except DecodeError as error:
             self._count(f"swarm.drop.{error.reason}")
             return []
+        # The tag is valid. Next the sequence number, which also shows whether either machine was reverted.
         locator = locator or source
         session = self._session(source)
         is_known = session.epoch == opened.epoch  # the sender has answered a challenge in this epoch
@@ -263,6 +269,7 @@ class Authenticator:
         if is_repeated:
             self._count("swarm.drop.replayed")
             return []
+        # Last the age. A message that is late, or of an unknown epoch, waits for a proof.
         session.locator = locator
         is_recent = is_known and session.is_recent(opened.stamp, now)
         if command_of(opened.data) == CHALLENGE:
@@ -283,7 +290,9 @@ class Authenticator:
         highest = session.highest if opened.epoch == session.epoch else session.former.get(opened.epoch, 0)
         if opened.number < highest and now - session.reported_at >= CHALLENGE_INTERVAL_S:
             session.reported_at = now
-            self._send_challenge(Challenge(NO_NONCE, opened.epoch + highest.to_bytes(8, "big"), 0), session, source)
+            # The report travels as a response that no challenge has asked for.
+            report = Challenge(nonce=NO_NONCE, answer=opened.epoch + highest.to_bytes(8, "big"), floor=0)
+            self._send_challenge(report, session, source)
 
     def _reports_unsent_number(self, opened: Opened) -> bool:
         """Return whether a peer reports a higher sequence number than this node has sent, which shows a revert.
@@ -316,7 +325,7 @@ class Authenticator:
 
     def _challenge(self, session: _Session, source: NodeIdentity, now: float) -> None:
         if now - session.challenged_at >= CHALLENGE_INTERVAL_S:
-            self._send_challenge(Challenge(self._nonce(session, now), NO_NONCE, 0), session, source)
+            self._send_challenge(Challenge(nonce=self._nonce(session, now), answer=NO_NONCE, floor=0), session, source)
 
     def _on_challenge(
         self, session: _Session, source: NodeIdentity, opened: Opened, is_recent: bool, now: float
@@ -327,9 +336,10 @@ class Authenticator:
             return []
         answers_our_nonce = challenge.answer == session.nonce and session.nonce != NO_NONCE
         is_proof = answers_our_nonce and now <= session.challenged_at + ANSWER_WITHIN_S
-        if challenge.nonce != NO_NONCE:
+        if challenge.nonce != NO_NONCE:  # one message can be a response and a challenge at once
             nonce = NO_NONCE if is_recent or is_proof else self._nonce(session, now)
-            self._send_challenge(Challenge(nonce, challenge.nonce, self._floors[0]), session, source)
+            response = Challenge(nonce=nonce, answer=challenge.nonce, floor=self._floors[0])
+            self._send_challenge(response, session, source)
         return self._on_proof(session, source, opened, challenge.floor, now) if is_proof else []
 
     def _on_proof(
@@ -343,6 +353,7 @@ class Authenticator:
         session.nonce = NO_NONCE
         buffered = session.buffered
         session.buffered = []
+        # In an epoch that was known already, the messages have passed the window before they were buffered.
         accepted = [
             (message.opened.data, message.is_multicast)
             for message in buffered

@@ -44,7 +44,7 @@ class Peers:
         self._identified: dict[NodeIdentity, Peer] = {}  # newly identified ddhcp peers
         self._classic = ClassicPresence()
         self.older = OlderPeers(self._running_ddhcp)
-        self._none_missing = (-math.inf, math.inf)  # from when until when no peer can be missing; a cache
+        self._none_missing_during = (-math.inf, math.inf)  # from when until when no peer can be missing; a cache
         self.partners: dict[NodeIdentity, Peer] = {}
         # The peers that are down for good, and since when; until they are heard again.
         self.retired: dict[NodeIdentity, float] = {}
@@ -64,7 +64,7 @@ class Peers:
             peer = self._peers[address] = Peer(address, node_id, now, queued_at=now)
         peer.node_id = node_id
         peer.has_left = False
-        peer.gone_at = math.inf
+        peer.gone_at = math.inf  # a peer that is heard is no longer down
         peer.silent_since = math.inf
         if self.retired:
             self.retired.pop(address, None)
@@ -204,11 +204,12 @@ class Peers:
     def _ring_expiry(self, peer: Peer) -> float:
         """Return when a peer leaves the hash ring if it stays silent."""
         known_s = max(KNOWN_FOR_S, self._silence_s())
-        return max(peer.claimed_until, peer.awaited_until, max(peer.heard_at, peer.awaited_since) + known_s)
+        heard_at = max(peer.heard_at, peer.awaited_since)  # a peer from the store counts as heard at this node's start
+        return max(peer.claimed_until, peer.awaited_until, heard_at + known_s)
 
     def expire_ring_members(self, now: float) -> bool:
         """Expire silent peers from the hash ring, possibly a few seconds late. Returns whether any have left."""
-        if now < self._next_ring_expiry or 0.0 <= now - self._scanned_at < RESCAN_S:
+        if now < self._next_ring_expiry or 0.0 <= now - self._scanned_at < RESCAN_S:  # none is due, or just scanned
             return False
         has_any_left = self._has_evicted_member
         until = math.inf
@@ -265,8 +266,9 @@ class Peers:
     def note_claim(self, peer: Peer, until: float) -> None:
         """Extend a peer's block claim expiry. Call this also when its refresh interval shrinks."""
         peer.claimed_until = max(peer.claimed_until, until)
-        since, before = self._none_missing
-        self._none_missing = (since, min(before, self._missing_from(peer)))
+        # The peer can now go missing, so the cached answer of ``is_any_missing`` may end sooner.
+        since, before = self._none_missing_during
+        self._none_missing_during = (since, min(before, self._missing_from(peer)))
 
     def are_all_ddhcp(self) -> bool:
         """Return whether all peers seen so far run ddhcp."""
@@ -291,7 +293,7 @@ class Peers:
         """Return whether a peer has been seen, has not shut down, and is refreshing its block claims on time."""
         if peer.has_left or peer.heard_at == LONG_AGO:
             return False
-        return not peer.expected_s or not Peers._is_silent(peer, now)
+        return not peer.expected_s or not Peers._is_silent(peer, now)  # with an unknown interval, none is overdue
 
     @staticmethod
     def _missing_from(peer: Peer) -> float:
@@ -300,7 +302,7 @@ class Peers:
 
     def is_any_missing(self, now: float) -> bool:
         """Return whether any peer with valid block claims has missed its refresh. A negative result is cached."""
-        since, before = self._none_missing
+        since, before = self._none_missing_during
         if since <= now < before:
             return False
         before = math.inf
@@ -309,7 +311,7 @@ class Peers:
                 return True
             if peer.claimed_until > now:
                 before = min(before, self._missing_from(peer))
-        self._none_missing = (now, before)
+        self._none_missing_during = (now, before)
         return False
 
     def is_active(self, peer: Peer, now: float) -> bool:
@@ -331,7 +333,8 @@ class Peers:
         This is at least ``claim_lifetime_s`` after its last message, as it may have claimed a block unnoticed. After a
         clean shutdown only its announced claims count.
         """
-        is_only_stored = peer.heard_at == LONG_AGO and peer.awaited_until > LONG_AGO  # not heard since this start
+        # A peer that this node knows only from its store is *awaited*: it counts as heard at this node's start.
+        is_only_stored = peer.heard_at == LONG_AGO and peer.awaited_until > LONG_AGO
         if is_only_stored:
             return min(max(peer.awaited_until, peer.awaited_since + claim_lifetime_s), peer.gone_at)
         has_left = peer.has_left and not peer.partner_address  # a partner may return beyond a partition

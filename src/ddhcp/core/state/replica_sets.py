@@ -8,7 +8,8 @@ messages. This file keeps the copies consistent and stored; ``replication/`` and
 * A member's *join rank* (``rank``) is its number in the order of joining. A member that rejoins gets a new one.
 * A member is *live* unless it is DOWN. It is *lost* if it was declared down or lost its disk.
 * A loss is *covered* once this node has every lease that the member replicated, and *cleared* once this node knows
-  every lease that the member granted.
+  every lease that the member granted. Example: of A, B and C, A dies. B covers that loss by synchronising with C. A
+  may still have granted short leases that neither has, so only A's return with its disk clears the loss.
 * In a *lease synchronisation* (``compare``), this node asks each live member for the records that differ from its own.
   Each synchronisation has a number, the *round*.
 * A *fence* stops even renewals in a block, because the others may have declared this node down.
@@ -104,6 +105,7 @@ class ReplicaSet:
 
     def losses(self) -> int:
         """Count the lost replica set members that may have replicated leases of which this node does not know."""
+        # A lost member that is active again has all records. ``NOBODY`` is only a placeholder for older replicas.
         return sum(
             member.lost_at is not None and member.state != ACTIVE and member.node != NOBODY and not member.is_covered
             for member in self.members.values()
@@ -157,7 +159,7 @@ class ReplicaSets:
     def at(self, address: Address) -> ReplicaSet:
         """Return the replica set of an address in a stored block."""
         index = self._context.pool.index_of(address)
-        return self.get(index) or self._sets[index]
+        return self.get(index) or self._sets[index]  # the second part only raises KeyError
 
     def all(self) -> Collection[ReplicaSet]:
         """Return all replica sets."""
@@ -175,7 +177,7 @@ class ReplicaSets:
 
     def seniority(self, replicas: ReplicaSet, node: NodeIdentity) -> tuple[int, bytes]:
         """Return the sort key of a replica set member by the order of joining."""
-        return replicas.members[node].rank, node or self._context.address
+        return replicas.members[node].rank, node or self._context.address  # ``SELF`` is empty
 
     def precedes(self, replicas: ReplicaSet, node: NodeIdentity) -> bool:
         """Return whether member ``node`` takes precedence over this node as the block's owner.
@@ -199,7 +201,7 @@ class ReplicaSets:
         return former | {node: math.inf for node in self._by_peer if self.is_unmet(node)}
 
     def is_unmet(self, node: NodeIdentity) -> bool:
-        """Return whether this node knows another only as a member of its replica sets."""
+        """Return whether this node has never had a HELLO from another node, and knows it only by hearsay."""
         peer = self._peers.get(node)
         return node != NOBODY and (peer is None or not (peer.capabilities or peer.partner_address))
 
@@ -282,7 +284,7 @@ class ReplicaSets:
         ``lost_at``: when the node lost its records, if it did.
         """
         if lost_at is not None:
-            self.note_intact(replicas, node, False)
+            self.note_intact(replicas, node, is_intact=False)
             if node == SELF:
                 self.close(replicas.index)
         rank = min(MAX_UINT32, 1 + max(member.rank for member in replicas.members.values()))
@@ -295,7 +297,8 @@ class ReplicaSets:
 
     def set_state(self, replicas: ReplicaSet, node: NodeIdentity, state: int, lost_at: float | None = None) -> None:
         """Advance a replica set member to ACTIVE or DOWN."""
-        require(node != SELF if state == DOWN else node == SELF, "a member activates itself; others declare it down")
+        is_allowed = node != SELF if state == DOWN else node == SELF
+        require(is_allowed, "a member activates itself; others declare it down")
         self.update(replicas, StoredMember(node, replicas.members[node].rank, state, lost_at))
 
     def update(self, replicas: ReplicaSet, member: StoredMember) -> None:
@@ -376,10 +379,11 @@ class ReplicaSets:
         """
         own = replicas.members[SELF]
         self.close(replicas.index)
-        self.refound(replicas, replicas.epoch, replicas.founder or former)
-        replicas.members.pop(self._context.address, None)
+        founder = former if replicas.founder == SELF else replicas.founder
+        self.refound(replicas, replicas.epoch, founder)
+        replicas.members.pop(self._context.address, None)  # an entry under the new identity would list this node twice
         replicas.members[SELF] = StoredMember(SELF, own.rank, own.state)  # a loss belongs to the former identity
-        self.note_intact(replicas, SELF, False)
+        self.note_intact(replicas, SELF, is_intact=False)
         former_member = replace(own, node=former) if down_at is None else StoredMember(former, own.rank, DOWN, down_at)
         self.update(replicas, former_member)
         self.join(replicas, SELF)
@@ -527,6 +531,7 @@ class ReplicaSets:
 
     def finish_sync(self, replicas: ReplicaSet, now: float) -> float:
         """End a block's resynchronisation if the required replicas have answered. Returns when to check again."""
+        # A fence ends once all members have answered, and a merge once the members from the other set have.
         replicas.is_fenced = replicas.is_fenced and bool(replicas.uncompared)
         unmerged = [node for node in replicas.unmerged if node in replicas.uncompared]
         if unmerged != replicas.unmerged:
@@ -534,10 +539,12 @@ class ReplicaSets:
             self.save(replicas)
         if replicas.syncing_since is None or replicas.is_fenced:
             return math.inf
+        # Apart from those two cases, unreachable members are not waited for.
         is_compared = all(peer.is_unreachable or peer.address not in replicas.uncompared for peer in replicas.peers)
         if is_compared and not replicas.unmerged:
             replicas.syncing_since = None
             return math.inf
+        # Renewals resume after ``SYNC_WAIT_S`` even without the answers, which needs a review.
         return replicas.syncing_since + SYNC_WAIT_S if replicas.is_settling(now) else math.inf
 
     def note_compared(self, replicas: ReplicaSet, node: NodeIdentity, number: int) -> None:
@@ -556,18 +563,22 @@ def _merged(ours: StoredMember, theirs: StoredMember, delay_s: float) -> StoredM
     """Merge two entries of one member: take the higher join rank and state, and the later loss."""
     is_newer = (theirs.rank, theirs.state) > (ours.rank, ours.state)
     newer = theirs if is_newer else ours
-    is_new_loss = is_newer and (theirs.rank > ours.rank or theirs.state == DOWN)
-    is_later = _lost_at(theirs) > _lost_at(ours) + (0.0 if is_new_loss else delay_s)
-    if not is_newer and not is_later:
+    # If the member has rejoined or gone down, a later time is a new loss. Otherwise the time may be that of the known
+    # loss, delayed in transit.
+    is_new_event = is_newer and (theirs.rank > ours.rank or theirs.state == DOWN)
+    tolerance_s = 0.0 if is_new_event else delay_s
+    is_loss_later = _lost_at(theirs) > _lost_at(ours) + tolerance_s
+    if not is_newer and not is_loss_later:
         return ours
-    loss = theirs if is_later else ours
+    loss = theirs if is_loss_later else ours
+    # The changed entry is not covered, until this node has synchronised again.
     return StoredMember(ours.node, newer.rank, newer.state, loss.lost_at, is_cleared=loss.is_cleared)
 
 
 def _trim(replicas: ReplicaSet) -> None:
     """Trim a replica set to fit a message: members that have been down longest go first, then the newest."""
     while len(replicas.members) > MAX_MEMBERS:
-        others = [member for member in replicas.members.values() if member.node]
+        others = [member for member in replicas.members.values() if member.node != SELF]
         down = [member for member in others if member.state == DOWN]
         dropped = min(down, key=_lost_at) if down else max(others, key=lambda member: (member.rank, member.node))
         del replicas.members[dropped.node]

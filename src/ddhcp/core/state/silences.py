@@ -33,9 +33,10 @@ from .peers import Peers
 from .replica_sets import ReplicaSet
 from .subnet_leases import TRUSTED
 
-SILENT_SHARE: Final = -1e300
-CLAIMED_NOW: Final = math.inf
+SILENT_SHARE: Final = -1e300  # step 3: above ``TRUSTED``, which is minus infinity, and below any real instant
+CLAIMED_NOW: Final = math.inf  # step 5
 MAINLAND: Final = NodeIdentity(b"\xff" * 16)  # stands for the rest of a mesh, while this node has heard nobody
+_NO_OWNER: Final = SELF  # for a block without a silent former owner; this node is always ``TRUSTED``
 TOLD_FOR_S: Final = 86400.0  # for this long after a node fell silent, starting nodes are told which blocks it had
 
 
@@ -72,19 +73,23 @@ class Silences:
             return TRUSTED
         peer = self._peers.get(node)
         if peer is None:
-            return self._context.started_at
+            return self._context.started_at  # never heard by this process
         if Peers.is_alive(peer, now) and not peer.is_unreachable:
             return TRUSTED
-        return peer.failed_at if peer.failed_at > LONG_AGO and peer.is_unreachable else self._heard_at(node)
+        if peer.is_unreachable and peer.failed_at > LONG_AGO:
+            return peer.failed_at
+        return self._heard_at(node)
 
     def _of_suspect(self, node: NodeIdentity, replicas: ReplicaSet, now: float) -> float:
         """Like :meth:`of_node`, but a node also counts as silent if only another member has declared it down."""
         since = self.of_node(node, now)
         member = replicas.members.get(node)
-        if since != TRUSTED or member is None or member.lost_at is None or replicas.has_live(node):
+        if since != TRUSTED:
             return since
+        if member is None or member.lost_at is None or replicas.has_live(node):
+            return TRUSTED  # the set does not list the node as down either
         heard_at = self._heard_at(node)
-        # A member that was merely dismissed is heard as it leaves.
+        # A member that was dismissed as surplus is listed as down too. But such a member was heard when it left.
         is_unheard = heard_at < member.lost_at - 2 * TRANSIT_S
         return heard_at if is_unheard and node not in self._peers.retired else TRUSTED
 
@@ -94,8 +99,11 @@ class Silences:
         return self._context.started_at if peer is None else max(peer.heard_at, self._context.started_at)
 
     def note_lost_claim(self, block: Block, now: float) -> None:
-        """Remember the owner of a block whose claim is about to expire or to be taken over."""
-        if block.state is BlockState.CLAIMED and self._unheard_owner(block.index) == SELF:
+        """Remember the owner of a block whose claim is about to expire or to be taken over.
+
+        An earlier owner that is still silent is not replaced.
+        """
+        if block.state is BlockState.CLAIMED and self._unheard_owner(block.index) == _NO_OWNER:
             remember(self._lost_claims, block.index, (block.owner_address, now), MAX_FREED)
 
     def note_wanted(self, index: BlockIndex, now: float) -> None:
@@ -109,14 +117,14 @@ class Silences:
     def note_release(self, replicas: ReplicaSet, now: float) -> None:
         """Before this node gives up a block, remember a silent member, which may have taken the block over."""
         silent = [node for node in _lost_members(replicas) if self._of_suspect(node, replicas, now) != TRUSTED]
-        if silent and self._unheard_owner(replicas.index) == SELF:
+        if silent and self._unheard_owner(replicas.index) == _NO_OWNER:
             latest = max(silent, key=self._heard_at)
             remember(self._lost_claims, replicas.index, (latest, now), MAX_FREED)
 
     def _unheard_owner(self, index: BlockIndex) -> NodeIdentity:
-        """Return the former owner of a block that has said nothing since it lost its claim, or else ``SELF``."""
-        owner, lost_at = self._lost_claims.get(index, (SELF, 0.0))
-        return owner if owner != UNKNOWN_ADDRESS and self._heard_at(owner) <= lost_at else SELF
+        """Return the former owner of a block that has said nothing since it lost its claim, or ``_NO_OWNER``."""
+        owner, lost_at = self._lost_claims.get(index, (_NO_OWNER, 0.0))
+        return owner if owner != UNKNOWN_ADDRESS and self._heard_at(owner) <= lost_at else _NO_OWNER
 
     def lost_claims(self, now: float) -> list[tuple[BlockIndex, Peer]]:
         """Return the blocks of the nodes that this node has heard within a day, and that are silent now."""
@@ -157,6 +165,7 @@ class Silences:
     def review(self, replicas: ReplicaSet, now: float) -> None:
         """Work out again which free addresses of a block are doubted, and update the lease table."""
         index = replicas.index
+        # Existing doubts are always checked. The other free addresses are skipped if no new doubt is possible.
         addresses = list(self._leases.doubts_in(index))
         is_nobody_silent = self._peers.are_all_reachable_partners() and replicas.has_live(replicas.founder)
         if not is_nobody_silent or self.may_be_cut_off or self._other_sizes.is_claimed(index):
