@@ -102,7 +102,7 @@ def test_in_a_mesh_a_lost_store_holds_blocks_only_until_a_partner_would_be_known
 
 def test_a_takeover_by_a_deaf_partner_holds_this_nodes_addresses_for_that_partners_lease_time():
     node = tables(heartbeat_s=2.0)
-    node.partners.was_replaced = True
+    node.partners.was_taken_over = True
     assert shown(node.waits.for_missed_leases(BLOCK)) is None
     partner(node, A, takeover_rank=AFTER_DECLARATION, alone_at=NOW, takeover_told_at=NOW)
     partner_row(node, A)

@@ -105,7 +105,7 @@ class Partners(Component):
         self._standing = standing
         self._bound_at = LONG_AGO  # when this node last began a binding
         # A partner has taken over without hearing this node, and the two have not synchronised since.
-        self.was_replaced = False
+        self.was_taken_over = False
 
     def state(self, peer: Peer) -> PartnerState:
         """Return the state of a partner or replica."""
@@ -207,7 +207,7 @@ class Partners(Component):
             known_s = max(known_s, min(lease.term_s, self._times.agreed_s(STORED, address) or NEVER))
         return min(known_s, max(lease.term_s, renewal_s))
 
-    def held_until(self, peer: Peer) -> float:
+    def wait_ends_at(self, peer: Peer) -> float:
         """Return when the last unknown lease of a peer ends; infinity unless that peer is down."""
         return max(peer.gone_at, self._losses.ends_at(peer.address))
 
@@ -456,7 +456,7 @@ class Partners(Component):
     def _set_takeover_rank(self, peer: Peer, rank: int) -> None:
         if peer.takeover_rank != rank:
             peer.takeover_rank = rank
-            self.was_replaced = any(each.takeover_rank for each in self._peers.partners.values())
+            self.was_taken_over = any(each.takeover_rank for each in self._peers.partners.values())
             self._context.internal_events.append(PeerChanged(peer))
 
     def _prolong_wait_for(self, peer: Peer, now: float) -> None:
@@ -499,7 +499,7 @@ class Partners(Component):
         """Load a peer's state. Version 0.4 stored a stopped partner as down, without the instant of a loss."""
         peer.has_handed_over = row.has_resigned
         peer.takeover_rank = row.takeover_rank
-        self.was_replaced = self.was_replaced or row.takeover_rank > TOGETHER
+        self.was_taken_over = self.was_taken_over or row.takeover_rank > TOGETHER
         has_loss = row.served_until is not None or self._losses.served_until(peer) < math.inf
         if row.is_down and (has_loss or not row.has_resigned):
             peer.gone_at = row.known_until

@@ -233,7 +233,7 @@ class Waits(Component):
 
         Only then may this node consent to another node's claim of the block (``model/consents.pml``).
         """
-        may_any_wait_run = self._partners.was_replaced or now < self._ledger.leases_end_at  # a shortcut
+        may_any_wait_run = self._partners.was_taken_over or now < self._ledger.leases_end_at  # a shortcut
         return not may_any_wait_run or now >= self.for_own_share(index, now).ends_at
 
     def may_claim(self, index: BlockIndex, now: float) -> bool:
@@ -331,7 +331,7 @@ class Waits(Component):
 
     def for_missed_leases(self, index: BlockIndex) -> Wait:
         """Return the wait for the leases of a partner that did not hear this node, and took over (Rank)."""
-        if not self._partners.was_replaced:
+        if not self._partners.was_taken_over:
             return NO_WAIT
         ends = [
             self._times.unknown_leases_end_at(row, index, self._partners.served_in_place_until(peer))

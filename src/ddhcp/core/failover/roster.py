@@ -124,7 +124,7 @@ class RosterExchange(Component):
             peer = self._peers.get(node)
             if peer is None:
                 continue
-            if sets.shared_with(node) or (peer.is_down and self._partners.held_until(peer) > now):
+            if sets.shared_with(node) or (peer.is_down and self._partners.wait_ends_at(peer) > now):
                 is_any_needed = True
                 continue
             self._detector.remove_retired(peer)

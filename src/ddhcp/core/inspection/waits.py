@@ -249,7 +249,7 @@ class WaitInspection(Component):
     def _by_unclaimed_block(self, now: float) -> Iterator[tuple[BlockIndex, Wait]]:
         """Yield the waits for unclaimed blocks. One sampled block stands for all of its scope."""
         plan = self._leases.plan
-        if now >= self._ledger.leases_end_at and not self._partners.was_replaced:
+        if now >= self._ledger.leases_end_at and not self._partners.was_taken_over:
             return  # no lost store can have leases, and no partner has served in this node's place
         missing = dict.fromkeys([row.node for row in self._ledger.rows.values() if row.loss is not None])
         inquired = self._inquired_blocks()

@@ -315,7 +315,7 @@ class FailureDetector(Component):
             self._send_beacon(peer, now)
             # Time alone does not make this node forget a partner; a client must be heard afterwards. Example: this node
             # is unplugged for weeks. Plugged in again, it must still look for its partners.
-            forgotten_at = self._partners.held_until(peer) + FORGOTTEN_AFTER_S
+            forgotten_at = self._partners.wait_ends_at(peer) + FORGOTTEN_AFTER_S
             down_at = self.down_at(peer, None)
             if context.absence.client_heard_at > forgotten_at:
                 self.forget(peer)
