@@ -59,7 +59,8 @@ _MANIFEST = "manifest.json"
 _MEMBER = r"manifest\.json|settings\.toml|secret\.[a-z-]+|leases\.sqlite(\.[a-z]+)?"
 _FIRST_NAME = rf"({_MEMBER}|\./\./@PaxHeader)\0"  # version 0.7 began with an extended header
 _MAGIC = "ddhcp-backup.tar"  # the file name in the gzip header
-_MAGIC_AT = 10
+_MAGIC_AT = 10  # the offset of that name
+_TAR_MAGIC_AT = 257
 _GZIP = b"\x1f\x8b"
 _MAX_PADDING_BYTES = 1 << 17  # more than tar and tapes add
 _HEAD_BYTES = 4096  # enough for the headers and the start of the manifest
@@ -81,7 +82,7 @@ def is_backup(path: Path) -> bool:
         return True
     with contextlib.suppress(zlib.error):  # the archive may be uncompressed
         head = zlib.decompressobj(16 + zlib.MAX_WBITS).decompress(head, _HEAD_BYTES)
-    is_own_tar = head.startswith(b"ustar", 257) and re.match(_FIRST_NAME.encode(), head) is not None
+    is_own_tar = head.startswith(b"ustar", _TAR_MAGIC_AT) and re.match(_FIRST_NAME.encode(), head) is not None
     return is_own_tar and re.search(rb'\0\{"format": \d+, "version": "[^"]*", "server": ', head) is not None
 
 
@@ -100,7 +101,10 @@ def pack(manifest: Manifest, directory: Path, secrets: Mapping[str, bytes], targ
     files = sorted(directory.iterdir())
     fields = {"format": FORMAT, "version": __version__, **manifest._asdict()}
     require_within_limit(files)
-    with gzip.GzipFile(_MAGIC, "wb", 6, target) as stream, tarfile.open(fileobj=stream, mode="w|") as archive:
+    with (
+        gzip.GzipFile(_MAGIC, "wb", compresslevel=6, fileobj=target) as stream,
+        tarfile.open(fileobj=stream, mode="w|") as archive,
+    ):
 
         def add(name: str, content: IO[bytes]) -> None:
             member = tarfile.TarInfo(name)

@@ -104,16 +104,17 @@ class ChangeOver:
     def _undo(self, before: dict[Path, bytes]) -> None:
         """Stop ddhcp, start the old server again, and restore the files to their contents ``before``."""
         instance = self._instance
-        with contextlib.ExitStack() as steps:  # in reverse order, each even if an earlier one fails
+        # The body runs first, and then the callbacks from last to first, each even if an earlier step has failed.
+        with contextlib.ExitStack() as steps:
             steps.callback(self._restore_files, before)
             for unit in self._stopped:
                 steps.callback(unit.restore)
-            if self._is_old_server_off:
+            if self._is_old_server_off:  # only then may ddhcp have been started
                 if SYSTEMD.is_dir():
                     run("systemctl", "disable", instance.unit)
                     steps.callback(run, "systemctl", "reset-failed", instance.unit)
                 instance.stop(instance.store, has_unit=SYSTEMD.is_dir())
-        if running := [each.name for each in self._stopped if each.is_active]:
+        if running := [each.name for each in self._stopped if each.was_active]:
             self._dialogue.say(f"The set-up is undone, and {' and '.join(running)} was started again.")
         elif self._is_old_server_off:
             self._dialogue.warn("the set-up is undone, so nothing serves DHCP. Switch the old server on again.")
@@ -132,31 +133,39 @@ class ChangeOver:
                 write_file(path, before[path])
 
     def convert(self) -> None:
-        """Write the converted configuration where ``init`` takes it over, and show the report."""
+        """Write the converted configuration where ``init`` takes it over, import the leases, and check both."""
         instance = self._instance
-        dialogue = self._dialogue
-        self.result = result = self._files.convert()
-        capture = result["capture"]
-        if self._files.converted is None:
-            subnets = counted(len(result["subnets"]) + len(result["subnets6"]), "subnet")
-            dialogue.say(f"Converted {subnets} and {counted(result['reservations'], 'reservation')}.")
-        else:
-            dialogue.say(f"Using the configuration {self._files.converted}.")
-        print(*result["report"], "", *(capture["report"] if capture else ()), sep="\n", file=sys.stderr)
-        if capture and capture["differences"] and not dialogue.is_interactive:
+        self.result = self._files.convert()
+        self._show_report()
+        capture = self.result["capture"]  # compares ddhcp's answers with the old server's in a packet capture
+        if capture and capture["differences"] and not self._dialogue.is_interactive:
             raise StartError("the capture shows differences, so nothing was changed; to accept them, leave it out")
         links = self._client_links()
         self._interfaces = [link.interface for link in links]
         self._warn_of_remote_subnets()
         self._import_leases(instance.config)
         self._supersede_earlier_import()
-        earlier = find_predecessor(instance, links)
-        if earlier.daemon is not None or earlier.store not in (None, instance.store):  # a takeover cannot be undone
-            raise StartError(f"an earlier ddhcp has leases in {earlier.store or 'memory'}; stop it, and remove them")
+        self._require_no_earlier_ddhcp(links)
         provide_unit(_refuse_without_unit)
-        for path in filter(Path.exists, (instance.config, instance.file("tsig"))):
+        for path in filter(Path.exists, (instance.config, instance.file("tsig"))):  # "tsig": the key for DNS updates
             write_file(path, path.read_bytes())  # gives the file to the service's group, which may only now exist
         instance.check()
+
+    def _show_report(self) -> None:
+        result = self.result
+        if self._files.converted is None:
+            subnets = counted(len(result["subnets"]) + len(result["subnets6"]), "subnet")
+            self._dialogue.say(f"Converted {subnets} and {counted(result['reservations'], 'reservation')}.")
+        else:
+            self._dialogue.say(f"Using the configuration {self._files.converted}.")
+        capture_report = result["capture"]["report"] if result["capture"] else ()
+        print(*result["report"], "", *capture_report, sep="\n", file=sys.stderr)
+
+    def _require_no_earlier_ddhcp(self, links: Sequence[Link]) -> None:
+        """Refuse to go on if ``init`` would take over an earlier ddhcp's daemon or store, which cannot be undone."""
+        earlier = find_predecessor(self._instance, links)
+        if earlier.daemon is not None or earlier.store not in (None, self._instance.store):
+            raise StartError(f"an earlier ddhcp has leases in {earlier.store or 'memory'}; stop it, and remove them")
 
     def _supersede_earlier_import(self) -> None:
         """Move away the lease stores that an earlier ``ddhcp-import`` wrote, and that no daemon has used."""
@@ -164,7 +173,7 @@ class ChangeOver:
         for store in filter(is_only_imported, other_stores(self._instance.store, interface)):
             self._put_aside(store)
         for path, aside in self._set_aside.items():
-            if not self._instance.store.exists():
+            if not self._instance.store.exists():  # this import has found no leases to replace those
                 raise StartError(f"ddhcp-import has put leases into {path}, but these files have none; add their file")
             self._dialogue.say(f"The leases of an earlier import are now in {aside}, which you can remove.")
 
@@ -196,6 +205,7 @@ class ChangeOver:
         The old server may have had an interface there. Neither its files nor a capture show that one is missing now.
         """
         addresses = own_addresses()
+        # The importer's report lists some subnets already, each on a line of its own.
         reported = {line for step in self.result["next_steps"] for line in step["lines"]}
         subnets = [IPv4Network(each) for each in self.result["subnets"] if each not in reported]
         if remote := [str(subnet) for subnet in subnets if not any(address in subnet for address in addresses)]:

@@ -51,6 +51,7 @@ _CORRECTIONS = (
     ({"dns"}, Corrections.set_dns_servers),
     ({"lease_time"}, Corrections.set_lease_time),
 )
+# A repeated ``init`` applies all flags but these.
 _NOT_FOR_LATER_INIT = _EMPTY_VOLUME_ONLY.union(*(names for names, _ in _CORRECTIONS))
 
 SetUp = Callable[[argparse.Namespace, Dialogue], Object]
@@ -79,8 +80,8 @@ class ContainerStart:
         self._variables = variables
         self._options = variables.options
         self._set_up = set_up
-        self._given = variables.digests()
-        self._applied = Applied(instance)
+        self._given = variables.digests()  # of the flags that the variables give now
+        self._applied = Applied(instance)  # the digests that earlier starts have recorded
         self._dialogue = Dialogue(is_interactive=False, refusal="" if self._options.yes else _REFUSAL)
         self._corrections = Corrections(self._options, instance, self._dialogue)
 
@@ -126,7 +127,7 @@ class ContainerStart:
         options = self._options
         networks = [read_link(name).network for name in options.client_interface]
         options.range = [each for each in options.range or () if any(each.first in network for network in networks)]
-        options.answer_dns = options.answer_dns or bool(options.domain)
+        options.answer_dns = options.answer_dns or bool(options.domain)  # --domain implies it, and is dropped below
         if ignored := [name for name in (*_FIRST_SERVER_ONLY, "range") if name in self._given]:
             self._dialogue.say(f"The other servers' shared configuration takes precedence over {spelled(ignored)}.")
         vars(options).update(dict.fromkeys(_FIRST_SERVER_ONLY))
@@ -144,9 +145,9 @@ class ContainerStart:
                     correct(self._corrections)
         if unusable := changed & _EMPTY_VOLUME_ONLY:
             self._dialogue.warn(f"only an empty volume takes {spelled(unusable)}; remove the flag, or the volume.")
-        if later := changed - _NOT_FOR_LATER_INIT:
-            with self._applying(later):
-                self._init_again(later)
+        if for_init := changed - _NOT_FOR_LATER_INIT:
+            with self._applying(for_init):
+                self._init_again(for_init)
         elif self._instance.status() is not None:
             self._init_again(set())  # a correction has started the daemon; ``init`` checks and prints the result
         if not self._variables.errors:  # the flags of an invalid variable only seem to be removed
@@ -160,25 +161,29 @@ class ContainerStart:
     def _adopt_volume(self) -> None:
         """Begin the record of applied variables on a volume without one: of version 0.7, or restored from a host.
 
-        The present values count as applied, so that they undo no edit. The exception is an interface that is gone.
+        It is unknown which variables have changed. A flag that ``Corrections`` would apply might undo an edit, so its
+        present value counts as applied. The flags for ``init`` count as changed, unless version 0.7 has recorded them.
         """
-        assumed = self._given.keys() & _NOT_FOR_LATER_INIT
-        if self._missing_interfaces():
-            assumed -= {"client_interface", "server_interface"}
-        if assumed:
+        assumed_applied = self._given.keys() & _NOT_FOR_LATER_INIT
+        if self._missing_interfaces():  # the configuration names an interface that is gone, so take the variables'
+            assumed_applied -= {"client_interface", "server_interface"}
+        if assumed_applied:
             self._dialogue.say(
-                f"This volume has no record of {spelled(assumed)}, so only later changes of them are applied. If you "
-                f"have just changed one, make that change in the dashboard or in {self._instance.config}."
+                f"This volume has no record of {spelled(assumed_applied)}, so only later changes of them are applied. "
+                f"If you have just changed one, make that change in the dashboard or in {self._instance.config}."
             )
         if self._variables.were_applied_by_0_7(self._instance):
-            assumed |= self._given.keys() - _NOT_FOR_LATER_INIT
-        self._applied.note(assumed, self._given)
+            assumed_applied |= self._given.keys() - _NOT_FOR_LATER_INIT
+        self._applied.note(assumed_applied, self._given)
 
     def _init_again(self, names: set[str]) -> None:
-        """Run ``init`` with only these flags; also on a further server, whose join token may have been rotated."""
-        if names & _CERTIFICATE:
+        """Run ``init`` with only these flags.
+
+        A further server runs ``init`` too. ``join`` would refuse its token if the key has been rotated since.
+        """
+        if names & _CERTIFICATE:  # ``init`` needs certificate and key together, even if only one has changed
             names = names | _CERTIFICATE
-        if "http" in names:
+        if "http" in names:  # ``init`` can add a dashboard, but does not move one
             self._corrections.set_dashboard_address()
         options = build_parser().parse_args(["init", f"--instance={self._instance.name}"])
         vars(options).update({name: getattr(self._options, name) for name in names})

@@ -79,22 +79,24 @@ class Served:
 
 
 def compose(earlier: Mapping[str, str], served: Sequence[Served], values: Mapping[str, object]) -> str:
-    """Return the policy as TOML: the ``earlier`` entries, overridden by ``served`` and ``values``.
+    """Return the policy as TOML: the ``earlier`` entries, overridden by ``served`` and the global ``values``.
 
     DNS servers, lease time and the first network's router are global, where ``ddhcpctl config set`` changes them. The
     range belongs to the subnet, where the dashboard changes it. Raises :class:`StartError`.
     """
-    values = {ROUTERS: [str(choice) for choice in served[0].routers], **values}
-    policy = {**earlier, **{key: json.dumps(value) for key, value in values.items() if value}}
-    if any(choice.ranges for choice in served):
+    global_values = {ROUTERS: [str(router) for router in served[0].routers], **values}
+    policy = {**earlier, **{key: json.dumps(value) for key, value in global_values.items() if value}}
+    if any(choice.ranges for choice in served):  # the chosen ranges replace the earlier global ones
         policy.pop(dhcp.RANGES.key, None)
+    # If nothing says which addresses to lease, each network gets a subnet even without ranges or routers of its own.
     needs_subnets = not names_addresses(policy)
     for choice in served:
-        given = {"ranges": choice.ranges, "routers": () if choice is served[0] else choice.routers}
+        own_routers = () if choice is served[0] else choice.routers
+        given = {"ranges": choice.ranges, "routers": own_routers}
         fields = {name: [str(item) for item in items] for name, items in given.items() if items}
         if fields or needs_subnets:
-            subnet = edits.set_subnet(policy, choice.network, fields)
-            policy |= {key: value for key, value in subnet.items() if value is not None}
+            changes = edits.set_subnet(policy, choice.network, fields)
+            policy |= {key: value for key, value in changes.items() if value is not None}
     text = document.write(policy)
     document.read(text, "the shared configuration")  # raises if the result is invalid
     return text

@@ -17,7 +17,7 @@ from ..settings.toml_syntax import decode
 from ..settings.value_types import toml
 from .instance import Instance, rewrite_file
 
-_STRING = r"""(?:"(?:\\.|[^"\\])*"|'[^']*')+"""
+_STRING = r"""(?:"(?:\\.|[^"\\])*"|'[^']*')+"""  # the repetition also covers triple quotes
 _VALUE = rf"{_STRING}|\[(?>{_STRING}|#.*|[^\]])*\]|[^\s,#}}]+"  # a string, a flat array, or a bare word
 
 
@@ -32,7 +32,7 @@ def with_values(text: str, values: Mapping[str, object], source: str) -> str:
     for key, value in values.items():
         text = _with_value(text, key, toml(value))
     try:
-        combine_own(parse(text.encode(), source), Settings())
+        combine_own(parse(text.encode(), source), Settings())  # raises if the edit has left the file invalid
     except StartError:
         wanted = "; ".join(f"{key} = {toml(value)}" for key, value in values.items())
         raise StartError(f"cannot edit {source}; set this there yourself, and restart the server: {wanted}") from None
@@ -50,16 +50,26 @@ def _with_value(text: str, key: str, value: str) -> str:
     table = path[0]
     name = path[-1]
     lines = text.split("\n")
-    line_numbers = lines_of_keys(text)
-    table_line = lines[line_numbers[table,] - 1] if (table,) in line_numbers else ""
-    is_inline = re.match(rf"\s*{table}\s*=\s*{{", table_line) is not None  # as in: http = { listen = "..." }
-    if path in line_numbers or (is_inline and name in tomllib.loads(text)[table]):
-        at = line_numbers.get(path, line_numbers[table,]) - 1
-        assignment = rf"""((?<![\w-]){name}["']?\s*=\s*)(?:{_VALUE})"""
+    line_numbers = lines_of_keys(text)  # from 1, by a path such as ("http",) or ("http", "listen")
+    table_number = line_numbers.get((table,))
+    table_line = "" if table_number is None else lines[table_number - 1]
+    is_inline_table = re.match(rf"\s*{table}\s*=\s*{{", table_line) is not None  # as in: http = { listen = "..." }
+    has_key = path in line_numbers or (is_inline_table and name in tomllib.loads(text)[table])
+    if has_key:
+        start = line_numbers.get(path, line_numbers[table,]) - 1
         # An array may span several lines, so the search covers the rest of the file.
-        lines[at:] = [re.sub(assignment, lambda found: found[1] + value, "\n".join(lines[at:]), count=1)]
+        lines[start:] = [_with_first_replaced("\n".join(lines[start:]), name, value)]
     elif table_line.lstrip().startswith("["):
         lines.insert(line_numbers[table,], f"{name} = {value}")
-    else:  # before the first table, which would otherwise own the key
-        lines.insert(line_numbers.get((table,), min(line_numbers.values(), default=1)) - 1, f"{key} = {value}")
+    else:
+        # Put it before the table's other dotted keys, or before the file's first key or [table]. Further down, another
+        # [table] might own it.
+        next_number = table_number or min(line_numbers.values(), default=1)
+        lines.insert(next_number - 1, f"{key} = {value}")
     return "\n".join(lines)
+
+
+def _with_first_replaced(text: str, name: str, value: str) -> str:
+    """Replace the value of the first ``name = VALUE``. The name may be quoted, but is not the end of a longer one."""
+    assignment = rf"""((?<![\w-]){name}["']?\s*=\s*)(?:{_VALUE})"""
+    return re.sub(assignment, lambda found: found[1] + value, text, count=1)

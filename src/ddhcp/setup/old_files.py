@@ -59,27 +59,31 @@ class OldFiles:
             raise StartError("name the old server's configuration or its leases too, so that clients keep addresses")
 
     def convert(self) -> Object:
-        """Write the instance's configuration, and return the importer's result. Raises :class:`StartError`."""
-        config = self._instance.config
-        text = None
-        if self.converted is not None:
-            if load(self.converted)[schema.WAIT_FOR_POLICY]:
-                raise StartError(
-                    f"{self.converted} is of a server that was set up; name a file that ddhcp-import wrote"
-                )
-            text = self.converted.read_bytes()
-            write_file(config, text)
+        """Write the instance's configuration, and return the importer's result. Raises :class:`StartError`.
+
+        Afterwards, ``paths`` has the files that :meth:`import_leases` needs.
+        """
+        edited_text = None if self.converted is None else self._install_converted(self.converted)
+        # The importer runs even beside a converted file, since it also finds the lease files and reads the captures.
         result = self._import("--force")
         if not self.is_elsewhere:  # add the lease files that the old configuration names
             self.paths += [Path(each) for each in result["unread_lease_files"] if os.path.isfile(each)]
-        if text is not None and result["configuration"]:
+        if edited_text is not None and result["configuration"]:
             # The importer has overwritten the operator's file with a new conversion. Put it back, and describe that.
-            write_file(config, text)
+            write_file(self._instance.config, edited_text)
             of_converted = self._import("--keep-config", "--dry-run")
             result |= {key: of_converted[key] for key in _OF_CONFIGURATION}
-        if result["capture"]:  # with a capture among its files, the importer would import no leases
+        if result["capture"]:  # with a packet capture among its files, the importer would import no leases
             self.paths = [each for each in self.paths if str(each) not in result["capture"]["files"]]
         return result
+
+    def _install_converted(self, converted: Path) -> bytes:
+        """Copy the operator's converted file to the instance's configuration, and return its content."""
+        if load(converted)[schema.WAIT_FOR_POLICY]:  # only ``init`` and ``join`` write this setting
+            raise StartError(f"{converted} is of a server that was set up; name a file that ddhcp-import wrote")
+        text = converted.read_bytes()
+        write_file(self._instance.config, text)
+        return text
 
     def import_leases(self, configuration: Path) -> tuple[int, int]:
         """Fill the instance's store anew. Returns how many leases run, and how many are outside all subnets."""

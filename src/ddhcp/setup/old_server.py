@@ -34,8 +34,8 @@ class Unit:
     """A systemd unit of the old server, as it was found."""
 
     name: str
-    is_active: bool
-    is_enabled: bool
+    was_active: bool
+    was_enabled: bool
 
     def stop(self) -> None:
         """Stop the unit, also for the next boot. Raises :class:`StartError`."""
@@ -44,9 +44,9 @@ class Unit:
 
     def restore(self) -> None:
         """Undo :meth:`stop`. Raises :class:`StartError`."""
-        if self.is_active:
+        if self.was_active:
             self._change("start")
-        if self.is_enabled:
+        if self.was_enabled:
             self._change("enable")
 
     def _change(self, verb: str) -> None:
@@ -63,7 +63,7 @@ def units_reading(paths: Sequence[Path]) -> list[Unit]:
     if _DHCPD6_PID_FILE.exists() and "dhcpd6" not in names:
         names.pop("isc-dhcp-server", None)
     units = [Unit(name, _is("active", name), _is("enabled", name)) for name in names]
-    return [each for each in units if each.is_active or each.is_enabled]
+    return [each for each in units if each.was_active or each.was_enabled]
 
 
 def _is(state: str, unit: str) -> bool:

@@ -66,8 +66,11 @@ class Partners:
                 daemon.ask(commands.CONFIG_SET, values=values)
                 self._dialogue.say(f"Now shared, and no longer needed in {self._instance.config}: {', '.join(values)}.")
 
-    def follow(self, joined: str, *, has_unit: bool) -> None:
-        """Adopt what the other servers have and this server's file leaves open. The ``joined`` server comes first."""
+    def copy_local_settings(self, joined: str, *, has_unit: bool) -> None:
+        """Copy failover settings, alerts and DNS answers from the other servers, unless this server has its own.
+
+        The model is the ``joined`` server, or else the first by name. Switching DNS answers on restarts this server.
+        """
         needs_urls = not schema.wants_alerts(load(self._instance.config))
         with self._warning("this server is not set up like the others"):
             setup = self._instance.daemon.ask(commands.PARTNER_SETUP, alert_urls=needs_urls)
@@ -75,16 +78,18 @@ class Partners:
             servers.sort(key=lambda server: joined not in (server["name"], *server["addresses"]))
             if not servers:
                 return
-            self._follow_failover(setup["own"], servers[0])
+            model = servers[0]
+            self._copy_failover(setup["own"], model)
+            # For alerts and DNS answers, a server reports only whether they are ON.
             senders = [each for each in servers if each["settings"].get(schema.ALERT_URL_FILE.key) == ON]
             if needs_urls and senders:
                 with self._warning("this server sends no alerts"):
-                    self._follow_alerts(senders)
+                    self._copy_alerts(senders)
             lacks_dns = setup["own"].get(names.LISTEN.key, ON) != ON
-            if lacks_dns and servers[0]["settings"].get(names.LISTEN.key) == ON:
-                self._answer_dns(servers[0], has_unit=has_unit)
+            if lacks_dns and model["settings"].get(names.LISTEN.key) == ON:
+                self._answer_dns(model, has_unit=has_unit)
 
-    def _follow_failover(self, own: dict[str, str], server: ServerSetup) -> None:
+    def _copy_failover(self, own: dict[str, str], server: ServerSetup) -> None:
         """Copy the other server's failover settings where they differ from ``own``, unless the local file sets them."""
         local = load(self._instance.config)
         keys = [each.key for each in failover.SETTINGS if not local.is_given(each) and each.key in own]
@@ -94,7 +99,7 @@ class Partners:
             self._instance.daemon.ask(commands.RELOAD)
             self._dialogue.say(f"Copied {', '.join(values)} from {safe(server['name'])} to {self._instance.config}.")
 
-    def _follow_alerts(self, senders: list[ServerSetup]) -> None:
+    def _copy_alerts(self, senders: list[ServerSetup]) -> None:
         """Copy the alert URLs of a server that sends alerts. If none can be fetched, ask the operator for a URL."""
         key = Key.derive(signing_secret(Path(str(load(self._instance.config)[schema.KEY_FILE]))))
         urls = next(filter(None, (decrypt(each["alert_urls"], key) for each in senders)), [])
@@ -106,7 +111,8 @@ class Partners:
             if not self._dialogue.is_interactive:
                 raise StartError(f"{cause} Run: ddhcp init --notify URL")
             self._dialogue.say(cause)
-        notify.set_destinations(self._instance, notify.wanted_destinations(urls or ["-"]) or [])
+        destinations = notify.wanted_destinations(urls or ["-"])  # "-" asks the operator
+        notify.set_destinations(self._instance, destinations or [])
         if any(map(_LOOPBACK.search, urls)):
             self._dialogue.warn("an alert URL needs a service on this machine. To test it: ddhcpctl test-alert")
 

@@ -55,7 +55,11 @@ class Predecessor:
 
 
 def find_predecessor(instance: Instance, links: Sequence[Link]) -> Predecessor:
-    """Collect what to carry over, and change nothing. Raises :class:`StartError` if something would be lost."""
+    """Collect what to carry over, and change nothing. Raises :class:`StartError` if something would be lost.
+
+    The policy has four sources, each of which overrides those before: the file beside the lease store, the
+    configuration file, an interrupted set-up, and the running daemon.
+    """
     names = [link.interface.name for link in links]
     for name in names:
         if others := [each for each in services_on(name) if each != instance.name]:
@@ -67,19 +71,8 @@ def find_predecessor(instance: Instance, links: Sequence[Link]) -> Predecessor:
         _read_file(instance.config, earlier)
     if instance.unfinished.exists():
         earlier.policy |= document.read(instance.unfinished.read_text(), str(instance.unfinished)).values
-    # Look for a running daemon at this instance's socket, and at the default socket of a daemon started by hand.
-    for daemon in (instance.daemon, Daemon(SYSTEM_DIRECTORY / SOCKET_NAME)):
-        status = _status(daemon)
-        if status is None:
-            continue
-        is_own = daemon.path == instance.daemon.path
-        served = _interfaces(status)
-        if is_own or served.intersection(names):
-            would_drop_interfaces = not is_own and served.difference(names) and not instance.config.exists()
-            if would_drop_interfaces:
-                raise StartError("the running ddhcp serves several interfaces; name each with -c")
-            _read_daemon(daemon, earlier)
-            break
+    if daemon := _running_daemon(instance, names):
+        _read_daemon(daemon, earlier)
     earlier.store = earlier.store or _stopped_store(instance, links[0], earlier.settings.get(schema.STORE_PATH.key))
     if earlier.store not in (None, instance.store) and instance.store.exists():
         raise StartError(f"there are two lease stores, {earlier.store} and {instance.store}; remove the outdated one")
@@ -87,14 +80,33 @@ def find_predecessor(instance: Instance, links: Sequence[Link]) -> Predecessor:
     return earlier
 
 
+def _running_daemon(instance: Instance, interfaces: Sequence[str]) -> Daemon | None:
+    """Return the instance's daemon, or else one that was started by hand and serves any of these interfaces."""
+    if _status(instance.daemon) is not None:
+        return instance.daemon
+    by_hand = Daemon(SYSTEM_DIRECTORY / SOCKET_NAME)
+    status = _status(by_hand)
+    served = set() if status is None else _interfaces(status)
+    if served.isdisjoint(interfaces):
+        return None
+    # The further interfaces would go unserved, unless a configuration file is there to name them.
+    if served.difference(interfaces) and not instance.config.exists():
+        raise StartError("the running ddhcp serves several interfaces; name each with -c")
+    return by_hand
+
+
 def _read_file(path: Path, earlier: Predecessor) -> None:
     """Split an existing configuration file into its policy and its local settings. Raises :class:`StartError`."""
     settings: Settings = load(path)
     parsed = document.read(decode(path.read_bytes()), str(path))
     # ``ignored`` lists what is not policy. A local value inside a table, such as a subnet, cannot be split off.
-    if settings[schema.REGISTRY_ENDPOINTS] or not settings.given.keys() >= set(parsed.ignored):
-        obstacle = next((key for key in parsed.ignored if key not in settings.given), schema.REGISTRY_ENDPOINTS.key)
-        raise StartError(f"{path} cannot be converted, because it sets {obstacle}; start it as it is, or move it away")
+    obstacles = [key for key in parsed.ignored if key not in settings.given]
+    if settings[schema.REGISTRY_ENDPOINTS]:
+        obstacles.append(schema.REGISTRY_ENDPOINTS.key)
+    if obstacles:
+        raise StartError(
+            f"{path} cannot be converted, because it sets {obstacles[0]}; start it as it is, or move it away"
+        )
     earlier.policy = dict(parsed.values)
     earlier.settings = {key: to_toml_value(settings.given[key]) for key in parsed.ignored}
 

@@ -42,6 +42,9 @@ from .restored_settings import adapted
 from .server_search import other_server_problem, served_interfaces
 
 _POLICY_FLAGS = ("range", "router", "dns", "lease_time", "ipv6", "domain", "address")
+# The suffix under which a backup's local settings wait until all else is in place. While that file exists, a store is
+# left over from an interrupted restore, and may be replaced.
+_PENDING = "restoring"
 _SUBNET = f"{dhcp.SUBNET.name} "
 
 
@@ -61,6 +64,7 @@ def find_export(options: argparse.Namespace) -> Export | None:
     paths = [Path(each) for each in options.old_files or ()]
     if len(paths) != 1 or not paths[0].is_file() or paths[0].stat().st_size > MAX_FILE_BYTES:
         return None
+    # The first test needs the suffix .toml, so the second recognises an export under any other name.
     if not is_own_configuration(paths[0]) and b"[[subnet]]" not in paths[0].read_bytes():
         return None
     _require_no_policy_flags(options)
@@ -97,6 +101,12 @@ def _interface_restriction(
     return {schema.CLIENT_INTERFACES.key: kept, schema.AUTO_INTERFACES.key: False}
 
 
+def _require_valid_alone(entries_in_force: Mapping[str, str]) -> bool:
+    """Accept an export that is valid without the entries that it marks as not in force. Raises otherwise."""
+    document.read(document.write(entries_in_force), "")
+    return True
+
+
 class Export:
     """A file of the dashboard or of ``ddhcpctl config show``. Raises :class:`StartError` unless it is valid."""
 
@@ -105,16 +115,15 @@ class Export:
         self._options = options
         parse(path.read_bytes(), str(path))  # fails with a clear message if the file has the wrong encoding
         self._text = decode(path.read_bytes())
-        # An export may mark some entries as not in force. It is accepted if the other entries are valid on their own.
-        found = document.read(self._text, str(path), lambda active: bool(document.read(document.write(active), "")))
-        if found.ignored:
+        parsed = document.read(self._text, str(path), _require_valid_alone)
+        if parsed.ignored:  # local settings, which an export never has
             raise StartError(
-                f"{path} sets {found.ignored[0]}, so it is no exported configuration. If ddhcp-import wrote it, name "
+                f"{path} sets {parsed.ignored[0]}, so it is no exported configuration. If ddhcp-import wrote it, name "
                 "the old server's configuration or its leases too, so that clients keep addresses"
             )
-        if not first_policy.names_addresses(found.values):
+        if not first_policy.names_addresses(parsed.values):
             raise StartError(f"{path} has no subnet, so nothing was changed; name a backup or a complete export")
-        self._values = found.values
+        self._values = parsed.values
 
     def policy_for(self, links: Sequence[Link], dialogue: Dialogue) -> str:
         """Return the policy as TOML. Raises :class:`StartError` if it is that of another network."""
@@ -160,10 +169,8 @@ def mark_leases_lost(instance: Instance) -> None:
 
 def restore_backup(path: Path, options: argparse.Namespace, instance: Instance, dialogue: Dialogue) -> None:
     """Install a backup and start the server, or change nothing. Raises :class:`StartError` or OSError."""
-    # The local settings wait under this name until all else is in place. If the file exists now, any store is left
-    # over from an interrupted restore, and may be replaced.
-    pending = instance.file("restoring")
-    if instance.config.exists() or (any(instance.store.parent.glob("*")) and not pending.exists()):
+    has_own_store = any(instance.store.parent.glob("*")) and not instance.file(_PENDING).exists()
+    if instance.config.exists() or has_own_store:
         raise StartError(
             "this server has been set up before; to go on with its data, leave out --from. To discard its data, stop "
             f"the server, and run: rm -rf {instance.file('*')} {instance.store.parent}"
@@ -183,16 +190,7 @@ def restore_backup(path: Path, options: argparse.Namespace, instance: Instance, 
         values = _interface_restriction(options.client_interface, parse(text, str(instance.config)), policy, dialogue)
         text = local_file.with_values(text.decode(), values, str(path)).encode()
         require_no_other_server(parse(text, str(path)), policy, dialogue, is_accepted=options.yes)
-        has_unit = provide_unit(dialogue.warn)  # first, because the files belong to the unit's group
-        with _undone_on_failure(instance, has_unit=has_unit):
-            write_file(pending, text)
-            for suffix in backup_file.FILES:
-                if (secret := directory / f"secret.{suffix}").exists():
-                    write_file(instance.file(suffix), secret.read_bytes())
-            shutil.rmtree(instance.store.parent, ignore_errors=True)
-            move_store(store, instance.store)
-            rename(pending, instance.config)
-            instance.start(has_unit=has_unit)
+        _install_and_start(instance, directory, text, dialogue)
     dialogue.warn(
         "the backup lacks later leases, so new devices must wait. Run `ddhcpctl end-wait` only if "
         "`ddhcpctl leases` lists every device that has a lease."
@@ -202,6 +200,20 @@ def restore_backup(path: Path, options: argparse.Namespace, instance: Instance, 
             f"this server expects {listed(partners)}. For each that is lost too, run `ddhcpctl retire NAME` here, and "
             "then join a new server."
         )
+
+
+def _install_and_start(instance: Instance, unpacked: Path, local_settings: bytes, dialogue: Dialogue) -> None:
+    """Move the files of an unpacked backup into place, and start the daemon. A failure undoes both."""
+    has_unit = provide_unit(dialogue.warn)  # first, because the files belong to the unit's group
+    with _undone_on_failure(instance, has_unit=has_unit):
+        write_file(instance.file(_PENDING), local_settings)
+        for suffix in backup_file.FILES:
+            if (secret := unpacked / f"secret.{suffix}").exists():
+                write_file(instance.file(suffix), secret.read_bytes())
+        shutil.rmtree(instance.store.parent, ignore_errors=True)
+        move_store(unpacked / backup_file.STORE, instance.store)
+        rename(instance.file(_PENDING), instance.config)
+        instance.start(has_unit=has_unit)
 
 
 def require_no_other_server(
@@ -223,7 +235,7 @@ def require_no_other_server(
 @contextlib.contextmanager
 def _undone_on_failure(instance: Instance, *, has_unit: bool) -> Iterator[None]:
     """If the block fails, stop the daemon, remove the store, and put the instance's files back."""
-    files = [instance.file(suffix) for suffix in ("toml", "restoring", *backup_file.FILES)]
+    files = [instance.file(suffix) for suffix in ("toml", _PENDING, *backup_file.FILES)]
     before = {path: path.read_bytes() for path in files if path.exists()}
     try:
         yield

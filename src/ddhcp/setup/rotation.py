@@ -5,7 +5,8 @@ server. Each server then accepts both keys, but still signs with the former one.
 steps: "check" that they have the new key, "sign" with it, and "revoke" the former key.
 
 This module replaces the key file, and the dashboard's token, which is derived from the key. The daemon's side is in
-``daemon/cluster/key_rotation.py``.
+``daemon/cluster/key_rotation.py``. Two further steps concern only the local daemon: after "begin" it keeps signing with
+its present key although the key file changes, and "discard" drops the former key at once.
 """
 
 from __future__ import annotations
@@ -70,20 +71,20 @@ class Rotation:
             raise StartError("--finish takes no token; first give the token to every server")
         if given is not None:
             self._refuse_replaced(Key.derive(given))
-        established = self._established_key()
+        old_key = self._key_before_rotation()
         if options.finish:
             self._finish()
         elif options.force:
             self._catch_up(given)
         else:
             self._begin(given)
-        self._report(established, is_finished=options.finish or options.force, is_first=given is None)
+        self._report(old_key, is_finished=options.finish or options.force, is_first=given is None)
         return 0
 
     def _replaced_ids(self) -> list[str]:
         return decode(self._replaced.read_bytes()).split() if self._replaced.exists() else []
 
-    def _established_key(self) -> Key:
+    def _key_before_rotation(self) -> Key:
         """Return the key from before an unfinished rotation, or else that of the key file."""
         former = FormerKey(self._instance.current_store()).read()
         return Key.derive(signing_secret(self._key_file)) if former is None else former[0]
@@ -93,7 +94,7 @@ class Rotation:
 
         An old command from the shell's history would otherwise make a leaked key and its dashboard token valid again.
         """
-        if key.key_id.hex() in self._replaced_ids() and key != self._established_key():
+        if key.key_id.hex() in self._replaced_ids() and key != self._key_before_rotation():
             raise StartError(
                 f"key {key.key_id.hex()} was replaced earlier, so nothing was changed; use the token that "
                 f"`{self._command}` printed last"
@@ -101,11 +102,11 @@ class Rotation:
 
     def _note_replaced(self) -> None:
         """Record the ID of the key that is being replaced, so that it is refused from now on."""
-        ids = dict.fromkeys((*self._replaced_ids(), self._established_key().key_id.hex()))
+        ids = dict.fromkeys((*self._replaced_ids(), self._key_before_rotation().key_id.hex()))
         write_file(self._replaced, "".join(f"{each}\n" for each in ids).encode())
 
-    def _ask(self, step: str) -> KeyRotated:
-        """Have the daemon take a step, and check that it uses the key in the key file."""
+    def _take_step(self, step: str) -> KeyRotated:
+        """Have the daemon take a step. Raises :class:`StartError` unless the daemon has the key in the key file."""
         answer = self._instance.daemon.ask(commands.ROTATE_KEY, step=step)
         if answer["id"] != Key.derive(signing_secret(self._key_file)).key_id.hex():
             raise StartError(
@@ -118,34 +119,32 @@ class Rotation:
         self._instance.daemon.ask(commands.RELOAD)
 
     def _begin(self, given: bytes | None) -> None:
-        """Install the ``given`` key, or a new one.
-
-        Without a given key, a repeated command keeps the key it made before.
-        """
+        """Install the ``given`` key, or a new one. The daemon still signs with the former key afterwards."""
         self._reload()  # an interrupted run may have replaced the key file
         if given == signing_secret(self._key_file):
             return
-        is_repeated = self._ask("begin")["unfinished"]  # the daemon now keeps its present key as the former key
-        if given is not None or not is_repeated:
-            self._install(given or new_secret())
-            self._reload()
-            self._ask("begin")  # changes nothing now, and shows whether the daemon could read the key
+        is_under_way = self._take_step("begin")["unfinished"]
+        if is_under_way and given is None:  # a repeated command keeps the key that it made before
+            return
+        self._install(given or new_secret())
+        self._reload()
+        self._take_step("begin")  # changes nothing now, but fails if the daemon could not read the new key
 
     def _catch_up(self, given: bytes | None) -> None:
         """Switch straight to the ``given`` key, on a server that has missed the end of a rotation."""
         if given is None:
             raise StartError("--force needs --finish, or the join token that `ddhcp init` prints on another server")
         self._install(given)
-        if self._instance.status() is None:
+        if self._instance.status() is None:  # the daemon is stopped, so do what "discard" would
             FormerKey(self._instance.current_store()).remove()
         else:
             self._reload()
-            self._ask("discard")
+            self._take_step("discard")
 
     def _install(self, secret: bytes) -> None:
         """Replace the tokens and then the key, so that a server with the new key never accepts the old token."""
         self._note_replaced()
-        if self._staged.exists():  # an interrupted run may have written this key's token
+        if self._staged.exists():  # an interrupted run may have put the token of its staged key in place; undo that
             self._replace_token(signing_secret(self._staged), signing_secret(self._key_file))
         write_like(self._key_file, self._staged, secret + b"\n")
         self._replace_token(signing_secret(self._key_file), secret)
@@ -162,33 +161,34 @@ class Rotation:
     def _finish(self) -> None:
         """Have all servers sign with the new key, and then refuse the former key."""
         self._reload()
-        self._take("check")
-        if not self._replaced_ids() and self._established_key() == Key.derive(signing_secret(self._key_file)):
+        self._take_step_on_all("check")
+        has_ever_rotated = bool(self._replaced_ids())  # then this may be a repeated --finish, which is no error
+        if not has_ever_rotated and self._key_before_rotation() == Key.derive(signing_secret(self._key_file)):
             raise StartError(f"no rotation has begun on this server, so the key is unchanged; run: {self._command}")
-        self._take("sign")
+        self._take_step_on_all("sign")
         time.sleep(IN_FLIGHT_S)
-        if cut_off := self._take("revoke"):
+        if cut_off := self._take_step_on_all("revoke"):
             self._dialogue.warn(
                 f"not confirmed by {safe(listed(cut_off))}. Before such a server serves again, run there: "
                 f"{self._command} --force TOKEN"
             )
 
-    def _take(self, step: str) -> list[str]:
+    def _take_step_on_all(self, step: str) -> list[str]:
         """Have all servers take a step. Returns those that ``--force`` has left out."""
-        peers = self._ask(step)["peers"]
+        peers = self._take_step(step)["peers"]
         for state, message in _OBSTACLES.items():
             names = [peer["name"] for peer in peers if peer["state"] == state]
             if names and not self._options.force:
                 raise StartError(f"the rotation is not finished: {message.format(safe(listed(names)))}")
         return [peer["name"] for peer in peers if peer["state"] != "done"]
 
-    def _report(self, established: Key, *, is_finished: bool, is_first: bool) -> None:
-        """Print the result and the next command. ``established``: the key before this rotation.
+    def _report(self, old_key: Key, *, is_finished: bool, is_first: bool) -> None:
+        """Print the result and the next command. ``old_key``: the key before this rotation.
 
         ``is_first``: no token was given, so the other servers still need this server's token.
         """
         secret = signing_secret(self._key_file)
-        is_changed = Key.derive(secret) != established
+        is_changed = Key.derive(secret) != old_key
         key_id = Key.derive(secret).key_id.hex()
         derived = join_token.dashboard_token(secret)
         tokens = {token for path in self._token_files for token in read_tokens(str(path))}

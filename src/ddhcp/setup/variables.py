@@ -31,7 +31,7 @@ _LISTS = {  # the variables that hold the values of one repeatable flag
     "notify": NOTIFY,
 }
 # The flags that only control the command, and so need no record.
-_SETTING_NOTHING = ("command", "instance", "yes", "json", "timeout", "token_file")
+_UNRECORDED = ("command", "instance", "yes", "json", "timeout", "token_file")
 _MALFORMED_JOIN = "write an address and the whole join token; `ddhcp init` on a running server prints both"
 
 
@@ -43,7 +43,7 @@ class Variables:
 
     def __init__(self, environment: Mapping[str, str], instance: Instance) -> None:
         self.errors: list[str] = []
-        self._words: dict[str, list[str]] = {}
+        self._words: dict[str, list[str]] = {}  # the command-line words of each valid variable
         self.options = _parse({})
         # Add one variable at a time, so that an error names its variable, and the other variables still count.
         for variable in (*_LISTS.values(), FLAGS, JOIN):
@@ -59,7 +59,7 @@ class Variables:
     def digests(self) -> dict[str, str]:
         """Return a digest of the value of each given flag."""
         given = vars(self.options).items()
-        return {name: _digest(_plain(value)) for name, value in given if value and name not in _SETTING_NOTHING}
+        return {name: _digest(_plain(value)) for name, value in given if value and name not in _UNRECORDED}
 
     def were_applied_by_0_7(self, instance: Instance) -> bool:
         """Return whether DDHCP_FLAGS and DDHCP_NOTIFY still match the single digest that version 0.7 recorded."""
@@ -111,19 +111,24 @@ def _split(variable: str, text: str) -> list[str]:
 
 
 def _parse(words: Mapping[str, list[str]]) -> argparse.Namespace:
-    """Parse the variables' words. Flags of both commands are accepted, as all servers may have the same variables."""
-    joined = words.get(JOIN, [])
+    """Parse the variables' words. Flags of both commands are accepted, as all servers may have the same variables.
+
+    The parser of ``init`` takes the flags that it knows, and that of ``join`` takes the rest: SERVER, TOKEN and flags
+    such as ``--timeout``. With DDHCP_JOIN, the result has the values of both.
+    """
+    join_words = words.get(JOIN, [])
     flags = [word for variable, each in words.items() if variable != JOIN for word in each]
-    if {"-h", "--help"}.intersection(joined + flags):
+    if {"-h", "--help"}.intersection(join_words + flags):
         raise StartError("for the flags, run `ddhcp init --help` in the container")
     parser = build_parser()
-    options, rest = parser.parse_known_args(["init", *joined, *flags])
-    if not joined:
-        parser.parse_args(["join", "SERVER", "TOKEN", *rest])  # raises for a flag that ``join`` does not know either
+    options, unknown_to_init = parser.parse_known_args(["init", *join_words, *flags])
+    if not join_words:
+        parser.parse_args(["join", "SERVER", "TOKEN", *unknown_to_init])  # raises for a flag that neither knows
         return options
-    join = parser.parse_args(["join", *rest])
-    reads_input = (join.token or join.token_file) in (None, "-")
-    if reads_input or join_token.is_in(join.server.encode()):  # the token is missing, or in the server's place
+    join = parser.parse_args(["join", *unknown_to_init])
+    lacks_token = (join.token or join.token_file) in (None, "-")  # ``join`` would read standard input
+    is_token_first = join_token.is_in(join.server.encode())
+    if lacks_token or is_token_first:
         raise StartError(_MALFORMED_JOIN)
     token = join_token.encode(join_token.read(join.token, join.token_file))
     vars(options).update(command="join", server=join.server, token=token, token_file=None, timeout=join.timeout)
