@@ -3,6 +3,8 @@
 Each takes a client as its ``subject``, which :class:`ClientLookup` resolves. A *device* is named by its MAC address, or
 else by its client identifier or DUID; the daemon's argument ``mac`` takes any of the three.
 
+With the argument ``affected``, the daemon's reply to a change names the clients that lose their address through it.
+
 ``reserve ADDRESS`` without a device makes no host reservation. It *holds the address back*: this server leases the
 address to nobody until it restarts. The daemon's commands for that are ``reserve`` and ``unreserve``, and those for
 host reservations are ``reserve-host`` and ``unreserve-host``.
@@ -21,7 +23,7 @@ from ..control_protocol import commands
 from ..control_protocol.client_ids import device_of, read_client_id, read_identifier
 from ..control_protocol.commands import Command, Reply
 from .change_report import confirmations, difference, losses, print_lines, warnings
-from .client_lookup import ClientLookup, reserved_device
+from .client_lookup import ClientLookup, DeviceNames, reserved_device
 from .config_commands import change, read_input
 from .connection import CtlError
 from .daemon_client import Daemon, Object, Printed
@@ -101,27 +103,20 @@ def reserve(daemon: Daemon, options: argparse.Namespace) -> Printed:
 
 
 def _reserve_host(daemon: Daemon, options: argparse.Namespace, client: ClientLookup) -> Printed:
-    """Add or change a host reservation. Without an address, the device's present address is normally reserved."""
-    macs = client.device()
-    mac = macs[0]
-    address = options.address or client.address or client.address6
+    """Add or change a host reservation."""
+    names = client.require_device()
     settings = _settings(options)
-    # An operator who sets only options, classes, boot settings or a subnet does not ask for a fixed address. Any
-    # reserved address then stays, and the device's dynamic address is not reserved.
     has_settings = bool(settings.keys() - {"name", "label"}) or options.subnet is not None
-    if options.no_address:
-        address = None
-    elif address is None and not has_settings:
-        address, mac = _present_ipv4(client, macs)
-    if address is None and not (options.name or has_settings):
-        address = _present_ipv6(client)
-    if address is None and not (options.name or has_settings or client.reservations):
-        raise CtlError(f"{mac} has no address now; give one: ddhcpctl reserve {mac} {_address_to_suggest(daemon, mac)}")
+    device, address = _device_and_address(options, client, names, has_settings=has_settings)
+    has_content = address is not None or options.name or has_settings
+    if not has_content and not client.reservations:
+        suggested = _address_to_suggest(daemon, device)
+        raise CtlError(f"{device} has no address now; give one: ddhcpctl reserve {device} {suggested}")
     reply = _ask(
         daemon,
         options,
         commands.RESERVE_HOST,
-        mac=mac,
+        mac=device,
         address=address,
         subnet=options.subnet,
         device_name=client.name,
@@ -130,10 +125,30 @@ def _reserve_host(daemon: Daemon, options: argparse.Namespace, client: ClientLoo
         **settings,
     )
     reserved = " and ".join(filter(None, (address, options.name and f"the name {options.name}")))
-    lines = [f"Reserved {reserved} for {mac}."] if reserved else []
+    lines = [f"Reserved {reserved} for {device}."] if reserved else []
     if has_settings or not reserved:
         lines += difference(reply)
     return _report(options, reply, *lines, *_blocking_lease_lines(reply, address))
+
+
+def _device_and_address(
+    options: argparse.Namespace, client: ClientLookup, names: DeviceNames, *, has_settings: bool
+) -> tuple[str, str | None]:
+    """Choose which of a device's ``names`` to reserve for, and the address. With None, a reserved address stays.
+
+    ``has_settings``: the flags give options, classes, boot settings or a subnet.
+    """
+    if options.no_address:
+        return names[0], None
+    given = options.address or client.address or client.address6
+    if given is not None:
+        return names[0], given
+    if has_settings:  # an operator who only changes those does not ask for a fixed address
+        return names[0], None
+    device, ipv4 = _present_ipv4(client, names)
+    if ipv4 is not None or options.name:  # a name alone makes a reservation, so no IPv6 address has to stand in
+        return device, ipv4
+    return device, _present_ipv6(client)
 
 
 def _blocking_lease_lines(reply: replies.HostChange, address: str | None) -> list[str]:
@@ -157,19 +172,19 @@ def _address_to_suggest(daemon: Daemon, device: str) -> str:
     return "10.0.0.9"
 
 
-def _present_ipv4(client: ClientLookup, macs: tuple[str, ...]) -> tuple[str | None, str]:
-    """Return a device's reserved IPv4 address, else its leased address, else None; and which of ``macs`` to reserve."""
-    mac = macs[0]
+def _present_ipv4(client: ClientLookup, names: DeviceNames) -> tuple[str, str | None]:
+    """Return which of a device's ``names`` to use, and its reserved IPv4 address, else its leased one, else None."""
     reserved = [row["address"] for row in client.reservations if row["address"]]
     if reserved:
-        return reserved[0], mac
+        return names[0], reserved[0]
     if client.duid and client.leases6:  # the operator has named a DHCPv6 client, and so means its IPv6 address
-        return None, mac
-    leases = client.active_leases(macs)
+        return names[0], None
+    leases = client.active_leases(names)
     if not leases:
-        return None, mac
+        return names[0], None
     latest = leases[0]
-    return latest["address"], latest["mac"] if latest["mac"] in macs else mac
+    name_in_use = latest["mac"] if latest["mac"] in names else names[0]
+    return name_in_use, latest["address"]
 
 
 def _present_ipv6(client: ClientLookup) -> str | None:
@@ -192,18 +207,18 @@ def _unreserve(daemon: Daemon, options: argparse.Namespace, client: ClientLookup
     if key := _entry_without_device(daemon, client):
         reply = _ask(daemon, options, commands.SET_ENTRY, form="reservation", key=key, remove=True)
         return _report(options, reply, f"Removed the reservation of {options.subject}.")
-    mac = client.device(prefer_reservation=True)[0]
+    device = client.require_device(prefer_reservation=True)[0]
     reply = _ask(
         daemon,
         options,
         commands.UNRESERVE_HOST,
-        mac=mac,
+        mac=device,
         address=address,
         subnet=options.subnet,
         affected=True,
         limit=_reply_limit(options),
     )
-    return _report(options, reply, f"Removed the reservation of {client.address6 or mac}.")
+    return _report(options, reply, f"Removed the reservation of {client.address6 or device}.")
 
 
 def _held_back(daemon: Daemon) -> list[str]:
@@ -216,7 +231,7 @@ def _entry_without_device(daemon: Daemon, client: ClientLookup) -> str | None:
     # Such a reservation names no device, so it may only be found through the address that the client has leased.
     hosts = client.reservations or [
         host
-        for lease in client.active_leases(client.known_device())
+        for lease in client.active_leases(client.device_if_unique())
         if lease.get("reserved")
         for host in daemon.reservations(lease["address"])["hosts"]
     ]
@@ -258,7 +273,7 @@ def _import(daemon: Daemon, options: argparse.Namespace) -> Printed:
 def label(daemon: Daemon, options: argparse.Namespace) -> Printed:
     """Set or remove the label of a device."""
     client = ClientLookup(daemon, options.subject)
-    device = client.device()[0]
+    device = client.require_device()[0]
     if read_identifier(device) and not daemon.reservations(device)["hosts"]:
         # Outside a reservation, a label can only be stored under a MAC address. A lease may reveal that address.
         device = next(map(device_of, client.leases_of(device)), device)
@@ -287,16 +302,16 @@ def deny(daemon: Daemon, options: argparse.Namespace) -> Printed:
         lines += [device for host in reply["hosts"] if host["deny"] for device in reserved_device(host)]
         return _say(options, {"denied": rows}, *(lines or ["No device is denied."]))
     client = ClientLookup(daemon, options.subject)
-    macs = client.hardware()
+    names = client.require_device_preferring_mac()  # the deny list has only MAC addresses
     if options.remove:
         # A device that shared its MAC address with others was denied by its identifier, and must be allowed by it too.
-        device = client.device()[0]
-        if read_identifier(device) and any(host["deny"] for host in daemon.reservations(device)["hosts"]):
-            macs = (device,)
+        exact_name = client.require_device()[0]
+        if read_identifier(exact_name) and any(host["deny"] for host in daemon.reservations(exact_name)["hosts"]):
+            names = (exact_name,)
     command = commands.ALLOW if options.remove else commands.DENY
-    answers = [_ask(daemon, options, command, mac=mac, device_name=client.name, affected=True) for mac in macs]
+    answers = [_ask(daemon, options, command, mac=name, device_name=client.name, affected=True) for name in names]
     outcome = "is served again" if options.remove else "is denied: it gets no new lease and cannot renew"
-    return _report(options, answers[-1], *(f"{mac} {outcome}." for mac in macs))
+    return _report(options, answers[-1], *(f"{name} {outcome}." for name in names))
 
 
 def release(daemon: Daemon, options: argparse.Namespace) -> Printed:
@@ -327,7 +342,8 @@ def _leases_to_release(client: ClientLookup) -> dict[str, Object]:
     active6 = {row["address"]: {"duid": row["duid"]} for row in client.leases6 if row["state"] == "leased"}
     if client.duid and active6:
         return active6
-    active = client.active_leases(client.known_device() if active6 else client.device())
+    # With DHCPv6 leases to fall back on, it is no error if the subject matches no single device.
+    active = client.active_leases(client.device_if_unique() if active6 else client.require_device())
     return {row["address"]: {"mac": row["mac"], "client_id": row.get("client_id")} for row in active} or active6
 
 
@@ -349,7 +365,10 @@ def history(daemon: Daemon, options: argparse.Namespace) -> Printed:
 
 
 def _query_history(daemon: Daemon, options: argparse.Namespace) -> list[replies.History]:
-    """Ask the daemon for the history under each name by which the client is known. The replies may overlap."""
+    """Ask the daemon for the history under each name by which the client is known. The replies may overlap.
+
+    The history can be searched by address, MAC address, DUID and host name, but not by client identifier.
+    """
     client = ClientLookup(daemon, options.subject)
     at, until = options.at or (None, None)
 
@@ -360,26 +379,31 @@ def _query_history(daemon: Daemon, options: argparse.Namespace) -> list[replies.
         is_mac = read_identifier(name) is None
         if is_mac:
             return [ask(name)]
-        # The history records no client identifiers, so ask about the addresses of the device's last leases instead.
+        # Find the IPv4 history of a client identifier or DUID through the addresses of the device's last leases.
         by_address = [_of_holder(ask(lease["address"]), lease) for lease in client.leases_of(name)]
-        return by_address if read_client_id(name) else [ask(name), *by_address]  # the history does record DUIDs
+        is_duid = not read_client_id(name)
+        return [ask(name), *by_address] if is_duid else by_address
 
     if address := client.address or client.address6:
         return [ask(address)]
-    device = client.known_device()
-    if device and not client.duid:
-        device = client.hardware()
-    answers = [reply for name in device for reply in of_device(name)]
-    if client.identifier and not answers:
-        raise CtlError(f"no lease has the identifier {options.subject!r}; give the device's name or address")
-    is_host_name = not (client.mac or client.identifier)
-    if is_host_name:
-        try:
-            answers.append(ask(options.subject))
-        except CtlError:  # version 0.3 rejects a host name, which matters only if there is no other reply
-            if not answers:
-                raise
+    answers = [reply for name in _names_in_history(client) for reply in of_device(name)]
+    if client.mac or client.identifier:
+        if client.identifier and not answers:
+            raise CtlError(f"no lease has the identifier {options.subject!r}; give the device's name or address")
+        return answers
+    # The subject is a host name, which the history may also have for devices that are gone.
+    try:
+        answers.append(ask(options.subject))
+    except CtlError:  # version 0.3 rejects a host name, which matters only if there is no other reply
+        if not answers:
+            raise
     return answers
+
+
+def _names_in_history(client: ClientLookup) -> DeviceNames:
+    """Return a device's names for a search of the history: a DUID that was given, and else preferably MAC addresses."""
+    names = client.device_if_unique()
+    return client.require_device_preferring_mac() if names and not client.duid else names
 
 
 def _of_holder(reply: replies.History, lease: replies.Lease) -> replies.History:

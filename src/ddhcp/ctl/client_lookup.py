@@ -24,11 +24,13 @@ if TYPE_CHECKING:
 
 _MAX_LISTED = 5  # devices named in the error about an ambiguous subject
 
-Device = tuple[str, ...]  # its MAC addresses, or else one client identifier or DUID, as the daemon's commands take them
-Candidates = dict[Device, str | None]  # the devices that match, each with an IPv4 address to show in an error, if known
+# A device as the daemon's commands name it: by one MAC address, client identifier or DUID, or by all MAC addresses of
+# its reservation.
+DeviceNames = tuple[str, ...]
+Candidates = dict[DeviceNames, str | None]  # the devices that match, each with any IPv4 address to show in an error
 
 
-def reserved_device(host: Mapping[str, Any]) -> Device:
+def reserved_device(host: Mapping[str, Any]) -> DeviceNames:
     """Return the device of a reservation; empty if the reservation matches by host name or switch port."""
     return tuple(host["macs"] or host_identifiers(host)[:1])
 
@@ -40,7 +42,7 @@ class ClientLookup:
     address or prefix, ``mac`` for a MAC address, ``duid`` for a DUID, and ``identifier`` for a DUID or a client
     identifier. If none is set, the subject is a name.
 
-    ``name`` is set once :meth:`device` has found the device by a lease with a host name.
+    ``name`` is set once a lookup has found the device by a lease with a host name.
     """
 
     def __init__(self, daemon: Daemon, subject: str) -> None:
@@ -100,7 +102,7 @@ class ClientLookup:
             return [lease for lease in leases if identifier in client_ids.identifiers_of(lease)]
         return [lease for lease in leases if lease["mac"] == name]
 
-    def active_leases(self, device: Device) -> list[client_ids.Row]:
+    def active_leases(self, device: DeviceNames) -> list[client_ids.Row]:
         """Return the active IPv4 leases of a device, the most recently granted first."""
         return running(row for name in device for row in self.leases_of(name))
 
@@ -109,7 +111,10 @@ class ClientLookup:
         """The DHCPv6 leases of all nodes that the subject refers to, of any state."""
         return [] if self.address else ipv6_leases(self._daemon, self._subject)
 
-    def device(self, *, prefer_reservation: bool = False) -> Device:
+    # The next three methods return the names of one device. They differ in what happens if the subject matches none or
+    # several, and in which name they prefer.
+
+    def require_device(self, *, prefer_reservation: bool = False) -> DeviceNames:
         """Return the one matching device. Raises :class:`CtlError` for none or several.
 
         A reserved host name wins over a name that a client sent. An address means the client that has leased it, or
@@ -124,22 +129,31 @@ class ClientLookup:
             raise CtlError(f"{len(devices)} clients match {self._subject!r}: {listed}; give the MAC address of one")
         return next(iter(devices))
 
-    def known_device(self) -> Device:
-        """Return the matching device; nothing if there are none or several."""
+    def device_if_unique(self) -> DeviceNames:
+        """Return the one matching device, or an empty tuple if there are none or several."""
         devices = self._devices(prefer_reservation=False)
         return next(iter(devices)) if len(devices) == 1 else ()
 
-    def hardware(self) -> Device:
-        """Like :meth:`device`, but return the MAC address if a lease reveals one that no other client uses."""
-        device = self.device()
-        if client_ids.read_identifier(device[0]) is None:
-            return device
-        macs = {self._own_mac(row) for row in self.leases_of(device[0])} or {row["mac"] for row in self.leases6}
+    def require_device_preferring_mac(self) -> DeviceNames:
+        """Like :meth:`require_device`, but replace an identifier by the MAC address if the leases reveal just one.
+
+        A MAC address that other IPv4 clients use too does not count.
+        """
+        names = self.require_device()
+        is_by_mac = client_ids.read_identifier(names[0]) is None
+        if is_by_mac:
+            return names
+        macs = {self._own_mac(row) for row in self.leases_of(names[0])} or {row["mac"] for row in self.leases6}
         only_mac = macs.pop() if len(macs) == 1 else None
-        return (only_mac,) if only_mac else device
+        return (only_mac,) if only_mac else names
 
     def _devices(self, *, prefer_reservation: bool) -> Candidates:
-        """Return all devices that the subject may mean, from the first source that knows any."""
+        """Return all devices that the subject may mean, from the first source that knows any.
+
+        The order is: reservations, active IPv4 leases, ended IPv4 leases, DHCPv6 leases, and the daemon's names of
+        denied and refused devices. But an IPv4 address first means the client with the active lease, unless
+        ``prefer_reservation`` is set.
+        """
         if self.mac:
             return {(self.mac,): None}
         if self.identifier:
@@ -186,12 +200,12 @@ class ClientLookup:
     def _identifier_text(self, identifier: bytes) -> str:
         """Spell an identifier as a DUID or as ``id:HEX``.
 
-        Plain hexadecimal is read as a DUID. But if a lease has those bytes as its client identifier or hardware
-        address, the client identifier of that lease is returned.
+        Plain hexadecimal is read as a DUID. But the operator may have copied the client identifier of an IPv4 lease, or
+        a long hardware address such as InfiniBand's. If a lease matches in that way, its client identifier is returned.
         """
         for row in self.leases_of(self.duid) if self.duid else ():
             client_id, duid, _ = client_ids.identifiers_of(row)
-            if identifier != duid:
+            if identifier != duid:  # the lease has matched, but not by its DUID
                 return client_ids.id_text(client_id)
         return self.duid or client_ids.id_text(identifier)
 
@@ -203,10 +217,10 @@ class ClientLookup:
         devices: Candidates = {(device_id(lease, by_mac[lease["mac"]]),): lease["address"] for lease in leases}
         is_one_client = len(devices) == 1 and len(set(map(client_ids.client_id_of, leases))) == 1
         if is_one_client:  # a command will act on this device, so its exact name is worth further requests
-            return {(self._holder(leases[0]),): leases[0]["address"]}
+            return {(self._exact_name(leases[0]),): leases[0]["address"]}
         return devices
 
-    def _holder(self, lease: replies.Lease) -> str:
+    def _exact_name(self, lease: replies.Lease) -> str:
         """Name a lease's client as its reservation does, or else as the list of devices does."""
         if any(lease["mac"] in host["macs"] for host in self.reservations):
             return lease["mac"]

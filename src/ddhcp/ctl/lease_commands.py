@@ -40,7 +40,7 @@ def _families(options: argparse.Namespace) -> tuple[bool, bool]:
 
 
 def _filtered_and_sorted(rows: Iterable[replies.AnyLease], options: argparse.Namespace, limit: int | None) -> Ranking:
-    """Filter and sort leases as the command line says."""
+    """Filter and sort leases as the command line says. The result keeps the first ``limit``, and counts all."""
     ranking = Ranking(options.sort, limit, is_descending=options.reverse)
     matches = matcher(options.search or "")
     ranking.add(row for row in map(with_vendor, rows) if matches(row) and options.state in (None, row["state"]))
@@ -66,42 +66,67 @@ def _lowest_ipv6(daemon: Daemon, limit: int) -> Ranking:
     return ranking
 
 
+def _is_search(options: argparse.Namespace) -> bool:
+    return bool(options.search or options.state)
+
+
+def _needs_only_first_rows(options: argparse.Namespace) -> bool:
+    """Return whether the list is unfiltered and by address, so that no leases beyond ``--limit`` need fetching."""
+    return not _is_search(options) and is_in_order(options.sort, is_descending=options.reverse)
+
+
+def _fetch_ipv4(daemon: Daemon, options: argparse.Namespace) -> tuple[Ranking, Object]:
+    """Return the IPv4 leases of all nodes that the command line selects, and ``nodes``."""
+    limit = options.limit or None
+    is_wanted, _ = _families(options)
+    if not is_wanted:
+        return _filtered_and_sorted((), options, limit), {}
+    nodes = query_all_nodes(daemon)
+    rows = daemon.leases(limit if _needs_only_first_rows(options) else None, everywhere=True)  # in address order
+    return _filtered_and_sorted(rows, options, limit), nodes
+
+
+def _fetch_ipv6(daemon: Daemon, options: argparse.Namespace) -> tuple[Ranking, Object]:
+    """Return the DHCPv6 leases of all nodes that the command line selects, and ``nodes``."""
+    limit = options.limit or None
+    _, is_wanted = _families(options)
+    nodes = query_all_nodes(daemon, 6) if is_wanted else {}
+    if not nodes:  # not wanted, or the daemon is too old for DHCPv6
+        return _filtered_and_sorted((), options, limit), nodes
+    if limit and _needs_only_first_rows(options):
+        return _lowest_ipv6(daemon, limit), nodes
+    return _filtered_and_sorted(daemon.leases(everywhere=True, family=6), options, limit), nodes
+
+
 def show_swarm_leases(daemon: Daemon, options: argparse.Namespace) -> Object | None:
     """Print the leases of all nodes, filtered and sorted as the command line says."""
     from . import views
 
-    is_search = bool(options.search or options.state)
-    # The daemon lists IPv4 leases by address. Without a search or another order, only the first rows need fetching.
-    is_presorted = not is_search and is_in_order(options.sort, is_descending=options.reverse)
-    limit = options.limit or None
-    ipv4, ipv6 = _families(options)
     try:
-        nodes = query_all_nodes(daemon) if ipv4 else {}
-        rows = daemon.leases(limit if is_presorted else None, everywhere=True) if ipv4 else ()
-        ranking = _filtered_and_sorted(rows, options, limit)
-        nodes6 = query_all_nodes(daemon, 6) if ipv6 else {}
-        if nodes6 and is_presorted and limit:
-            ranking6 = _lowest_ipv6(daemon, limit)
-        else:
-            rows6 = daemon.leases(everywhere=True, family=6) if nodes6 else ()
-            ranking6 = _filtered_and_sorted(rows6, options, limit)
+        ranking4, nodes4 = _fetch_ipv4(daemon, options)
+        ranking6, nodes6 = _fetch_ipv6(daemon, options)
     except UnsupportedByClassic:
         raise classic_leases_error() from None
-    shown = ranking.rows()
+    shown4 = ranking4.rows()
     shown6 = ranking6.rows()
-    nodes = less_complete(nodes, nodes6)
+    nodes = less_complete(nodes4, nodes6)
+    limit = options.limit or None
     if options.json:  # "leases" keeps its meaning from version 0.1: this node only
-        local = daemon.leases(limit, search=options.search, state=options.state) if ipv4 else ()
-        return {"leases": list(local), "clients": shown, "clients6": shown6, "nodes": nodes}
-    if shown or not shown6:
-        show_rows(
-            iter(shown), lambda page: show(options, lambda: views.clients(page, is_search)), views.CLIENT_COLUMNS,
-            views.client_cells,
-        )  # fmt: skip
-    _show_ipv6(options, shown6, is_below=bool(shown))
-    is_cut = is_presorted and len(shown) == limit
-    # If only the first rows were fetched, the daemon counts the rest. Its count includes the last row shown.
-    more4 = daemon.count_clients(shown[-1]["address"]) - 1 if is_cut else ranking.total - len(shown)
+        wants_ipv4, _ = _families(options)
+        local = daemon.leases(limit, search=options.search, state=options.state) if wants_ipv4 else ()
+        return {"leases": list(local), "clients": shown4, "clients6": shown6, "nodes": nodes}
+
+    def table(rows: Sequence[replies.Lease]) -> None:
+        show(options, lambda: views.clients(rows, _is_search(options)))
+
+    if shown4 or not shown6:  # if there are no leases at all, the empty IPv4 table says so
+        show_rows(iter(shown4), table, views.CLIENT_COLUMNS, views.client_cells)
+    _show_ipv6(options, shown6, is_below=bool(shown4))
+    if _needs_only_first_rows(options) and len(shown4) == limit:
+        # The other leases were not fetched, so the daemon counts them. Its count includes the last row shown.
+        more4 = daemon.count_clients(shown4[-1]["address"]) - 1
+    else:
+        more4 = ranking4.total - len(shown4)
     more6 = ranking6.total - len(shown6)
     if more := more4 + more6:
         print(f"ddhcpctl: {more} more are not shown; --limit 0 shows all", file=sys.stderr)
@@ -132,7 +157,7 @@ def show_local_leases(daemon: Daemon, options: argparse.Namespace) -> Object | N
 
     def table(table_rows: Sequence[replies.Lease]) -> None:
         if table_rows or not rows6:
-            show(options, lambda: views.leases(table_rows, bool(options.search or options.state)))
+            show(options, lambda: views.leases(table_rows, _is_search(options)))
 
     shown = show_rows(rows, table, views.LEASE_COLUMNS, views.lease_cells)
     _show_ipv6(options, rows6, is_below=bool(shown))

@@ -16,7 +16,7 @@ import time
 import unicodedata
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from itertools import islice
+from itertools import islice, takewhile
 from typing import Any, TextIO
 
 from ..console.durations import date_and_time
@@ -100,11 +100,12 @@ def read_reservations(data: bytes, source: str) -> Sheet:
     _drop_useless_columns(layout.columns, rows)
     hosts = []
     errors = []
-    unread = {*macs_outside_table, *(number for number, _ in rows)}  # the numbers of the rows to report as left out
+    # The numbers of the rows to report as left out. Each row that is read below is removed from them.
+    unread = {*macs_outside_table, *(number for number, _ in rows)}
     row_of_address: dict[str, int] = {}
     for number, cells in _without_stale_leases(layout, rows):
         fields = {name: _cell(cells, column) for name, column in layout.columns.items()}
-        if not any(fields.values()):
+        if not any(fields.values()):  # the row has content only in other columns
             if _has_mac(cells):
                 errors.append(
                     f"{source}: row {number}: the MAC address is not in its column; use the header's delimiter"
@@ -137,6 +138,7 @@ def _cell(cells: list[str], column: int) -> str:
 
 
 def _has_mac(cells: list[str]) -> bool:
+    """Return whether a row mentions a MAC address. An IP address such as 192.168.100.200 also has twelve digits."""
     return any(_MAC_IN_TEXT.search(cell) or (read_mac(cell.lstrip("#")) and not read_ipv4(cell)) for cell in cells)
 
 
@@ -213,10 +215,15 @@ def _find_table(text: str, source: str) -> tuple[_Layout, list[Row], list[int]]:
     if excess := sum(1 for _ in body):
         raise CtlError(f"{source} has {MAX_ROWS + excess:,} rows; the limit is {MAX_ROWS:,}")
     for number, cells in rows:
-        if any(read_mac(part) for cell in cells if "\n" in cell for part in re.split(f"[\n{_DELIMITERS}]", cell)):
+        if any(map(_has_swallowed_rows, cells)):
             raise CtlError(f"{source}: row {number}: a cell contains further rows; is a quote missing?")
     outside = (row for row in _rows(text, delimiter, source) if not _is_data(row, layout))
     return layout, rows, [number for number, cells in outside if _has_mac(cells)]
+
+
+def _has_swallowed_rows(cell: str) -> bool:
+    """Return whether a cell has several lines and a MAC address, as after a quote that is never closed."""
+    return "\n" in cell and any(map(read_mac, re.split(f"[\n{_DELIMITERS}]", cell)))
 
 
 def _is_data(row: Row, layout: _Layout) -> bool:
@@ -231,23 +238,28 @@ def _is_comment(cells: list[str]) -> bool:
 
 
 def _layout(rows: list[Row]) -> _Layout:
-    """Identify the columns by the last row of headings above the first MAC address, or else by that address's row."""
-    layout = _Layout(columns={}, headings=[], first_row=0)
-    for position, (number, cells) in enumerate(rows):
-        by_content = _columns_by_content(cells)
-        if "mac" not in by_content:
-            by_heading = _columns_by_heading(cells)
-            if "mac" in by_heading:
-                layout = _Layout(by_heading, headings=cells, first_row=number + 1)
-            continue
-        address_column = by_content.get("address")
-        if not layout.columns:
-            first_row = _first_row_with_address(rows[:position], address_column) or number
-            return _Layout(by_content, headings=[], first_row=first_row)
-        if address_column is not None and address_column not in layout.columns.values():
-            layout.columns.setdefault("address", address_column)  # its heading was not recognised
-        break
+    """Identify the columns: by the last row of headings above the first MAC address, or else by that address's row."""
+    above = list(takewhile(lambda row: "mac" not in _columns_by_content(row[1]), rows))
+    layout = _layout_by_headings(above)
+    if len(above) == len(rows):  # no row has a MAC address
+        return layout
+    number, cells = rows[len(above)]
+    by_content = _columns_by_content(cells)
+    address_column = by_content.get("address")
+    if not layout.columns:  # there are no headings
+        return _Layout(by_content, headings=[], first_row=_first_row_with_address(above, address_column) or number)
+    if address_column is not None and address_column not in layout.columns.values():
+        layout.columns.setdefault("address", address_column)  # its heading was not recognised
     return layout
+
+
+def _layout_by_headings(rows: list[Row]) -> _Layout:
+    """Read the last row that has a heading for MAC addresses. Without such a row, the layout has no columns."""
+    for number, cells in reversed(rows):
+        columns = _columns_by_heading(cells)
+        if "mac" in columns:
+            return _Layout(columns, headings=cells, first_row=number + 1)
+    return _Layout(columns={}, headings=[], first_row=0)
 
 
 def _first_row_with_address(rows: list[Row], column: int | None) -> int | None:
@@ -308,15 +320,15 @@ def _host(fields: Mapping[str, str]) -> dict[str, Any]:
 
 
 def _identifiers(text: str, client_id: str) -> dict[str, object]:
-    """Read a cell of MAC addresses, or else the client identifier, which may be the same cell."""
+    """Read the cell ``text`` as MAC addresses, or else fall back on the cell ``client_id``. Raises ValueError."""
     parts = [text] if read_mac(text) else re.findall(r"[^\s,;]+", text)
     macs = [mac.hex(":") for each in parts if not read_ipv4(each) and (mac := read_mac(each))]
     if macs and len(macs) == len(parts):
         return _device(macs)
-    is_identifier_meant = bool(client_id) and text in ("", client_id)
+    is_identifier_meant = bool(client_id) and text in ("", client_id)  # a column "Client ID" may serve as both
     if not is_identifier_meant:
         raise ValueError(f"{text[:40]!r} is not a MAC address; write it as 02:00:5e:10:00:01")
-    hardware, client_ids = from_cell(client_id)
+    hardware, client_ids = from_cell(client_id)  # the identifier may only stand for a MAC address
     return {"mac": hardware.hex(":")} if hardware else _device([each.hex(":") for each in client_ids], PREFIX)
 
 

@@ -346,7 +346,7 @@ CLIENT_COLUMNS = (
     ("connected", 0),
 )
 VENDOR_CHARACTERS = 12  # width of the vendor column
-_WIDTHS = (100, 115)  # the terminal widths that the last but one column and the last column need
+_WIDTHS = (100, 115)  # the terminal widths that the columns "MAC address" and "connected" need
 
 
 def clients(rows: Sequence[replies.Lease], is_search: bool) -> RenderableType:
