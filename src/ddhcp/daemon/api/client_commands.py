@@ -60,9 +60,9 @@ class ClientCommands:
 
     def reserve(self, arguments: Arguments) -> Deferred[replies.HostChange]:
         """Add or edit a host reservation, and report if another client still leases the reserved address."""
-        shown = arguments["limit"]
+        shown = arguments["limit"]  # how many reservations the reply lists
         old_mac = mac_argument(arguments, "old_mac") if arguments.get("old_mac") else None
-        host = replace(self._host(arguments), replaces=arguments["replace"], old_mac=old_mac)
+        host = replace(self._read_host(arguments), replaces=arguments["replace"], old_mac=old_mac)
         label = label_argument(arguments)
         only = arguments.get("only")  # "new" forbids overwriting a reservation, and "existing" forbids creating one
         if only == "new" and any(not each.is_shared for each in self._node.config.policy.hosts.with_mac(host.mac)):
@@ -108,37 +108,38 @@ class ClientCommands:
             raise _not_reserved(device, host.subnet)
         has_content = bool(host.address or host.name or host.options or any(host.values.values()))
         amends_existing = exists and not host.replaces
-        if has_content or only or amends_existing:
-            changes, _ = self._changes(shared, [host], [label])
+        if has_content or only or amends_existing:  # a caller that gives ``only`` expects a reservation, even if empty
+            changes, _ = self._reserve_with_labels(shared, [host], [label])
             return changes
-        if label is None or exists:
+        if label is None or exists:  # there is nothing to store, or ``replaces`` would empty the reservation
             raise RequestError('give an "address" or a "name" to reserve')
         if not host.has_mac:
             raise RequestError("a device without a MAC address has its label in its reservation; reserve it first")
         return labels.give(shared, {host.mac: label})
 
-    def _changes(
-        self, shared: RecordMap, hosts: Sequence[edits.HostEdit], given: Sequence[str | None]
+    def _reserve_with_labels(
+        self, shared: RecordMap, hosts: Sequence[edits.HostEdit], new_labels: Sequence[str | None]
     ) -> tuple[Changes, list[str]]:
-        """Return the changes that reserve ``hosts`` with the ``given`` labels, and the configuration key of each.
+        """Return the changes that reserve ``hosts`` with their labels, and the configuration key of each host.
 
-        A node without the swarm key refuses a reservation that contains a label. So unless every node must have the
-        key, labels are stored in records of their own.
+        A label is stored either in the reservation, or *apart* in a record of its own under the MAC address, and is
+        cleared in the other place. A node without the swarm key refuses a reservation that contains a label. So labels
+        are stored apart, unless every node must have the key. A new label of None keeps the present one.
         """
         keys = self._node.config.keys
         all_nodes_have_key = keys is not None and not keys.is_mixed
-        labelled = []
-        apart = {}  # the labels in records of their own, by MAC address; "" removes such a record
-        for host, label in zip(hosts, given, strict=True):
-            text = labels.label_of(shared, host.mac) if label is None else label
-            if text is not None:
+        labelled_hosts = []
+        labels_apart = {}  # by MAC address; "" removes the record
+        for host, new_label in zip(hosts, new_labels, strict=True):
+            label = labels.label_of(shared, host.mac) if new_label is None else new_label
+            if label is not None:
                 is_in_reservation = all_nodes_have_key or not host.has_mac
-                apart[host.mac] = "" if is_in_reservation else text
-                host = replace(host, values={**host.values, dhcp.NAME.name: text if is_in_reservation else ""})
-            labelled.append(host)
+                labels_apart[host.mac] = "" if is_in_reservation else label
+                host = replace(host, values={**host.values, dhcp.NAME.name: label if is_in_reservation else ""})
+            labelled_hosts.append(host)
         devices = (device for host in hosts for device in (host.mac, host.old_mac))
-        changes, entries = edits.reserve(self._entries_of(shared, *devices), labelled)
-        return {**changes, **labels.give(shared, apart)}, entries
+        changes, entry_keys = edits.reserve(self._entries_of(shared, *devices), labelled_hosts)
+        return {**changes, **labels.give(shared, labels_apart)}, entry_keys
 
     def _entries_of(self, shared: RecordMap, *devices: bytes | None) -> Values:
         """Return the shared reservations of these devices, by their configuration keys."""
@@ -148,7 +149,7 @@ class ClientCommands:
         """The name by which the operator knows a device: from a lease on another node, or as this node has heard it."""
         return arguments.get("device_name") or self._hosts.name_of(mac) or ""
 
-    def _host(self, arguments: Arguments) -> edits.HostEdit:
+    def _read_host(self, arguments: Arguments) -> edits.HostEdit:
         """Read a reservation from a request. In a subnet whose IPv6 prefix may change, only the suffix is reserved."""
         host = host_argument(arguments)
         if host.subnet is not None and not self._hosts.is_subnet(host.subnet):
@@ -169,7 +170,7 @@ class ClientCommands:
             # In version 0.4, "label" names the row in errors. It still does in a row without "place".
             place = string_argument(row, "place" if "place" in row else "label", MAX_SEARCH) or f"row {number}"
             try:
-                hosts.append(self._host(row))
+                hosts.append(self._read_host(row))
                 row_labels.append(label_argument(row) if "place" in row else None)
             except RequestError as error:
                 raise RequestError(f"{place}: {error}", error.kind) from None
@@ -177,7 +178,7 @@ class ClientCommands:
         place_of: dict[str, str] = {}  # by configuration key, the row that it comes from
 
         def make(shared: RecordMap) -> Changes:
-            changes, keys = self._changes(shared, hosts, row_labels)
+            changes, keys = self._reserve_with_labels(shared, hosts, row_labels)
             place_of.update(zip(keys, places, strict=True))
             return changes
 
@@ -212,7 +213,7 @@ class ClientCommands:
         mac, kind = device_argument(arguments)
         if kind != dhcp.HOST_MAC.name:
             host = edits.HostEdit(mac, None, "", kind=kind, values={"deny": True})
-            return self._config.change(lambda shared: self._changes(shared, [host], [None])[0], arguments)
+            return self._config.change(lambda shared: self._reserve_with_labels(shared, [host], [None])[0], arguments)
         key = DENY + mac.hex(":")
         name = self._device_name(mac, arguments)
         return self._config.change(lambda shared: {key: "true", **labels.remember(shared, mac, name)}, arguments)
@@ -258,11 +259,11 @@ class ClientCommands:
             if arguments["dry_run"]:
                 return settled(answer)
             released = self._cluster.release_lease(holder, client, self._clock())
-            return released.chain(lambda is_done: self._released(holder, client, answer, is_done=is_done))
+            return released.chain(lambda is_done: self._finish_release(holder, client, answer, is_done=is_done))
 
         return self._cluster.find_releasable(address, self._clock()).chain(release_found)
 
-    def _released(
+    def _finish_release(
         self, holder: NodeIdentity, client: Client, answer: replies.Released, *, is_done: bool
     ) -> Deferred[replies.Released]:
         if not is_done:

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Final
 
 from ...control_protocol import client_ids
@@ -98,12 +98,12 @@ class ClientList:
     def running(self, first: int, limit: int, now: float) -> tuple[list[StoredLease], int | None]:
         """Return the running leases among ``limit`` clients from address ``first``, and the next address."""
         chosen, following = self._merged(first, limit, now)
-        return [self._detailed_lease(each) for each in chosen.values() if _state(each) == "leased"], following
+        return [self._lease_preferring_replica(each) for each in chosen.values() if _state(each) == "leased"], following
 
-    def _detailed_lease(self, client: AnyClient) -> StoredLease:
-        """Return a client's lease, from the local replica if possible.
+    def _lease_preferring_replica(self, client: AnyClient) -> StoredLease:
+        """Like :meth:`_lease`, but prefer the local replica to a peer's report, and add a DHCPv6 lease's binding.
 
-        A peer's report has the reserved host name in place of the name that the client sent.
+        The replica has the host name that the client sent. A report may have the reserved name in its place.
         """
         lease = self._lease(client)
         if isinstance(client, ReportedLease):
@@ -116,32 +116,34 @@ class ClientList:
 
     def _merged(self, first: int, limit: int, now: float) -> tuple[dict[int, AnyClient], int | None]:
         """Return up to ``limit`` clients by ascending address, each from its best source, and the next address."""
-        leases, following = self._node.inspect.leases(first, limit, ipv6=self._ipv6)
-        result = self._lease_query.result
-        reports = result.clients if result is not None else ()
-        start = bisect_left(reports, first, key=lambda reported: reported.client.address)
+        own_leases, next_own = self._node.inspect.leases(first, limit, ipv6=self._ipv6)
+        reports, next_reported = self._reports(first, limit)
+        replicas, next_replica = self._replicas(first, limit, now)
         # Begin with the peers' reports. This node's lease replaces a report, unless only the report is of a running
         # lease. A replica fills a gap, or replaces an outdated report.
-        chosen: dict[int, AnyClient] = {
-            reported.client.address: reported for reported in reports[start : start + limit]
-        }
-        for lease in leases:
+        chosen: dict[int, AnyClient] = {reported.client.address: reported for reported in reports}
+        for lease in own_leases:
             reported = chosen.get(lease.address)
             runs_at_peer = isinstance(reported, ReportedLease) and reported.client.state == "leased"
             if lease.state == "leased" or not runs_at_peer:
                 chosen[lease.address] = lease
-        copies, next_replica = self._replicas(first, limit, now)
-        for lease in copies:
+        for lease in replicas:
             if _is_newer(lease, chosen.get(lease.address)):
                 chosen[lease.address] = lease
-        # Each source is paginated, so the merged page ends at the lowest cursor.
-        ends = [each for each in (following, next_replica) if each is not None]
-        if len(reports) > start + limit:
-            ends.append(reports[start + limit].client.address)
-        addresses = sorted(address for address in chosen if not ends or address < min(ends))
+        # From the lowest cursor on, one source has not been read, so the merged page must end there.
+        following = min((each for each in (next_own, next_reported, next_replica) if each is not None), default=None)
+        addresses = sorted(address for address in chosen if following is None or address < following)
         if len(addresses) > limit:
-            ends.append(addresses[limit])
-        return {address: chosen[address] for address in addresses[:limit]}, min(ends, default=None)
+            following = addresses[limit]
+        return {address: chosen[address] for address in addresses[:limit]}, following
+
+    def _reports(self, first: int, limit: int) -> tuple[Sequence[ReportedLease], int | None]:
+        """Return up to ``limit`` of the leases that the peers have reported, and the next address."""
+        result = self._lease_query.result
+        reports = result.clients if result is not None else ()
+        start = bisect_left(reports, first, key=lambda reported: reported.client.address)
+        end = start + limit
+        return reports[start:end], reports[end].client.address if end < len(reports) else None
 
     def _matcher(self, subject: str) -> Callable[[AnyClient], bool]:
         if not self._ipv6 and (identifier := client_ids.read_identifier(subject)):
@@ -199,17 +201,19 @@ class ClientList:
         )
 
     def _lease(self, client: AnyClient) -> StoredLease:
-        """Return a client's lease. Versions before 0.7 report only six bytes of chaddr, so a replica may know more."""
+        """Return a client's lease, converting a peer's report.
+
+        A report without ``details``, from a version before 0.7, has only six bytes of chaddr. If the local replica is
+        of the same client, it supplies the whole chaddr and identity.
+        """
         if isinstance(client, StoredLease):
             return client
         report = client.client
         lease = lease_of(report, client.at)
         replica = None if report.details else self._node.inspect.record(report.address)
-        if (
-            replica
-            and replica.chaddr.startswith(report.mac)
-            and report.client_id in (b"", keys.client_id(replica.identity))
-        ):
+        if replica is None or not replica.chaddr.startswith(report.mac):
+            return lease
+        if report.client_id in (b"", keys.client_id(replica.identity)):
             lease.identity = replica.identity
             lease.chaddr = replica.chaddr
         return lease

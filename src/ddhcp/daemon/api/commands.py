@@ -56,6 +56,7 @@ if TYPE_CHECKING:
     from .client_list import ClientList
     from .config_commands import ConfigCommands
     from .dhcp6.explain import Explainer
+    from .explain import LeaseRow
     from .reservation_list import ReservationList
 
 API_VERSION = 1
@@ -137,6 +138,10 @@ class Api:
     @property
     def _pool(self) -> Pool:
         return self._node.subnets.pool
+
+    @property
+    def _has_ipv6(self) -> bool:
+        return bool(self._node.config.policy.subnets6)
 
     @cached_property
     def _leases_of_node(self) -> LeaseList:
@@ -226,7 +231,7 @@ class Api:
         now = self._clock()
         redundancy = {network: each.as_json(now) for network, each in self.health.subnets.judgements(now).items()}
         rows6 = []
-        if node.config.policy.subnets6:
+        if self._has_ipv6:
             from ..health.subnets6 import subnet6_rows
 
             rows6 = subnet6_rows(node, redundancy, now)
@@ -352,24 +357,15 @@ class Api:
 
     def _explain(self, arguments: Arguments) -> replies.LocalExplanation:
         """Explain the subject, tried as an IPv6 address, a DUID, a MAC address or name, and last an IPv4 address."""
-        from .explain import LeaseRow, explain_address, explain_client, known_lease, with_block
-
         subject = arguments["subject"]
-        row = cast("LeaseRow", self._leases_of_node.row)  # it gets only IPv4 leases
-        now = self._clock()
-        has_ipv6 = bool(self._node.config.policy.subnets6)
         if (prefix := prefix_argument(arguments, "subject")) is not None:
             return self._with_dns_name(self._explainer6.address(prefix), prefix.first)
         if (duid := read_duid(subject)) is not None:
             return self._explainer6.client(duid)
         chaddr = parse_mac(subject) or self._reserved_device(subject) or self._hosts.device_called(subject)
         if chaddr is not None:
-            explained = explain_client(self._node, self._pool, chaddr, now, row)
-            explained["because"] += self._hosts.explain(chaddr, now)
-            explained = self._explainer6.with_device(explained, chaddr) if has_ipv6 else explained
-            lease = known_lease(self._node.inspect, chaddr)
-            return explained if lease is None else with_block(explained, self._node, lease.address, now)
-        if has_ipv6 and (named := self._explainer6.called(subject)) is not None:
+            return self._explain_device(chaddr)
+        if self._has_ipv6 and (named := self._explainer6.called(subject)) is not None:
             return named
         try:
             address = Address(int(IPv4Address(subject)))
@@ -378,10 +374,32 @@ class Api:
                 f"{subject!r} is neither an IP address (10.0.0.5), a hardware address (02:00:00:00:00:01), a DUID "
                 "nor a known name"
             ) from None
+        return self._explain_ipv4_address(address)
+
+    def _explain_device(self, chaddr: bytes) -> replies.LocalExplanation:
+        """Describe a device's IPv4 lease, its reservation, its DHCPv6 messages, and last the block of its lease."""
+        from .explain import explain_client, known_lease, with_block
+
+        now = self._clock()
+        row = cast("LeaseRow", self._leases_of_node.row)  # it gets only IPv4 leases
+        explained = explain_client(self._node, self._pool, chaddr, now, row)
+        explained["because"] += self._hosts.explain(chaddr, now)
+        if self._has_ipv6:
+            explained = self._explainer6.with_device(explained, chaddr)
+        lease = known_lease(self._node.inspect, chaddr)
+        return explained if lease is None else with_block(explained, self._node, lease.address, now)
+
+    def _explain_ipv4_address(self, address: Address) -> replies.LocalExplanation:
+        """Describe an address, the DHCPv6 messages of the client that has leased it, and last its block."""
+        from .explain import explain_address, with_block
+
+        now = self._clock()
+        row = cast("LeaseRow", self._leases_of_node.row)  # it gets only IPv4 leases
         explained = explain_address(self._node, self._pool, address, now, row)
-        lease = self._node.inspect.record(address) if has_ipv6 and address < FIRST_SLOT else None
-        if lease and lease.state == "leased":
-            explained = self._explainer6.with_holder(explained, lease.chaddr)
+        if self._has_ipv6 and address < FIRST_SLOT:  # the lease table would take a higher address for a slot
+            lease = self._node.inspect.record(address)
+            if lease and lease.state == "leased":
+                explained = self._explainer6.with_holder(explained, lease.chaddr)
         return self._with_dns_name(with_block(explained, self._node, address, now), address)
 
     def _with_dns_name(self, explained: replies.LocalExplanation, address: int) -> replies.LocalExplanation:

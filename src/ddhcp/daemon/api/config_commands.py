@@ -93,44 +93,53 @@ class ConfigCommands:
         """
         dry_run = arguments["dry_run"]
         origin = Origin(str(arguments.get("by") or ""), str(arguments.get("command") or ""))
-        base_version = arguments.get("base_version")
-        is_counted = counts_clients or dry_run or arguments.get("affected")
-
-        objections: list[RequestError] = []
+        is_counted = bool(counts_clients or dry_run or arguments.get("affected"))
         peers = self._node.inspect.peers(self._clock())
+        objections: list[RequestError] = []  # to a document's reservations; they become warnings in the reply
 
-        def make_on_base(shared: RecordMap) -> Changes:
-            if base_version not in (None, shared.version):
-                raise RequestError(
-                    f"the shared configuration has changed since version {base_version}, so nothing was applied; "
-                    "see: ddhcpctl config log", "conflict",
-                )  # fmt: skip
+        def make_and_check(shared: RecordMap) -> Changes:
+            _require_version(shared, arguments.get("base_version"))
             changes = edit_rules.with_suffixes(self._node, make(shared))
             edit_rules.require_known_to(peers, shared.values, changes)
             objections.extend(edit_rules.objections(self._node, shared.values, changes))
-            if objections and not is_document:
+            if is_document:
+                return changes
+            if objections:
                 raise objections[0]
-            return changes if is_document else edit_rules.with_ranges_in_subnets(shared.values, changes)
+            return edit_rules.with_ranges_in_subnets(shared.values, changes)
 
-        def report(edit: Edit) -> Deferred[replies.Change]:
-            """Build the reply, once the edit has been applied here or, in a dry run, tried."""
-            # The configurations before and after the edit; empty if the edit changes nothing.
-            applied = [AppliedConfig(each, self._node) for each in edit.configurations or ()]
-            losses = self._count_clients(edit, applied) if is_counted else None
-            described = self.manager.runtime.background(partial(_describe, edit, applied))
-            confirmed = described.chain(lambda description: confirm(edit, *description))
-            warnings = self._review(edit, objections, dry_run=dry_run)
-            answer = both(confirmed, warnings).map(_with_warnings)
-            return answer if losses is None else both(losses, answer).map(_with_losses)
+        edited = self.manager.edit(make_and_check, origin, dry_run=dry_run, may_be_inactive=may_be_inactive)
+        return edited.map_error(_as_request_error).chain(
+            lambda edit: self._reply(edit, objections, timeout_s, dry_run=dry_run, is_counted=is_counted)
+        )
 
-        def confirm(edit: Edit, difference: replies.Difference, effects: Effects | None) -> Deferred[replies.Change]:
-            answer = cast("replies.Change", difference)  # that type only adds optional keys
-            done = settled(answer) if dry_run else self._poll(timeout_s).map(partial(self._with_outcome, answer, edit))
-            # The warning about delays is added last, since a partner may fail during the poll.
-            return done.map(partial(self._with_delay_warning, effects, has_polled=not dry_run and timeout_s > 0))
+    def _reply(
+        self, edit: Edit, objections: list[RequestError], timeout_s: float, *, dry_run: bool, is_counted: bool
+    ) -> Deferred[replies.Change]:
+        """Build the reply, once an edit has been applied here or, in a dry run, tried.
 
-        edited = self.manager.edit(make_on_base, origin, dry_run=dry_run, may_be_inactive=may_be_inactive)
-        return edited.map_error(_as_request_error).chain(report)
+        Three parts are prepared at the same time: the clients that lose their address, the difference with the peers'
+        confirmations, and the warnings.
+        """
+        before_and_after = [AppliedConfig(each, self._node) for each in edit.configurations or ()]  # [] if unchanged
+        losses = self._count_clients(edit, before_and_after) if is_counted else None
+        described = self.manager.runtime.background(partial(_describe, edit, before_and_after))
+        confirmed = described.chain(lambda description: self._confirm(edit, description, timeout_s, dry_run=dry_run))
+        warnings = self._review(edit, objections, dry_run=dry_run)
+        answer = both(confirmed, warnings).map(_with_warnings)
+        return answer if losses is None else both(losses, answer).map(_with_losses)
+
+    def _confirm(
+        self, edit: Edit, description: tuple[replies.Difference, Effects | None], timeout_s: float, *, dry_run: bool
+    ) -> Deferred[replies.Change]:
+        """Add the peers' confirmations to an edit's difference, and then any warning about delays.
+
+        That warning comes last, since a partner may fail during the poll.
+        """
+        difference, effects = description
+        answer = cast("replies.Change", difference)  # that type only adds optional keys
+        done = settled(answer) if dry_run else self._poll(timeout_s).map(partial(self._with_outcome, answer, edit))
+        return done.map(partial(self._with_delay_warning, effects, has_polled=not dry_run and timeout_s > 0))
 
     def _review(self, edit: Edit, objections: list[RequestError], *, dry_run: bool) -> Deferred[list[str]]:
         """Return warnings about what an edit makes worse for clients, and about its parts that have no effect."""
@@ -210,6 +219,7 @@ class ConfigCommands:
         def make(shared: RecordMap) -> Changes:
             current = _with_labels(shared)
             changes = edits.replace_all(current, upload.read(partial(self._may_replace, shared, prune)), prune=prune)
+            # ``replace_all`` names every entry that it sets or removes, so the others are kept.
             kept.update(key for key in current.keys() - changes.keys() if not key.startswith(ORDER))
             return changes
 
@@ -403,6 +413,15 @@ class ConfigCommands:
         return self.change(
             lambda shared: edits.set_subnet(shared.values, network, given), arguments, counts_clients=True
         )
+
+
+def _require_version(shared: RecordMap, base_version: int | None) -> None:
+    """Refuse an edit that was prepared on another version than the current one."""
+    if base_version not in (None, shared.version):
+        raise RequestError(
+            f"the shared configuration has changed since version {base_version}, so nothing was applied; "
+            "see: ddhcpctl config log", "conflict",
+        )  # fmt: skip
 
 
 def _subnet(settings: Settings, network: IPv4Network | IPv6Network) -> Mapping[str, Any]:

@@ -19,7 +19,7 @@ from operator import or_
 from typing import Final
 
 from ...control_protocol import commands
-from ...core import Node, Pool
+from ...core import Node
 from ...core.address_set import AddressSet
 from ...core.authority.partners import STOPPED
 from ...core.authority.waits import ENDED, REASONS
@@ -56,21 +56,23 @@ def effects_of(before: AppliedConfig, after: AppliedConfig) -> Effects:
     old = _hosts(before.policy, addresses)
     new = _hosts(after.policy, addresses)
     edited = {address: host for address, host in new.items() if old.get(address) is not host}
+    # An edited reservation with the same fingerprint is still for the same host, as after a change of its options.
     reserved = {
         address: host
         for address, host in edited.items()
         if address not in old or old[address].fingerprint() != host.fingerprint()
     }
+    removes_reservation = any(address not in new for address in old)
+    reassigns_reservation = any(address in old for address in reserved)
     raises_times = after.config.lead_time_s > before.config.lead_time_s
     added = AddressSet()
-    # Most edits change one reservation, and need no address plans.
-    if not after.policy.differs_only_in_plain_hosts(before.policy) or _bounds(before) != _bounds(after):
+    if _may_change_ranges_or_lease_times(before, after):
         raises_times |= _lengthens_a_subnets_leases(before, after)
         raises_times |= any(_outlasts(host, old.get(address), address, after) for address, host in edited.items())
         added = _added(before.plan, after.plan)
     return Effects(
         reserved=reserved,
-        ends_reservation=not old.keys() <= new.keys() or not old.keys().isdisjoint(reserved),
+        ends_reservation=removes_reservation or reassigns_reservation,
         changes_prefix_length=_changes_prefix_length(before.policy, after.policy),
         raises_times=raises_times,
         added=added,
@@ -84,9 +86,11 @@ def _hosts(policy: Policy, addresses: list[Address]) -> Mapping[Address, Reserva
     return found if policy.slots is None else found | policy.slots.reserved
 
 
-def _bounds(applied: AppliedConfig) -> tuple[Pool, int]:
-    """Return what decides ranges and lease times besides the policy."""
-    return applied.config.pool, applied.config.lease_time_s
+def _may_change_ranges_or_lease_times(before: AppliedConfig, after: AppliedConfig) -> bool:
+    """Return False if an edit only changes simple reservations, as most do. No address plans need building then."""
+    if not after.policy.differs_only_in_plain_hosts(before.policy):
+        return True
+    return before.config.pool != after.config.pool or before.config.lease_time_s != after.config.lease_time_s
 
 
 def _lengthens_a_subnets_leases(before: AppliedConfig, after: AppliedConfig) -> bool:
@@ -195,8 +199,10 @@ def _reservations(node: Node, reserved: Mapping[Address, Reservation], now: floa
         whose = "its host" if len(names) == 1 else "their hosts"
         yield f"{listed(names)} cannot go to {whose} yet; {_substitutes(node, addresses)}."
         if not needs_release:
-            yield from running_waits(inspect, max(addresses, key=lambda address: delayed[address].wait_s), now)
-        yield advice(inspect, reduce(or_, (delayed[address] for address in addresses)), names, now)
+            longest_delayed = max(addresses, key=lambda address: delayed[address].wait_s)
+            yield from running_waits(inspect, longest_delayed, now)
+        joint_forecast = reduce(or_, (delayed[address] for address in addresses))
+        yield advice(inspect, joint_forecast, names, now)
     if delayed and len(reserved) > MAX_FORECASTS:
         rest = counted(len(reserved) - MAX_FORECASTS, "further reservation")
         yield f"The same may apply to {rest}; see `ddhcpctl explain ADDRESS`."

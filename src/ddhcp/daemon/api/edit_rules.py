@@ -61,25 +61,30 @@ def with_suffixes(node: Node, changes: Changes) -> Changes:
 def with_ranges_in_subnets(current: Values, changes: Changes) -> Changes:
     """Move each new global range into the subnet that contains it, if that subnet has ranges of its own.
 
-    The subnet's own ranges take precedence, so the edit would otherwise have no effect.
+    The subnet's own ranges take precedence, so the edit would otherwise have no effect. Example: 10.0.5.0/24 has its
+    own range, and the operator sets the global range to 10.0.5.50-10.0.5.99. That becomes the subnet's range instead.
     """
     adjusted = dict(changes)
     global_keys = [key for key in (dhcp.RANGES.key, IPV6 + dhcp.RANGES.key) if key in changes]
     for key in global_keys:
         wanted = try_parse(key, changes[key]) or ()
-        old = set(try_parse(key, current.get(key)) or ())
+        stored = set(try_parse(key, current.get(key)) or ())
         still_global = list(wanted)
-        for subnet, network in _subnets_with_ranges(current):
+        for subnet_key, network in _subnets_with_ranges(current):
             inside = [each for each in wanted if is_inside(each, network)]
-            if not old.issuperset(inside):
-                subnet_ranges = {dhcp.SUBNET_RANGES.name: list(map(str, inside))}
-                adjusted[subnet] = json.dumps(json.loads(current[subnet]) | subnet_ranges)
-                still_global = [each for each in still_global if each not in inside]
-                adjusted[key] = json.dumps(list(map(str, still_global))) if still_global else None
-    # If ranges have moved into a subnet and no global one is left, keep the stored global ranges. Without any, the
-    # other networks would lease all of their addresses.
-    if len(adjusted) > len(changes):
-        return {key: value for key, value in adjusted.items() if key not in global_keys or value is not None}
+            if stored.issuperset(inside):  # the edit has no new range for this subnet
+                continue
+            subnet_ranges = {dhcp.SUBNET_RANGES.name: list(map(str, inside))}
+            adjusted[subnet_key] = json.dumps(json.loads(current[subnet_key]) | subnet_ranges)
+            still_global = [each for each in still_global if each not in inside]
+            adjusted[key] = json.dumps(list(map(str, still_global))) if still_global else None
+    has_added_subnets = len(adjusted) > len(changes)
+    if has_added_subnets:
+        # If no global range is left, do not remove the stored ones: the other networks would then lease all of their
+        # addresses.
+        for key in global_keys:
+            if adjusted[key] is None:
+                del adjusted[key]
     return adjusted
 
 
@@ -129,6 +134,7 @@ def objections(node: Node, current: Values, changes: Changes) -> Iterator[Reques
     Such a reservation has a new name that cannot be a host name, or an address that is withheld from all clients.
     """
     keys = [key for key in changes if key.removeprefix(IPV6).startswith(RESERVATION)]
+    # A reservation that moves to another key may keep its name, so the names of all changed entries count.
     stored_names = {_fields(key, current).get(dhcp.HOST_HOSTNAME.name) for key in keys}
     for key in keys:
         fields = _fields(key, changes)

@@ -49,6 +49,7 @@ class LeaseList:
         now = self._clock()
         rows = []
         for lease in leases:
+            # The row of a replica names the block's owner. That of an own lease says where its client was last seen.
             block = inspect.block(pool.index_of(lease.address), now) if is_replica else None
             owner = block.owner_address if block is not None else NO_PEER
             last_seen = inspect.sighting(lease.address) if not is_replica else None

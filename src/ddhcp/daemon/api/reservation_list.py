@@ -61,7 +61,7 @@ class ReservationList:
             reservations = self._node.reservations()
             return [host for host in reservations if host.address6 in whole_or_suffix or given == host.prefix6]
         if identifier := client_ids.read_identifier(subject):
-            return self._identified(identifier, identifier)
+            return self._identified(client_id=identifier, duid=identifier)
         address = read_ipv4(subject)
         mac = read_mac(subject)
         name = subject.strip().lower()
@@ -146,11 +146,11 @@ class ReservationList:
         subject = key.split(" ")[1]
         mac = read_mac(subject)
         identifier = client_ids.read_identifier(subject)
-        hosts = (
-            self._identified(identifier, identifier)
-            if identifier
-            else self._node.config.policy.hosts.with_mac(mac or b"")
-        )
+        hosts: Sequence[Reservation]
+        if identifier:
+            hosts = self._identified(client_id=identifier, duid=identifier)
+        else:
+            hosts = self._node.config.policy.hosts.with_mac(mac or b"")
         logged = {each["name"]: each["after"] or each["before"] for each in change["fields"]}
         names = (
             self.label_of(mac) if mac else None,
@@ -165,6 +165,7 @@ class ReservationList:
         """Return a page of the shared reservations that have a MAC address."""
         manager = self._manager
         inactive = {key.removeprefix(IPV6): why for key, why in manager.inactive().items()}
+        # An entry is "listed" if it has a MAC address, and ``whole`` joins its IPv4 and IPv6 parts.
         keys = manager.hosts_of(manager.shared).listed if manager.is_enabled else []
         if only_inactive:
             keys = [key for key in sorted(inactive) if is_listed(key, manager.shared.values)]
@@ -215,14 +216,17 @@ class ReservationList:
         local_labels = self._manager.effective.local[LABELS]
         labelled_here = [mac for mac, label in local_labels.items() if label.lower() == wanted.lower()]
         named = labelled_here or labels.called(self._manager.shared, wanted)
-        chaddrs = [mac.ljust(CHADDR_SIZE, b"\0") for mac in named]
-        unserved = self._node.decisions.called(wanted.encode(errors="replace"))
-        # DHCPv6 clients are logged under a made-up chaddr, and are left out here.
-        chaddrs = chaddrs or [chaddr for chaddr in unserved if self._node.inspect.slots.client(chaddr) is None]
+        chaddrs = [mac.ljust(CHADDR_SIZE, b"\0") for mac in named] or self._unserved_called(wanted)
         if len(chaddrs) > 1:
             macs = ", ".join(map(mac_text, chaddrs[:MAX_AMBIGUOUS_LISTED]))
             raise RequestError(f"{len(chaddrs)} devices are called {wanted!r}: {macs}; give the MAC address of one")
         return chaddrs[0] if chaddrs else None
+
+    def _unserved_called(self, name: str) -> list[bytes]:
+        """Return the chaddr of each IPv4 client that has sent this host name, and got no lease."""
+        chaddrs = self._node.decisions.called(name.encode(errors="replace"))
+        # DHCPv6 clients are logged too, under a made-up chaddr.
+        return [chaddr for chaddr in chaddrs if self._node.inspect.slots.client(chaddr) is None]
 
     def explain(self, chaddr: bytes, now: float) -> list[str]:
         """Describe a client's host reservation, and why the client does not have the reserved address."""
@@ -237,9 +241,9 @@ class ReservationList:
             return []
         who = "The shared configuration" if host.is_shared else "The configuration of this server"
         withheld = why_reserved_is_withheld(node.inspect, host.address, "That address", now)
-        is_bound = node.inspect.forecast.at(host.address, now).is_bound
-        # If the address is withheld, and no other client's lease is among the causes, ``withheld`` says it all.
-        why = self._why_not(chaddr, host.address, now) if is_bound or not withheld else ""
+        has_blocking_lease = node.inspect.forecast.at(host.address, now).is_bound
+        is_explained = bool(withheld) and not has_blocking_lease
+        why = "" if is_explained else self._why_not(chaddr, host.address, now)
         lack = f". It does not have that now: {why}" if why else ""
         return [f"{who} reserves {dotted(host.address)} for it{lack}.", *withheld]
 
@@ -266,8 +270,9 @@ class ReservationList:
         latest = self._node.decisions.latest(chaddr)
         if latest is not None and latest.reason in LEFT_TO_OTHERS and latest.address != address:
             return "it uses another server's address, and is offered the reserved one when it starts over"
-        is_unclaimed = inspect.block_at(address, now) is None
-        return "it has sent no request since" if is_unclaimed and latest is None else ""
+        if latest is None and inspect.block_at(address, now) is None:
+            return "it has sent no request since"  # none is logged here, and no server has claimed the address's block
+        return ""
 
 
 def label_in(host: Reservation) -> str | None:

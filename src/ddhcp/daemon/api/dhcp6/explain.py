@@ -72,34 +72,41 @@ class Explainer:
         now = self._clock()
         slot_and_prefix = self._slots.find(wanted)
         if slot_and_prefix is None:
-            return {**_NOTHING_OF_IPV4, "address6": str(wanted), "decisions6": [], "because": [self._outside(wanted)]}
-        slot, leased = slot_and_prefix
+            return _of_address(wanted, [self._outside(wanted)], decisions=[])
+        slot, leased = slot_and_prefix  # ``leased``: the address, or the whole prefix, that a lease would have
         because = [] if leased == wanted else [f"{wanted} is part of the prefix {leased}."]
         hosts = [host for host in node.reservations() if leased in _reserved(host, node)]
         because += [f"{_origin(host)} reserves it for host {host.name}: no other client gets it." for host in hosts]
         if slot in node.held():
             because.append("An operator has excluded it from leasing (ddhcpctl reserve).")
-        elif node.inspect.is_reserved(slot):
+        elif node.inspect.is_reserved(slot):  # excluded by the core; this is not about host reservations
             because.append("It is this server's address, or overlaps a prefix of another length: it is not leased.")
         lease, holder = self._record(slot, leased)
-        if lease is not None and holder is not None and lease is self._slots.registration(slot):
-            left = duration(max(0.0, lease.expires_at - now))
-            because.append(f"DUID {holder.duid.hex(':')} has made this address itself, and registered it for {left}.")
-            return {**_NOTHING_OF_IPV4, "address6": str(leased), "decisions6": [], "because": because}
         if lease is not None and holder is not None:
-            because += describe_lease(lease, holder.text, f"DUID {holder.duid.hex(':')}", node.inspect, now)
+            client = f"DUID {holder.duid.hex(':')}"
+            if lease is self._slots.registration(slot):  # not leased, but registered by its host (RFC 9686)
+                left = duration(max(0.0, lease.expires_at - now))
+                because.append(f"{client} has made this address itself, and registered it for {left}.")
+                return _of_address(leased, because, decisions=[])
+            because += describe_lease(lease, holder.text, client, node.inspect, now)
         if hosts:
             because += why_reserved_is_withheld(node.inspect, slot, str(leased), now)
         else:
             because += why_withheld(node.inspect, slot, now)
         because += self._block_sentences(slot, now, is_bound=lease is not None)
-        decisions = []
-        for chaddr, decision in decisions_for_address(node, slot, lease):
+        return _of_address(leased, because, self._decisions_about(slot, lease, holder, now))
+
+    def _decisions_about(
+        self, slot: Address, lease: StoredLease | None, holder: Binding6 | None, now: float
+    ) -> list[replies.Decision6]:
+        """Return the recent decisions about an address or its holder, except those whose client is unknown by now."""
+        rows = []
+        for chaddr, decision in decisions_for_address(self._node, slot, lease):
             is_from_holder = lease is not None and chaddr == lease.chaddr
             client = holder if is_from_holder else self._slots.client(chaddr)
             if client:
-                decisions.append(self._row(client, decision, now))
-        return {**_NOTHING_OF_IPV4, "address6": str(leased), "decisions6": decisions, "because": because}
+                rows.append(self._row(client, decision, now))
+        return rows
 
     def _record(self, slot: Address, leased: Prefix) -> tuple[StoredLease, Binding6] | tuple[None, None]:
         """Return the lease of an address or prefix, and its client."""
@@ -120,7 +127,9 @@ class Explainer:
         slot, leased = slot_and_prefix
         withheld = why_reserved_is_withheld(inspect, slot, str(reserved), now)
         lease, holder = self._record(slot, leased)
-        if lease is None or holder is None or lease.state != "leased" or is_listed6(holder, host):
+        if lease is None or holder is None or lease.state != "leased":
+            return withheld
+        if is_listed6(holder, host):  # the host itself has the lease
             return withheld
         return describe_lease(lease, holder.text, f"DUID {holder.duid.hex(':')}", inspect, now) + withheld
 
@@ -244,6 +253,10 @@ class Explainer:
 def reason_text6(decision: Decision) -> str:
     """Say why a DHCPv6 message had its outcome."""
     return _REASONS.get(decision.reason) or reason_text(decision)
+
+
+def _of_address(address: Prefix, because: list[str], decisions: list[replies.Decision6]) -> replies.LocalExplanation:
+    return {**_NOTHING_OF_IPV4, "address6": str(address), "decisions6": decisions, "because": because}
 
 
 def _joined(ipv4: replies.LocalExplanation, ipv6: replies.LocalExplanation) -> replies.LocalExplanation:

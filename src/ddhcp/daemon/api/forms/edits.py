@@ -73,17 +73,24 @@ def set_entry(current: Values, form: str, key: str, texts: Texts, position: int 
     fields = _patched(before, _values(form, texts))
     if missing := [name for name in TABLES[form].required if name not in fields]:
         raise BadValue(f"{missing[0]}: is required")
-    new_key = _key_of(form, fields)
-    # A device can have several reservations, whose keys then differ by a suffix such as " #2".
-    if key.partition(" #")[0] == new_key or key == new_key:
-        new_key = key
-    elif form == dhcp.RESERVATION.name:
-        new_key = unused_key(new_key, {key.removeprefix(IPV6): None for key in current})
-    elif new_key in current:
-        raise RequestError(f"{new_key} exists already; edit that one", "conflict")
+    new_key = _choose_key(current, form, key, _validate_and_derive_key(form, fields))
     removal = {key: None} if key else {}  # takes effect only if the key has changed
     changes = dual_stack.split({**removal, new_key: json.dumps(fields)})
     return changes if form == dhcp.RESERVATION.name else {**changes, **_order(current, form, key, new_key, position)}
+
+
+def _choose_key(current: Values, form: str, old_key: str, derived_key: str) -> str:
+    """Return the key under which to store an edited entry, whose fields give ``derived_key``.
+
+    A device can have several reservations, whose keys then differ by a suffix such as " #2".
+    """
+    if derived_key in (old_key, old_key.partition(" #")[0]):  # the entry keeps its subject, and so any suffix
+        return old_key
+    if form == dhcp.RESERVATION.name:
+        return unused_key(derived_key, {key.removeprefix(IPV6): None for key in current})
+    if derived_key in current:
+        raise RequestError(f"{derived_key} exists already; edit that one", "conflict")
+    return derived_key
 
 
 def remove_entry(current: Values, key: str) -> Changes:
@@ -101,10 +108,11 @@ def _order(current: Values, form: str, key: str, new_key: str, position: int | N
     wanted = [each for each in keys if each != key]
     wanted.insert(position, new_key)
     after_edit = {name: value for name, value in current.items() if name != key} | {new_key: ""}
-    return {} if wanted == keys_of(TABLES[form], after_edit) else {ORDER + form: json.dumps(wanted)}
+    unchanged_order = keys_of(TABLES[form], after_edit)  # what the stored order would give after the edit
+    return {} if wanted == unchanged_order else {ORDER + form: json.dumps(wanted)}
 
 
-def _key_of(form: str, fields: Mapping[str, Any]) -> str:
+def _validate_and_derive_key(form: str, fields: Mapping[str, Any]) -> str:
     """Validate the fields of an entry, and return the key that follows from them."""
 
     def read(setting: Setting[object], given: object, name: str) -> object:
@@ -140,9 +148,10 @@ def _values(form: str, texts: Texts) -> dict[str, Any]:
         if name not in FORMS[form]:
             raise BadValue(f"{excerpt(name)} is not a shared setting of a {form} entry")
         if name not in OPTION_TABLES:
-            values[name] = _value(name, text, FORMS[form][name], is_list=name == dhcp.HOST_ADDRESS.name)
+            is_list = name == dhcp.HOST_ADDRESS.name  # a host may have an address of each family
+            values[name] = _value(name, text, FORMS[form][name], is_list=is_list)
         elif isinstance(text, dict):
-            is_list = name == dhcp.CLASS_SENDS.name
+            is_list = name == dhcp.CLASS_SENDS.name  # a class may match any of several values of an option
             values[name] = {key: _value(f"{name}.{key}", each, None, is_list=is_list) for key, each in text.items()}
         else:
             raise BadValue(f"{name}: must be an object of option names and texts")
