@@ -73,12 +73,13 @@ class ControlHandler:
                 self._effect_runner.feed(e.ResetStatistics(), now)
                 self._counters.update(dict.fromkeys(self._counters, 0))
                 return text
-            case _:
+            case _:  # Command.JSON
                 answer = self._api.answer(request.arguments)
                 return answer.map(_as_line) if isinstance(answer, Deferred) else _as_line(answer)
 
     def _options_text(self) -> str:
-        return classic_output.options_text(self._node.options(), self._node.lease_time_s, not self._links.client_names)
+        serves_no_clients = not self._links.client_names
+        return classic_output.options_text(self._node.options(), self._node.lease_time_s, disabled=serves_no_clients)
 
 
 def _as_line(answer: Answer) -> str:

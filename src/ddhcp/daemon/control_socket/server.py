@@ -37,7 +37,7 @@ class _Connection:
     """The input and output buffers of one control connection."""
 
     def __init__(self, now: float) -> None:
-        self.until = now + MAX_CONNECTION_S
+        self.until = now + MAX_CONNECTION_S  # when the connection is closed as overdue
         self._upload_until = now + MAX_UPLOAD_S
         self.received = bytearray()
         self.refusal: OverBudget | None = None
@@ -173,17 +173,11 @@ class ControlSocket:
         connection = self._connections[sock]
         try:
             if connection.answer is None:
-                data = sock.recv(_READ_BYTES)
-                connection.receive(data)
-                if data and not request_is_complete(connection.received):
+                if not self._read_request(sock, connection):
                     return
-                answer = self._respond(connection, sock)
+                answer = self._execute(connection, sock)
                 if isinstance(answer, Deferred):
-                    connection.until = now + MAX_DEFERRED_S
-                    connection.is_deferred = True
-                    self._selector.unregister(sock)  # a half-closed socket is always readable
-                    answer.then(lambda _: REQUESTS.release(connection))  # the work may outlast its connection
-                    answer.then(partial(self._on_answer, sock))
+                    self._await_answer(sock, connection, answer, now)
                     return
                 connection.until = now + MAX_CONNECTION_S
                 connection.set_answer(answer)
@@ -191,13 +185,27 @@ class ControlSocket:
             while connection.answer:
                 connection.answer = connection.answer[sock.send(connection.answer) :]
         except BlockingIOError:
-            return
+            return  # the selector calls again when the socket is ready
         except OSError:
-            pass
+            pass  # the client has gone
         except BaseException:
             self._close_connection(sock)  # otherwise the loop would spin on the error
             raise
         self._close_connection(sock)
+
+    def _read_request(self, sock: socket.socket, connection: _Connection) -> bool:
+        """Read what has arrived. Returns whether the request is complete, or the client has stopped sending."""
+        data = sock.recv(_READ_BYTES)
+        connection.receive(data)
+        return not data or request_is_complete(connection.received)
+
+    def _await_answer(self, sock: socket.socket, connection: _Connection, answer: Deferred[str], now: float) -> None:
+        connection.until = now + MAX_DEFERRED_S
+        connection.is_deferred = True
+        self._selector.unregister(sock)  # a half-closed socket is always readable
+        # The work may outlast its connection, so the request counts towards the budget until the work ends.
+        answer.then(lambda _: REQUESTS.release(connection))
+        answer.then(partial(self._on_answer, sock))
 
     def _on_answer(self, sock: socket.socket, answer: str | Exception) -> None:
         """Start sending a deferred response on a control connection."""
@@ -206,8 +214,8 @@ class ControlSocket:
             connection.set_answer(_error_response(answer) if isinstance(answer, Exception) else answer.encode())
             self._selector.register(sock, selectors.EVENT_WRITE, partial(self._progress, sock))
 
-    def _respond(self, connection: _Connection, sock: socket.socket) -> bytes | Deferred[str]:
-        if not connection.received and connection.refusal is None:
+    def _execute(self, connection: _Connection, sock: socket.socket) -> bytes | Deferred[str]:
+        if not connection.received and connection.refusal is None:  # the client has closed without a request
             return b""
         try:
             request = connection.take_request()
@@ -221,7 +229,7 @@ class ControlSocket:
     def _close_connection(self, sock: socket.socket) -> None:
         connection = self._connections.pop(sock)
         ANSWERS.release(connection)
-        if not connection.is_deferred:
+        if not connection.is_deferred:  # otherwise the end of the work releases it
             REQUESTS.release(connection)
         with contextlib.suppress(KeyError):  # not registered while its response is deferred
             self._selector.unregister(sock)
@@ -230,7 +238,7 @@ class ControlSocket:
             self._listen()
 
     def _listen(self) -> None:
-        with contextlib.suppress(KeyError):
+        with contextlib.suppress(KeyError):  # it is registered already
             self._selector.register(self._listener, selectors.EVENT_READ, self._accept)
 
     def deadline(self) -> float | None:
@@ -243,8 +251,10 @@ class ControlSocket:
     def close_overdue(self, now: float) -> None:
         """Close control connections that took too long; accept again after a pause."""
         for sock, connection in list(self._connections.items()):
-            if connection.until <= now and not connection.is_deferred and connection.answer is None:
-                self._progress(sock, now)  # the request may have waited for a busy loop
+            is_reading = not connection.is_deferred and connection.answer is None
+            if is_reading and connection.until <= now:
+                # The request may have arrived in time, and waited for a busy loop. Reading it sets a new deadline.
+                self._progress(sock, now)
             if connection.until <= now and sock in self._connections:
                 self._close_connection(sock)
         if self._accept_again_at is not None and self._accept_again_at <= now:

@@ -91,6 +91,7 @@ async def _reservations(queries: Queries, leases: list[Object], *, quick: bool, 
         skip: int | None = 0
         while skip is not None:
             page = await queries.command(commands.RESERVATIONS, skip=skip, limit=ROWS_PER_STEP, about=subject)
+            # Several subjects may find the same reservation.
             rows["hosts"] += [row for row in page["hosts"] if not about or row not in rows["hosts"]]
             if subject == about:  # the command does not filter these two lists, so one subject's pages suffice
                 for name in ("shared", "denied"):
@@ -131,14 +132,12 @@ async def get_device(queries: Queries, *, subject: str) -> Object:
     # A row with "former_host" only sets aside the address of a removed reservation, and has no real client.
     leases = [each for each in (*explained["clients"], *explained["clients6"]) if not each.get("former_host")]
     latest = next(iter(running(leases)), None)
-    about = explained.get("mac") or (latest and _hardware(latest)) or explained.get("duid") or subject
+    # Read all rows that may be of the device, by the widest name that is known, and then pick the device among them.
+    about = explained.get("mac") or (latest and _widest_name(latest)) or explained.get("duid") or subject
     devices, _ = await queries.scan(_collect(queries, about=about))
-    # Several devices may share that MAC address. Choose by the identifier that was asked for, else by the leased
-    # address, unless the subject stands for the MAC address itself. Last, take a device that only has a reservation.
-    leased_address = None if latest is None or "mac" in explained else latest["address"]
-    device = devices.find(subject) if subject.startswith(client_ids.PREFIX) else None
-    device = device or devices.find(leased_address or about)
-    device = device or next((each for each in devices.by_id.values() if each.hosts), None)
+    is_about_mac = "mac" in explained  # the subject is a MAC address, or a name that stands for one
+    leased_address = None if latest is None or is_about_mac else latest["address"]
+    device = _pick(devices, subject, leased_address or about)
     if device is None and about in (explained.get("mac"), explained.get("duid")):
         # Nothing is known of this MAC address or DUID, but the dashboard can still offer to reserve or deny it.
         device = Device(about, unseen={"mac": explained.get("mac"), "duid": explained.get("duid")})
@@ -148,9 +147,20 @@ async def get_device(queries: Queries, *, subject: str) -> Object:
     return {**explained, "device": device.as_json(), "proposal": device.proposal(), "dns_names": dns_names}
 
 
-def _hardware(lease: client_ids.Row) -> str:
+def _pick(devices: Devices, subject: str, address_or_name: str) -> Device | None:
+    """Choose among devices that may share a MAC address, as behind a Wi-Fi extender.
+
+    A client identifier as the ``subject`` is the most exact. The last resort is any device with a reservation.
+    """
+    if subject.startswith(client_ids.PREFIX) and (by_identifier := devices.find(subject)):
+        return by_identifier
+    return devices.find(address_or_name) or next((each for each in devices.by_id.values() if each.hosts), None)
+
+
+def _widest_name(lease: client_ids.Row) -> str:
     """Return the subject that finds a lease together with all others that may be of the same device."""
-    return str(lease["mac"] or lease["duid"]) if "duid" in lease else client_ids.device_of(lease)
+    is_dhcp6 = "duid" in lease
+    return str(lease["mac"] or lease["duid"]) if is_dhcp6 else client_ids.device_of(lease)
 
 
 async def _dns_names(queries: Queries, device: Device) -> list[str]:

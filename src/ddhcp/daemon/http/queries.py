@@ -92,7 +92,7 @@ class Queries:
 
     async def command(self, command: Command[Reply], /, **arguments: object) -> Reply:
         """Run a read-only control command. Raises ValueError if the daemon rejects it."""
-        asks_peers = command == commands.HISTORY
+        asks_peers = command == commands.HISTORY  # and so may take longer
         return await self._run(command, arguments, CHANGE_TIMEOUT_S if asks_peers else TIMEOUT_S)
 
     async def change(self, command: Command[Reply], /, **arguments: object) -> Reply:
@@ -136,7 +136,7 @@ class Queries:
         while len(self._cache) >= MAX_CACHED:
             self._cache.pop(next(iter(self._cache)))
         future = asyncio.ensure_future(make())
-        self._cache.pop(key, None)
+        self._cache.pop(key, None)  # so that the new entry is the last to be evicted
         self._cache[key] = _Cached(now, future)
         return await asyncio.shield(future)
 
@@ -268,29 +268,33 @@ class Queries:
         """
         states = _wanted_states(state, ended)
         rows_needed = skip + limit
-        ranking = Ranking(sort, rows_needed, is_descending=descending)
+        ranking = Ranking(sort, rows_needed, is_descending=descending)  # keeps that many rows, and counts all
         matches = matcher(search)
-        is_filtered = bool(search or subnet)
-        may_stop_early = is_in_order(sort, is_descending=descending) and (quick or not is_filtered)
+        can_daemon_count = not (search or subnet)
+        may_stop_early = is_in_order(sort, is_descending=descending) and (quick or can_daemon_count)
         network = network_of(subnet) if subnet else None
-        versions = FAMILIES[family] if network is None else (network.version,)
-        nodes: Object = {}
-        unscanned = 0
-        for version in versions:
+
+        async def read_family(version: int) -> tuple[Object, int]:
+            """Add one family's leases to the ranking. Return ``nodes``, and how many matching leases were not read."""
             # DHCPv6 leases come in no order, so all must be read, unless IPv4 leases, which sort first, fill the page.
-            is_ordered = version == 4 or quick or ranking.total >= rows_needed
+            must_read_all = version == 6 and not quick and ranking.total < rows_needed
             pages = self._subnet_leases(network, quick) if network else self.swarm_leases(version, quick=quick)
             replied: Object = {}
             async for page in pages:
                 replied = page["nodes"]
                 ranking.add(row for row in page["leases"] if row["state"] in states and matches(row))
-                if may_stop_early and is_ordered and ranking.total >= rows_needed:
-                    unscanned += 0 if quick else await self._count(version, page["next"], states)
-                    break
+                is_page_full = ranking.total >= rows_needed
+                if is_page_full and may_stop_early and not must_read_all:
+                    return replied, 0 if quick else await self._count(version, page["next"], states)
+            return replied, 0
+
+        nodes: Object = {}
+        unread = 0
+        for version in FAMILIES[family] if network is None else (network.version,):
+            replied, unread_of_family = await read_family(version)
             nodes = less_complete(nodes, replied)
-        return {
-            "api": API_VERSION, "clients": ranking.rows()[skip:], "total": ranking.total + unscanned, "nodes": nodes,
-        }  # fmt: skip
+            unread += unread_of_family
+        return {"api": API_VERSION, "clients": ranking.rows()[skip:], "total": ranking.total + unread, "nodes": nodes}
 
     async def _count(self, family: int, after: object, states: set[str]) -> int:
         """Count the leases of all nodes that are in one of ``states``, starting at the cursor ``after``."""
@@ -307,7 +311,9 @@ class Queries:
 
     async def _subnet_leases(self, network: IPv4Network | IPv6Network, quick: bool) -> AsyncIterator[Object]:
         """Yield the pages of leases in one network. IPv4 leases come in order, so only that range is read."""
-        first = str(network.network_address) if network.version == 4 and int(network.network_address) else None
+        # The daemon takes the cursor 0.0.0.0 for none, and would then query the peers again.
+        has_cursor = network.version == 4 and not network.network_address.is_unspecified
+        first = str(network.network_address) if has_cursor else None
         async for answer in self.swarm_leases(network.version, first, quick=quick):
             rows = [row for row in answer["leases"] if ip_address(row["address"].partition("/")[0]) in network]
             yield answer | {"leases": rows}

@@ -65,7 +65,10 @@ class HttpServer:
         return self._acceptor.address
 
     def url(self, client_interfaces: Iterable[str]) -> str:
-        """Return the URL at which other machines open the dashboard; "" if they cannot."""
+        """Return the URL at which other machines open the dashboard; "" if they cannot.
+
+        For 0.0.0.0 or ::, the URL has the IPv4 address of the listening interface, or else of a client interface.
+        """
         listen = self._listen
         address = ip_address(listen.host or LOOPBACK)
         if address.is_unspecified:
@@ -109,10 +112,11 @@ class HttpServer:
     def _run(self) -> None:
         from .uvicorn_runner import UvicornRunner
 
+        is_tcp = self._listen.path is None  # only then can a browser connect, and be misled by a foreign host name
         try:
             self._server = UvicornRunner(
                 self._acceptor, self._request_queue, self._log.recent, self._histograms, names=self._names,
-                access=self._access, check_host=self._listen.path is None, report=self._report,
+                access=self._access, check_host=is_tcp, report=self._report,
             )  # fmt: skip
             asyncio.run(self._server.serve())
         except Exception as error:

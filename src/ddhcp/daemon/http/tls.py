@@ -23,7 +23,7 @@ def server_context(cert_file: str, key_file: str) -> ssl.SSLContext:
     def refuse_passphrase() -> bytes:  # OpenSSL would otherwise prompt on the terminal
         raise StartError(f"TLS key {key_file} has a passphrase; remove it with: openssl pkey -in {key_file}")
 
-    read_secret(Path(key_file), "TLS key", _GENERATE, 0)  # only checks the file's permissions; OpenSSL reads it
+    read_secret(Path(key_file), "TLS key", _GENERATE, max_bytes=0)  # only checks the permissions; OpenSSL reads it
     context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
     try:
         context.load_cert_chain(cert_file, key_file, refuse_passphrase)

@@ -35,7 +35,7 @@ class Incomplete(RequestError):
     """Some leases are unknown. This is an error, since API clients would conclude from a list that they have ended."""
 
 
-async def collect(queries: Queries) -> replies.QueriedNodes:
+async def ask_peers(queries: Queries) -> replies.QueriedNodes:
     """Have the node ask its peers for their leases, and return the summary of who has answered."""
     for _ in range(_POLLS):
         nodes = (await queries.command(commands.LEASES, everywhere=True, limit=1))["nodes"]
@@ -74,24 +74,26 @@ async def _find(
 ) -> list[Object]:  # fmt: skip
     """Return the leases from address ``first`` to ``last``, ascending. Raises :class:`Incomplete`.
 
-    ``about``: an identifier or host name that they have. ``is_lookup``: any one lease is a complete answer.
+    ``wanted`` decides which leases count. ``about`` only saves time: the daemon then sends just the leases with that
+    identifier. ``is_lookup``: the caller wants one lease, so missing peers are no error if a lease is found.
     """
 
-    async def scan() -> Object:
-        nodes = await collect(queries)
+    async def scan() -> list[Object]:
+        nodes = await ask_peers(queries)
         subnets = await Subnets.of(queries)
         now = int(time.time())
         found: list[Object] = []
-        async for row in _rows(queries, str(IPv4Address(first or FIRST_CURSORS[4])), about):
+        cursor = str(IPv4Address(first or FIRST_CURSORS[4]))  # the daemon would take 0.0.0.0 for no cursor
+        async for row in _rows(queries, cursor, about):
             if len(found) >= limit or int(IPv4Address(row["address"])) > last:
                 break
             if row["state"] in STATES and wanted(lease := _lease(row, subnets, now)):
                 found.append(lease)
         if not (found and is_lookup):
             _require_complete(nodes)
-        return {"leases": found}
+        return found
 
-    return list((await queries.scan(scan()))["leases"]) if first <= last else []
+    return await queries.scan(scan()) if first <= last else []
 
 
 def _lease(row: replies.Lease, subnets: Subnets, now: int) -> Object:
@@ -101,7 +103,8 @@ def _lease(row: replies.Lease, subnets: Subnets, now: int) -> Object:
     age_s = row["heard_ago_s"]
     if age_s is None:  # after a restart, or in a copy of a peer's lease: estimate it from the lease time
         age_s = max(0, subnets.rows[subnet_id]["lease_time_s"] - left_s) if subnet_id in subnets.rows else 0
-    age_s = 0 if is_endless(age_s) else age_s
+    if is_endless(age_s):  # the estimate is useless with an infinite lease time
+        age_s = 0
     is_infinite = is_endless(left_s)
     has_client = row["state"] == "leased"
     client_id = bytes.fromhex(row["client_id"] or "") if has_client else b""
@@ -159,6 +162,7 @@ async def get_all(queries: Queries, arguments: Arguments) -> Object:
     subnet_ids = {u32_argument({"subnets": each}, "subnets") for each in given}
     known = await Subnets.of(queries)
     networks = [known.networks[subnet_id] for subnet_id in subnet_ids if subnet_id in known.networks]
+    # Without a known subnet, the defaults make an empty range.
     first = min((int(each.network_address) for each in networks), default=1)
     last = max((int(each.broadcast_address) for each in networks), default=0)
     return listing(
@@ -175,8 +179,10 @@ async def get_page(queries: Queries, arguments: Arguments) -> Object:
 
 async def get_by_hw_address(queries: Queries, arguments: Arguments) -> Object:
     """Execute ``lease4-get-by-hw-address``. The empty address is that of declined leases."""
-    given = text_argument(arguments, "hw-address") if arguments.get("hw-address") != "" else ""
-    mac = (read_mac(given) or octets_argument(arguments, "hw-address")).hex(":") if given else ""
+    mac = ""
+    if arguments.get("hw-address") != "":
+        given = text_argument(arguments, "hw-address")
+        mac = (read_mac(given) or octets_argument(arguments, "hw-address")).hex(":")
     return listing("leases", await _find(queries, lambda lease: lease["hw-address"] == mac, about=_about(mac)))
 
 

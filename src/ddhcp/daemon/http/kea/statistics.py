@@ -11,7 +11,7 @@ from ....control_protocol.client_search import FIRST_CURSORS
 from ...api.arguments import Arguments
 from ...api.declarations import MAX_PAGE
 from ..queries import MAX_STEPS, Object, Queries
-from .leases import collect
+from .leases import ask_peers
 from .subnets import Subnets
 from .wire import Result, reply, text_argument, u32_argument, unsupported
 
@@ -34,7 +34,7 @@ async def _usage(queries: Queries) -> dict[int, list[int]]:
 
     async def count() -> replies.Leases:
         """Fill ``states`` from the leases of all servers, one page of addresses at a time."""
-        await collect(queries)  # has the node ask its peers for their leases
+        await ask_peers(queries)
         after = FIRST_CURSORS[4]
         for _ in range(MAX_STEPS):
             page = await queries.command(commands.LEASES, everywhere=True, count=True, after=after, limit=MAX_PAGE)
