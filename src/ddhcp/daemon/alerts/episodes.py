@@ -83,14 +83,16 @@ class Episodes:
         present = _as_alerts(findings, unix_time)
         changes = Changes()
         self._note_absent(present, changes, delay_s, now, unix_time)
+        # The findings that get a message of their own, now or after the delay. A "quiet" finding never gets one.
         alerting = {name for name, _ in (*self._episodes, *present) if not FINDINGS[name].is_quiet}
         for alert in present.values():
             definition = FINDINGS[alert.name]
             episode = self._episodes.setdefault(alert.key, _Episode(alert, now))
             has_worsened = _note_present(episode, alert, now)
-            if has_worsened or (not episode.has_begun and episode.present_s >= delay_s):
+            begins_now = not episode.has_begun and episode.present_s >= delay_s
+            if begins_now or has_worsened:
                 episode.has_begun = True
-                episode.is_sent = False
+                episode.is_sent = False  # a worsened finding is sent again
                 changes.all.append(episode.alert)
             # ``follows`` lists a finding's possible causes. The message about a cause covers its consequences.
             needs_message = not definition.is_quiet and alerting.isdisjoint(definition.follows)

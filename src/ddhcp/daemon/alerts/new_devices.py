@@ -41,6 +41,7 @@ from ...settings import Settings, schema
 from ...settings.addresses import read_mac
 from ..cluster.evidence import Evidence
 from ..cluster.reports import NO_DEVICE_NEWS, DeviceNews, DevicePage, KnownDevice, age
+from ..history.lease_scan import LeaseScan
 from ..host_names import HostFinder
 from ..rows import holder_text, ipv4_fields, mac_of, mac_text
 from ..runtime.deferred import Deferred
@@ -58,6 +59,17 @@ DEVICES_PER_PAGE: Final = 2000
 DEVICES_PER_DATAGRAM: Final = 80  # roughly; each datagram takes a round trip
 PAGE_WITHIN_S: Final = 4.0  # so that a page does not hold up the rest of its report on a slow link
 LEASES_PER_STEP: Final = 500  # read in one iteration of the event loop
+
+
+def _names_of(lease: StoredLease) -> tuple[str, str]:
+    """Return the names of a lease's hardware and of its client. They are equal unless it has a separate identifier."""
+    # A cloned machine sends another machine's client identifier, which therefore does not identify the clone.
+    client_id = b"" if keys.is_clone(lease.identity) else keys.client_id(lease.identity)
+    # A Wi-Fi extender may replace chaddr, but not the MAC address within the client identifier.
+    if own_mac := mac_text(mac_within(client_id)):
+        return own_mac, own_mac
+    hardware = holder_text(lease)  # the same for DHCPv4 and DHCPv6, if DHCPv6 reveals the MAC address
+    return hardware, id_text(client_id) if client_id else hardware
 
 
 class NewDevices:
@@ -83,17 +95,16 @@ class NewDevices:
         self._candidates: dict[str, tuple[StoredLease, float]] = {}  # first leases with their time, by device
         self._waiting = {each: clock() for each in waiting}  # the devices that await their notice, and since when
         self._saved_waiting = waiting
-        self._unread: list[tuple[bool, int]] = []  # cursors of the daily reading: (among replicas, next address)
+        self._daily_scan = LeaseScan(node)
         self._subnets: Sequence[IPv4Network | IPv6Network] = ()
-        self._by_message = False
-        self._is_on = False
+        self._by_message = False  # notices go to the URLs for alerts
+        self._is_on = False  # notices go anywhere: to those URLs or to the hook
         self._is_saving = False
         self._decide_at = clock()
         self._read_at = clock()
         self._save_at = clock()
-        # How far each partner's devices have been copied: a list of the last identifier, or [] once the copy is
-        # complete. A partner without an entry is asked from the beginning, [""].
-        self._wanted_after: OrderedDict[NodeIdentity, list[str]] = OrderedDict()
+        # The last device that has been copied from each partner; None once the copy is complete.
+        self._copied_up_to: OrderedDict[NodeIdentity, str | None] = OrderedDict()
         evidence.device_news = self._news_for
         evidence.on_device_news = self._copy_known_devices
 
@@ -102,7 +113,7 @@ class NewDevices:
         self._by_message = settings[schema.NEW_DEVICES] and bool(self._alerts.urls)
         is_on = self._by_message or "new-device" in settings[schema.HOOK_EVENTS]
         self._subnets = settings[schema.NEW_DEVICE_SUBNETS]
-        if is_on != self._is_on:
+        if is_on != self._is_on:  # scan at once, so that the devices with a lease become known
             self._read_at = self._clock()
         if not is_on:
             self._waiting.clear()
@@ -112,13 +123,13 @@ class NewDevices:
         """Note the device of a lease that is being stored. An unknown device becomes a candidate."""
         if self._is_on and isinstance(effect, SaveLease):
             now = self._clock()
-            device = self._note(effect.lease, now)
+            unknown_device = self._remember(effect.lease, now)
             has_room = len(self._candidates) + len(self._waiting) < MAX_WAITING
-            if device and effect.lease.state == "leased" and has_room:
-                self._candidates[device] = (effect.lease, now)
+            if unknown_device and effect.lease.state == "leased" and has_room:
+                self._candidates[unknown_device] = (effect.lease, now)
                 self._decide_at = min(self._decide_at, now + DECIDE_AFTER_S)
 
-    def _note(self, lease: StoredLease, now: float) -> str:
+    def _remember(self, lease: StoredLease, now: float) -> str:
         """Remember a lease's device. Returns its name for the notice if it was unknown, else "".
 
         A device is remembered by its MAC address, and also by its client identifier unless that contains a MAC address.
@@ -127,13 +138,8 @@ class NewDevices:
         if lease.state not in ("leased", "released", "expired") or ended_ago_s > KNOWN_FOR_S:
             return ""
         at = time.time() - ended_ago_s
-        # A cloned machine sends another machine's client identifier, which therefore does not identify the clone.
-        client_id = b"" if keys.is_clone(lease.identity) else keys.client_id(lease.identity)
-        # A Wi-Fi extender may replace chaddr, but not the MAC address within the client identifier.
-        own_mac = mac_text(mac_within(client_id))
-        hardware = own_mac or holder_text(lease)  # the same for DHCPv4 and DHCPv6, if DHCPv6 reveals the MAC address
+        hardware, identifier = _names_of(lease)
         is_new_hardware = self._known.note(hardware, at)
-        identifier = id_text(client_id) if client_id and not own_mac else hardware
         if identifier == hardware:
             return hardware if is_new_hardware else ""
         is_new_identifier = self._known.note(identifier, at)
@@ -165,32 +171,26 @@ class NewDevices:
             self._decide_at = now + DECIDE_AFTER_S if self._candidates or self._waiting else math.inf
             self._pick_new(now)
             self._announce_due(now)
-            if list(self._waiting) != self._saved_waiting:
+            if list(self._waiting) != self._saved_waiting:  # only a rewrite of the file saves the waiting devices
                 self._known.must_rewrite = True
                 self._save_at = now
         if self._path is not None and now >= self._save_due_at():
             self._save(self._path, now)
 
     def _read_leases(self, now: float) -> None:
-        """Note the devices of the next batch of leases.
+        """Remember the devices of the next batch of leases. After the last batch, forget those that are long gone.
 
         A device with a long lease may not renew for months, and would otherwise be forgotten meanwhile.
         """
+        scan = self._daily_scan
         if self._is_on:
-            if not self._unread:
-                # The lease table numbers IPv4 leases from 0, and DHCPv6 leases from FIRST_SLOT.
-                self._unread = [(copies, first) for first in (FIRST_SLOT, 0) for copies in (True, False)]
-            copies, first = self._unread.pop()
-            leases, following = self._node.inspect.leases(
-                first, LEASES_PER_STEP, copies=copies, ipv6=first >= FIRST_SLOT
-            )
-            for lease in leases:
-                self._note(lease, now)
-            if following is not None:
-                self._unread.append((copies, following))
-            if self._unread:
-                return
-        self._unread = []
+            if not scan.is_running:
+                scan.start()
+            for lease in scan.next_batch(LEASES_PER_STEP):
+                self._remember(lease, now)
+            if scan.is_running:
+                return  # ``_read_at`` stays due, so the event loop's next iteration reads on
+        scan.cancel()
         self._known.expire(time.time())
         self._read_at = now + RESOLUTION_S
 
@@ -226,8 +226,10 @@ class NewDevices:
         host = hosts.of_lease(lease)
         table = self._node.config.policy.hosts
         is_by_identifier = host is not None and mac_of(lease) not in host.hardware_addresses
-        if is_by_identifier or lease.address in table.by_address:
+        has_reserved_address = lease.address in table.by_address
+        if is_by_identifier or has_reserved_address:
             return True
+        # ``device`` has the device's own MAC address, where the lease may have the extender's.
         return bool(table.with_mac(read_mac(device) or b""))
 
     def _describe(self, device: str, lease: StoredLease) -> NewDevice:
@@ -260,6 +262,7 @@ class NewDevices:
             is_fresh = now < dated.at + GATHER_S
             if has_precedence and is_fresh:
                 left_to_partners.update(dated.report.device_news.waiting)
+        # After LONGEST_GATHERING_S, the latest devices still wait, so that the partners have time to report on them.
         gathered = [device for device, since in self._waiting.items() if now >= since + GATHER_S]
         if due := [device for device in gathered if device.id not in left_to_partners]:
             self._stop_waiting(due)
@@ -276,16 +279,18 @@ class NewDevices:
         waiting_elsewhere = {
             device for each in self._evidence.latest.values() for device in each.report.device_news.waiting
         }
-        before = time.time() - NEWS_FOR_S
-        known = [each for each in waiting_elsewhere - waiting if self._known.was_known(each, before)]
+        long_ago = time.time() - NEWS_FOR_S
+        known = [each for each in waiting_elsewhere - waiting if self._known.was_known(each, long_ago)]
         latest = self._evidence.latest.get(partner)
         partners_news = NO_DEVICE_NEWS if latest is None else latest.report.device_news
+        # A report has its optional parts as lists of at most one item.
         pages = [self._page(after, self._page_size(partner), waiting) for after in partners_news.wanted_after[:1]]
-        return DeviceNews(list(waiting), known, self._wanted_from(partner), pages)
+        cursor = self._cursor_at(partner)
+        return DeviceNews(list(waiting), known, wanted_after=[] if cursor is None else [cursor], pages=pages)
 
-    def _wanted_from(self, partner: NodeIdentity) -> list[str]:
-        """Return the cursor of the next page to ask a partner for, as a list of one item; [] if none is wanted."""
-        return self._wanted_after.get(partner, [""]) if self._is_on else []
+    def _cursor_at(self, partner: NodeIdentity) -> str | None:
+        """Return after which device the next page from a partner begins: "" at first, and None if none is wanted."""
+        return self._copied_up_to.get(partner, "") if self._is_on else None
 
     def _page_size(self, partner: NodeIdentity) -> int:
         round_trip_s = self._evidence.round_trips.seconds(partner)
@@ -306,11 +311,11 @@ class NewDevices:
     def _copy_known_devices(self, partner: NodeIdentity, news: DeviceNews) -> None:
         """Take over the page of known devices in a partner's report, if it is the page that was asked for."""
         for page in news.pages:
-            if page.after in self._wanted_from(partner):
+            if page.after == self._cursor_at(partner):
                 for device in page.devices:
                     self._known.note(device.id, time.time() - device.age / 1000)  # the age is in milliseconds
-                cursor = [page.devices[-1].id] if page.devices else []  # an empty page is the last
-                remember(self._wanted_after, partner, cursor, MAX_SERVERS)
+                cursor = page.devices[-1].id if page.devices else None  # an empty page is the last
+                remember(self._copied_up_to, partner, cursor, MAX_SERVERS)
                 self._save_at = self._clock()
 
     def _save_due_at(self) -> float:

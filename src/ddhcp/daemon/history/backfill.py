@@ -1,6 +1,9 @@
 """Copies the lease history that a peer recorded while this node was down or cut off from it.
 
 Without this, leases that began and ended in that time would be known to one node only.
+
+Example: this node hears peer B until 10:00, and again from 10:30. It then fetches B's history since 10:00, less a
+margin. The first transfer after a start begins where this node's own history ended.
 """
 
 from __future__ import annotations
@@ -29,7 +32,7 @@ MARGIN_S: Final = 300
 class _Progress:
     complete_until: float | None = None  # the Unix time up to which nothing is missing; None before the first transfer
     is_current: bool = False  # the peer has been reachable ever since a transfer
-    fetch_at: float = 0.0  # infinity during a transfer
+    fetch_at: float = 0.0  # the earliest time for the next transfer; infinity during one
     retry_s: float = CHECK_INTERVAL_S
 
 
@@ -47,7 +50,8 @@ class HistoryBackfill:
         self._last_before = last_before
         self._started_at = time.time()
         self._peers: dict[NodeIdentity, _Progress] = {}
-        self._check_at = self._now = 0.0
+        self._check_at = 0.0
+        self._now = 0.0  # the time of the latest ``run``, for the callbacks of a transfer
 
     def deadline(self) -> float:
         """Return when :meth:`run` is due to look for peers that have returned; infinity if never."""
@@ -69,10 +73,12 @@ class HistoryBackfill:
             elif progress.is_current:
                 progress.complete_until = time.time()
             elif now >= progress.fetch_at:
-                progress.fetch_at = math.inf
-                since = progress.complete_until
-                gap_start = self._stopped_at if since is None else settled(since)
-                gap_start.chain(partial(self._fetch, peer)).then(partial(self._finish, progress))
+                self._start_transfer(peer, progress)
+
+    def _start_transfer(self, peer: NodeIdentity, progress: _Progress) -> None:
+        progress.fetch_at = math.inf
+        gap_start = self._stopped_at if progress.complete_until is None else settled(progress.complete_until)
+        gap_start.chain(partial(self._fetch, peer)).then(partial(self._finish, progress))
 
     @cached_property
     def _stopped_at(self) -> Deferred[float]:

@@ -12,6 +12,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
 from ipaddress import AddressValueError, IPv4Address
+from operator import itemgetter
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
@@ -61,7 +62,7 @@ class History:
         self._cluster = cluster
         self._clock = clock
         self._backfill = HistoryBackfill(recorder, cluster, self._last_before)
-        cluster.history.read = self.read
+        cluster.history.read = self.read  # answers the peers' queries
 
     def deadline(self) -> float:
         """Return when :meth:`run` is due; infinity if never."""
@@ -90,7 +91,7 @@ class History:
         def merge(results: tuple[list[HistoryRow], Histories]) -> Deferred[replies.History]:
             own, (reported, silent) = results
             if query.is_of_ipv6:
-                # Version 0.3 ignores such a query, and has nothing to add. So miss only the peers that use IPv6.
+                # Version 0.3 ignores such a query, but has nothing to add. So only peers that use IPv6 count as silent.
                 silent = set(filter(self._node.inspect.slots.is_used_by, silent))
             by_node = {**reported, self._node.inspect.address: own}
             periods = combined(self._period(row, node) for node, rows in by_node.items() for row in rows)
@@ -102,21 +103,23 @@ class History:
         return Period(row, hostname_text(row.node) or self._name(reporter), is_first_hand=not row.node)
 
     def _close_ended(self, periods: list[Period]) -> Deferred[list[Period]]:
-        """Close the periods whose end no node has recorded: if the lease is over, it ends at its last renewal."""
+        """Check the periods without an end against the current leases, and return all periods.
 
-        def close(position: int, results: tuple[list[Period], bool]) -> list[Period]:
-            _, is_over = results
-            if is_over:
+        If such a lease is over, no node has recorded its end. The period then ends at the last renewal.
+        """
+
+        def close_if_over(position: int, has_ended: bool) -> list[Period]:
+            if has_ended:
                 row = periods[position].row
                 periods[position] = replace(periods[position], row=replace(row, ended_at=row.heard_at))
             return periods
 
-        result: Deferred[list[Period]] = settled(periods)
+        checked: Deferred[list[Period]] = settled(periods)
         lasting = [(position, each.row) for position, each in enumerate(periods) if _end_of(each.row) is None]
         for position, row in lasting[:MAX_VERIFIED]:
             has_ended = self._cluster.has_ended(row.address, row.mac, self._clock())
-            result = both(result, has_ended).map(partial(close, position))
-        return result
+            checked = both(checked, has_ended).map(itemgetter(1)).map(partial(close_if_over, position))
+        return checked
 
     def _answer(self, query: HistoryQuery, periods: list[Period], silent: set[NodeIdentity]) -> replies.History:
         matching = [each for each in periods if query.matches(each.row)][:MAX_ROWS]

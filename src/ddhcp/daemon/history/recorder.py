@@ -28,6 +28,7 @@ from ...primitives.identifiers import Address, NodeIdentity
 from ...store.history import HistoryRow
 from ..host_names import HostNames
 from ..rows import ETHERNET_SIZE
+from .lease_scan import LeaseScan
 
 WRITE_INTERVAL_S: Final = 600.0  # minimum interval between history writes for a renewing client
 PRUNE_INTERVAL_S: Final = 3600.0
@@ -53,7 +54,7 @@ class HistoryRecorder:
         self.retention_s = 0
         self._written: dict[Address, tuple[bytes, float]] = {}  # address -> holder and time of the last write
         self._prune_at = math.inf
-        self._unrecorded: list[tuple[bool, int]] = []  # cursors over the running leases: (among replicas, next address)
+        self._predating = LeaseScan(node)  # of the leases that were running when the history was turned on
 
     def start(self, retention_s: int, now: float, *, has_history: bool) -> None:
         """Set the retention time after the store is loaded. ``has_history``: an earlier run has left entries."""
@@ -68,35 +69,35 @@ class HistoryRecorder:
         if retention_s == self.retention_s:
             return
         if not retention_s:
-            self._unrecorded = []
+            self._predating.cancel()
             self._written.clear()
         elif not self.retention_s:
             # The history is turned on. Record all running leases, since a client may not be heard for days.
-            self._unrecorded = [(copies, first) for first in (FIRST_SLOT, 0) for copies in (True, False)]
+            self._predating.start()
             self._written.clear()
         self.retention_s = retention_s
         self._prune_at = now
 
     def deadline(self) -> float:
         """Return when :meth:`run` is due to prune the lease history or record current leases; infinity if never."""
-        return 0.0 if self._unrecorded else self._prune_at
+        return 0.0 if self._predating.is_running else self._prune_at
 
     def run(self, now: float) -> None:
         """Prune rows older than the retention time, and record the leases that predate the history."""
         if now >= self._prune_at:
-            self._prune_at = now + min(PRUNE_INTERVAL_S, self.retention_s) if self.retention_s else math.inf
-            kept_since = time.time() - self.retention_s if self.retention_s else math.inf  # infinity deletes all
-            self._save(SavePast(None, kept_since))
-        if self._unrecorded:
-            copies, first = self._unrecorded.pop()
-            leases, following = self._node.inspect.leases(
-                first, LEASES_PER_STEP, copies=copies, ipv6=first >= FIRST_SLOT
-            )
-            for lease in leases:
+            self._prune(now)
+        if self._predating.is_running:
+            for lease in self._predating.next_batch(LEASES_PER_STEP):
                 if lease.state == "leased":
                     self._save(self._of_lease(lease))
-            if following is not None:
-                self._unrecorded.append((copies, following))
+
+    def _prune(self, now: float) -> None:
+        if self.retention_s:
+            self._prune_at = now + min(PRUNE_INTERVAL_S, self.retention_s)
+            self._save(SavePast(None, kept_since=time.time() - self.retention_s))
+        else:  # the history is off, so delete all of it, once
+            self._prune_at = math.inf
+            self._save(SavePast(None, kept_since=math.inf))
 
     def on_rows(self, rows: list[StoreEffect]) -> None:
         """Add the history of the leases in a batch of store rows to that batch."""
@@ -109,39 +110,45 @@ class HistoryRecorder:
             self._save(self._of_lease(lease))
 
     def on_hook(self, arguments: tuple[str, ...]) -> None:
-        """Record an ACK of this node, or the end of a lease, given as hook arguments."""
-        if not self.retention_s or arguments[0] not in ("lease", "release", "lease6", "release6"):
+        """Record an ACK of this node, or the end of a lease. ``arguments``: event, address, MAC address, any DUID."""
+        event = arguments[0]
+        if not self.retention_s or event not in ("lease", "release", "lease6", "release6"):
             return
         at = time.time()
         address, mac = _address_and_holder(*arguments[1:])
-        if arguments[0].startswith("release"):
+        if event.startswith("release"):
             self._written.pop(address, None)
-            self._save(_appending(StoredPast(address, mac, at, at)))
+            self._save(_appending(StoredPast(address, mac, at, until=at)))
             return
         written_for, written_at = self._written.get(address, (b"", 0.0))
-        if written_for == mac and 0 <= at - written_at < WRITE_INTERVAL_S:
+        if written_for == mac and 0 <= at - written_at < WRITE_INTERVAL_S:  # negative after a step of the clock
             return
         self._written[address] = (mac, at)
         if len(self._written) > MAX_CACHED_WRITES:
             del self._written[next(iter(self._written))]
         # This node sees the end of its own leases. For another node's lease, it can only estimate the end.
         is_own = self._node.inspect.lease(address) is not None
-        self._save(_appending(StoredPast(address, mac, at, None if is_own else self._estimate_end(address, at))))
+        self._save(_appending(StoredPast(address, mac, at, until=None if is_own else self._estimate_end(address, at))))
 
     def copy(self, peer: NodeIdentity, rows: Sequence[HistoryRow]) -> None:
-        """Add periods that a peer has recorded, unless this node knows them."""
+        """Add periods that a peer has recorded. The store skips those that it has already.
+
+        No time of a copy lies more than ``COPY_LASTS_S`` ahead, since this node might never learn of the period's end.
+        """
         if not self.retention_s:
             return
-        name = self._node.inspect.name_of(peer).encode()
-        lasts_until = time.time() + COPY_LASTS_S
+        peer_name = self._node.inspect.name_of(peer).encode()
+        latest = time.time() + COPY_LASTS_S
         for row in rows:
             past = StoredPast(
-                row.address, row.mac, min(row.heard_at, lasts_until), min(row.ended_at or math.inf, lasts_until),
-                row.hostname, row.circuit_id, row.remote_id, row.node or name, min(row.began_at, lasts_until),
+                row.address, row.mac, at=min(row.heard_at, latest), until=min(row.ended_at or math.inf, latest),
+                hostname=row.hostname, circuit_id=row.circuit_id, remote_id=row.remote_id, node=row.node or peer_name,
+                began_at=min(row.began_at, latest),
             )  # fmt: skip
             self._save(_appending(past))
 
     def _estimate_end(self, address: Address, at: float) -> float:
+        """Estimate a lease's end. Its client may renew for ``WRITE_INTERVAL_S`` without a further entry."""
         return at + self._node.subnets.lease_time_at(address) + WRITE_INTERVAL_S
 
     def _of_lease(self, lease: StoredLease) -> SavePast:
@@ -156,12 +163,13 @@ class HistoryRecorder:
             port = {_CIRCUIT_ID: held.interface_id, _REMOTE_ID: held.remote_id}
         if lease.state != "leased":
             at -= max(0.0, self._clock() - lease.expires_at)  # the lease may have ended while this node was down
-            return _appending(StoredPast(lease.address, mac, at, at))
+            return _appending(StoredPast(lease.address, mac, at, until=at))
         # A node may lose its replica before the lease ends, and would then never record the end. So the entry of a
         # replica gets an estimate. ``held_until`` covers the renewals that the replica is not told of.
         is_own = inspect.lease(lease.address) is not None
-        until = None if is_own else at + max(1.0, max(lease.expires_at, lease.held_until) - self._clock())
-        server = inspect.place(lease.address) or lease.allocator
+        left_s = max(lease.expires_at, lease.held_until) - self._clock()
+        until = None if is_own else at + max(1.0, left_s)  # later than ``at``, or the entry would record the end
+        server = inspect.place(lease.address) or lease.allocator  # ``place``: another node at which the client renewed
         past = StoredPast(
             lease.address, mac, at, until, self._names().of(lease), port.get(_CIRCUIT_ID, b""),
             port.get(_REMOTE_ID, b""), inspect.name_of(server).encode() if server else b"",
@@ -171,7 +179,7 @@ class HistoryRecorder:
 
 def _address_and_holder(address: str, mac: str, duid: str | None = None) -> tuple[Address, bytes]:
     """Read the arguments of a hook call as the history stores them."""
-    octets = bytes.fromhex(mac.replace(":", "").strip("-"))
+    octets = bytes.fromhex(mac.replace(":", "").strip("-"))  # "-" stands for an unknown MAC address
     if duid is None:
         return Address(int(IPv4Address(address))), octets
     text, _, bits = address.partition("/")
@@ -181,4 +189,4 @@ def _address_and_holder(address: str, mac: str, duid: str | None = None) -> tupl
 
 
 def _appending(past: StoredPast) -> SavePast:
-    return SavePast(past, 0.0)
+    return SavePast(past, kept_since=0.0)

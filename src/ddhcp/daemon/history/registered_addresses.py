@@ -52,12 +52,12 @@ class RegisteredAddresses:
         self._path = None if store is None else stored_files.REGISTERED.beside(store)
         self._record = record
         self._background = background
-        self._save_at = math.inf
+        self._save_at = math.inf  # infinity while nothing needs saving
         self._is_saving = False
         self._lines = 0  # in the file, once all is saved
         self._needs_rewrite = True  # the file is missing, damaged or mostly outdated
         self._unsaved: list[StoredLease] = []
-        self._writes: deque[Callable[[], None]] = deque()
+        self._writes: deque[Callable[[], None]] = deque()  # prepared on the event loop, and run in order by ``_write``
         self._writing = threading.Lock()  # at a stop, ``close`` must wait for a write that the thread has begun
 
     def load(self, now: float) -> RestoreRegistrations:
@@ -66,7 +66,7 @@ class RegisteredAddresses:
         lines = text.splitlines()
         offset_s = now - time.time()
         self._lines = len(lines)
-        self._needs_rewrite = not text.endswith("\n")
+        self._needs_rewrite = not text.endswith("\n")  # it is missing, or a crash has left half a line
         rows: dict[Address, StoredLease] = {}
         for line in lines:
             with contextlib.suppress(ValueError, TypeError, OverflowError):
@@ -118,6 +118,7 @@ class RegisteredAddresses:
             self._write()
 
     def _queue_write(self, now: float) -> None:
+        """Prepare the write that brings the file up to date: append the changes, or write all registrations."""
         save = _append
         rows = self._unsaved
         if self._needs_rewrite:

@@ -27,7 +27,7 @@ def parse_command(text: str) -> list[str]:
     if not os.path.isfile(path):
         raise StartError(f"hook command {name!r} is not an executable file or a shell script; give its full path")
     command = [os.path.abspath(path), *command[1:]]  # the daemon changes its directory
-    build_argv(command)
+    build_argv(command)  # raises now, rather than at the first event, if the file cannot be run
     return command
 
 
@@ -46,9 +46,11 @@ def build_argv(command: list[str]) -> list[str]:
             return command  # a binary can be executable without being readable
         raise StartError(f"hook command {program!r}: {error.strerror}; check its owner and mode") from None
     first_line = head.partition(b"\n")[0]
-    if is_executable and (first_line.startswith(b"#!") or b"\0" in head):
+    has_shebang = first_line.startswith(b"#!")
+    is_binary = b"\0" in head
+    if is_executable and (has_shebang or is_binary):
         return command
-    if b"\0" in head or (first_line.startswith(b"#!") and not _has_shell_shebang(first_line)):
+    if is_binary or (has_shebang and not _has_shell_shebang(first_line)):  # the shell could not run it either
         raise StartError(f"hook command {program!r} is not an executable file; chmod 755 it")
     return [*SHELL, *command]
 

@@ -57,23 +57,27 @@ class HookQueue:
 
         A duplicate of the client's latest queued call is skipped.
         """
-        subjects = _dedup_keys(call)
-        latest = {self._latest.get(subject, 0) for subject in subjects}
-        if len(latest) == 1:  # the same queued call is the latest for both the IP address and the MAC address
-            waiting = self._by_priority[_priority(call)].get(latest.pop())
-            if waiting is not None and waiting.arguments == call.arguments:
-                return False
-        self._number += 1
-        evictable = self._eviction_candidates(call)
-        is_full = evictable is not None
-        if evictable:
-            self._remove(next(iter(evictable)))
-        elif is_full:
+        if self._is_duplicate(call):
+            return False
+        self._number += 1  # also for a call that is dropped, so the hook sees a gap in the sequence
+        is_full = self._is_full_for(call)
+        if is_full and not self._evict_for(call):
             return True  # all queued calls are more important, so the new call is dropped
         numbered = Call(call.arguments, {**call.values, "sequence": str(self._number)}, call.document)
         self._by_priority[_priority(call)][self._number] = numbered
-        self._latest.update(dict.fromkeys(subjects, self._number))
+        self._latest.update(dict.fromkeys(_dedup_keys(call), self._number))
         return is_full
+
+    def _is_duplicate(self, call: Call) -> bool:
+        """Return whether an equal call is queued, and is the latest for both its IP address and its MAC address.
+
+        With "lease A, release A" queued, a further "lease A" is no duplicate: the hook must see it last.
+        """
+        latest = {self._latest.get(subject, 0) for subject in _dedup_keys(call)}
+        if len(latest) != 1:
+            return False
+        waiting = self._by_priority[_priority(call)].get(latest.pop())
+        return waiting is not None and waiting.arguments == call.arguments
 
     def take(self, *, low_priority: bool) -> Call | None:
         """Pop the next hook call, or return None. ``low_priority``: LOW_PRIORITY calls are eligible."""
@@ -84,15 +88,18 @@ class HookQueue:
             return self._remove(next(iter(self._by_priority[_LOW])))
         return None
 
-    def _eviction_candidates(self, call: Call) -> OrderedDict[int, Call] | None:
-        """Return the hook calls to evict from: None if there is room, empty if ``call`` itself should be dropped."""
-        priority = _priority(call)
-        low_calls = self._by_priority[_LOW]
-        if priority == _LOW and len(low_calls) >= MAX_LOW_PRIORITY:
-            return low_calls
-        if len(self) < MAX_QUEUED:
-            return None
-        return next((calls for calls in self._by_priority[: priority + 1] if calls), OrderedDict())
+    def _is_full_for(self, call: Call) -> bool:
+        if _priority(call) == _LOW and len(self._by_priority[_LOW]) >= MAX_LOW_PRIORITY:
+            return True
+        return len(self) >= MAX_QUEUED
+
+    def _evict_for(self, call: Call) -> bool:
+        """Drop the oldest of the least important calls, unless ``call`` is less important. Returns whether it did."""
+        for calls in self._by_priority[: _priority(call) + 1]:
+            if calls:
+                self._remove(next(iter(calls)))
+                return True
+        return False
 
     def _remove(self, number: int) -> Call:
         call = next(calls for calls in self._by_priority if number in calls).pop(number)
