@@ -41,7 +41,7 @@ def back_up(options: argparse.Namespace) -> int:
     settings = instance.settings()
     # `init` and `join` always write these two settings.
     if not settings[schema.WAIT_FOR_POLICY] or settings[schema.KEY_FILE] is None:
-        raise StartError("this server was set up by hand; convert it with `ddhcp init`, or stop it and copy its files")
+        raise StartError("this server was set up by hand; stop it, copy /etc/ddhcp and /var/lib/ddhcp, and start it")
     path = _destination(options.file)
     if path is None and (options.json or sys.stdout.isatty()):
         raise StartError(f"{options.file} writes the backup to standard output; redirect that, and leave out --json")
