@@ -212,7 +212,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }}: Wrong block size"
-          description: "More servers use another block size, so this server leaves the addresses of their blocks to them. Give this server their block-bits, and restart it."
+          description: "At least as many servers use another block size, so this server leaves their addresses to them. Give this server their block-bits, and restart it."
       - alert: DdhcpKeyMismatch
         expr: ddhcp_problem{name="key-mismatch"} == 1
         for: 5m

@@ -12,7 +12,7 @@ from itertools import count
 
 import pytest
 
-from ddhcp.core import Pool
+from ddhcp.core import Node, Pool
 from ddhcp.core import events as e
 from ddhcp.ctl import views
 from ddhcp.ctl.formatting import console
@@ -25,11 +25,13 @@ from ddhcp.dhcp import constants as c
 from ddhcp.settings import parse
 from ddhcp.sim.disk import Disk
 from ddhcp.store.backup import rollback_rows
+from ddhcp.swarm import Key, KeyRing
 from support.api_host import CONFIG, Host
 from support.lived_in.network import ANNEX, GUESTS, HOME, newcomer, shared_configuration
 from support.lived_in.virtual import lived_in  # noqa: F401
 from support.segment import say
 from support.virtual_lan import VirtualLan
+from support.virtual_mesh import MESH, VirtualMesh
 from support.virtual_swarm import VirtualSwarm
 
 SEEDS = range(int(os.environ.get("DDHCP_VERDICT_SEEDS", "4")))
@@ -396,3 +398,56 @@ def test_a_mesh_node_that_must_borrow_addresses_serves_new_devices():
     mesh.client_sends(number, say(c.DISCOVER, 1))
     mesh.run_for(5)
     assert [each.message.message_type for each in mesh.answers] == [c.OFFER]
+
+
+def living_mesh(*devices, config=MESH):
+    mesh = VirtualMesh(4, replace(config, lease_time_s=120))
+    mesh.arrive(*devices)
+    mesh.live(45)
+    return mesh
+
+
+def test_an_island_says_that_it_serves_new_devices_but_not_those_that_have_roamed_there():
+    mesh = living_mesh(0, 1, 2, 3)
+    stored = {each.index for each in mesh.nodes[3]._components.replica_sets.all()}
+    visitor = next(x for x in mesh.devices.values() if MESH.pool.index_of(x.address) not in stored)
+    visitor.node = 3
+    mesh.split(3)
+    mesh.live(int(visitor.expires_at - mesh.now) - 5)
+    devices = Host(mesh, 3).status()["devices"]
+    assert (devices["known"], devices["new"], devices["level"]) == ("some", "all", "warning")
+    assert devices["text"] == "Some known devices get no renewal. New ones get addresses."
+    (new,) = mesh.arrive(3)
+    mesh.live(10)
+    assert new.number in mesh.held()
+
+
+def test_an_island_counts_the_leases_of_its_new_blocks_as_unreplicated():
+    mesh = living_mesh(0, 1, 2, 3)
+    mesh.split(3)
+    mesh.live(200)
+    mesh.arrive(*[3] * 12)
+    mesh.live(40)
+    redundancy = Host(mesh, 3).status()["redundancy"]
+    assert redundancy["unreplicated"] == redundancy["leases"] >= 13
+
+
+def test_a_mesh_node_without_its_server_link_is_at_once_unsafe_to_stop():
+    mesh = living_mesh(0, 1, 2, 3)
+    assert Host(mesh, 3).status()["stop"]["safe"]
+    mesh.feed(3, e.ServerLinkDown())
+    status = Host(mesh, 3).status()
+    assert not status["stop"]["safe"]
+    assert not status["failover"]["redundant"]
+
+
+def test_a_mesh_node_with_another_key_is_one_entry_on_each_side():
+    one, other = (KeyRing(key, (key,)) for key in (Key.derive(b"1" * 16), Key.derive(b"2" * 16)))
+    mesh = living_mesh(0, 1, 2, 3, config=replace(MESH, keys=one))
+    mesh.nodes[3] = Node(replace(mesh.nodes[3].config, keys=other), random.Random(0))
+    mesh.restart(3)
+    for seconds in (200, 200):  # before and after the timer
+        mesh.live(seconds)
+        for node in range(4):
+            (entry,) = Host(mesh, node).status()["attention"]
+            assert "another swarm key" in entry["text"]

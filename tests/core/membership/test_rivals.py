@@ -79,7 +79,9 @@ def test_both_servers_name_the_other_and_the_cause_until_it_is_repaired(split):
         lan.run_for(wait_s)
         assert lan.causes() == [[cause] for cause in causes]
     for number, node in enumerate(lan.nodes):
-        (problem,) = rival_findings(node, lan.now)
+        *own_fault, problem = rival_findings(node, lan.now)
+        has_yielded = split == "block sizes"  # both, as neither had a lease when they met
+        assert [each.name for each in own_fault] == ["block-size-differs"] * has_yielded
         assert f"Server {dotted(FIRST_SERVER + 1 - number)} " in problem.text
         assert node.inspect.redundancy(lan.now).lease_cap_s is None
     lan.partition(False)

@@ -16,6 +16,7 @@ from typing import Final
 from ...primitives.identifiers import NodeIdentity
 from ..authority.partners import DOWN, INTERRUPTED, LATE_S, NORMAL
 from ..authority.waits import ALL_FREE, OWN_FREE, PARTNERS_FREE, REASONS
+from ..compat.capabilities import joins_replica_sets
 from ..config import NEVER
 from ..identity.peer import Peer
 from ..instants import LONG_AGO
@@ -62,11 +63,13 @@ class RedundancyInspection(Component):
         context = self._context
         channels = self._components.channels
         unreplicated = leases6 = unreplicated6 = 0
+        # A block that was claimed while no peer was in reach has no other member, but should have one.
+        knows_candidate = any(joins_replica_sets(x) and x.address not in self._peers.retired for x in self._peers)
         for replicas in self._replica_sets.all():
             _, leased = leases.usage(replicas.index)
             leased6 = leased if context.pool.first_address(replicas.index) >= FIRST_SLOT else 0
             leases6 += leased6
-            if self._lacks_replicas(replicas):
+            if self._lacks_replicas(replicas, knows_candidate=knows_candidate):
                 unreplicated += leased
                 unreplicated6 += leased6
         waits = self.waits.all(now)
@@ -110,12 +113,12 @@ class RedundancyInspection(Component):
                 views.append(replace(view, state="unreachable") if is_gone else view)
         return views
 
-    def _lacks_replicas(self, replicas: ReplicaSet) -> bool:
+    def _lacks_replicas(self, replicas: ReplicaSet, *, knows_candidate: bool) -> bool:
         """Return whether fewer reachable peers have a block's leases than intended. A lone server needs none."""
         expected = [*self._peers.partners, *replicas.members]
         has_had_peers = any(node not in (SELF, NOBODY) and node not in self._peers.retired for node in expected)
         # A swarm may have fewer nodes than the configured copies need. But if all peers are down, one copy is missing.
-        possible = max(len(replicas.peers), 1 if has_had_peers else 0)
+        possible = max(len(replicas.peers), 1 if has_had_peers or knows_candidate else 0)
         wanted = min(self._context.config.replicas, possible)
         joining = [node for node in replicas.uncompared if not replicas.has_active(node)]
         reachable = [peer for peer in replicas.peers if not (peer.is_unreachable or peer.has_failed)]

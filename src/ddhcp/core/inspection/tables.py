@@ -479,7 +479,7 @@ class Inspection(Component):
                 is_trusted=self._context.authenticator.is_trusted(peer.address),
                 plan_differs=plan_differs(peer),
                 name=self.name_of(peer.address),
-                state=_state_of(peer, now),
+                state=_state_of(peer, now, has_carrier=self._context.has_carrier),
                 reads_memos=reads_memos(peer),
             )
             for peer in sorted(self._peers, key=lambda peer: peer.heard_at)
@@ -494,10 +494,10 @@ def _runs_ddhcp(peer: Peer) -> bool | None:
     return False if is_classic(peer) else None
 
 
-def _state_of(peer: Peer, now: float) -> str:
+def _state_of(peer: Peer, now: float, *, has_carrier: bool) -> str:
     if peer.heard_at == LONG_AGO:
         return "unheard"
     if peer.has_left:
         return "stopped"
     is_late = peer.expected_s > 0 and now - peer.heard_at > peer.expected_s + LATE_S
-    return "silent" if is_late or peer.is_unreachable else "up"
+    return "silent" if is_late or peer.is_unreachable or not has_carrier else "up"

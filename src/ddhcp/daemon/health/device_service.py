@@ -55,23 +55,31 @@ def device_service(
     # The devices that only this server fails are still served while a partner runs.
     has_gaps = Impact.SOME_DEVICES in impacts or (Impact.THIS_SERVER in impacts and not running)
     waits = _shortest_waits(node, subnets, now)
-    known = SOME if has_gaps else ALL
-    sentences = ["Some devices may get no address." if has_gaps else "Known devices keep their addresses."]
+    if has_gaps:
+        known, about_known = SOME, "Some devices may get no address."
+    elif Impact.KNOWN_DEVICES in impacts:
+        known, about_known = SOME, "Some known devices get no renewal."
+    else:
+        known, about_known = ALL, "Known devices keep their addresses."
+    sentences = [about_known]
     if waits:
         new, about_new = _during_waits(waits, subnets, running)
         sentences.append(about_new)
     elif has_gaps:
         new = SOME
-    elif any(each.name == "clients-unanswered" and each.impact is not Impact.NONE for each in found):
+    elif any(each.name == "clients-unanswered" and each.impact is Impact.NEW_DEVICES for each in found):
         new = SOME  # the servers expect to have addresses, but clients have really gone without a reply
         sentences.append("Some new ones have got none.")
+    elif known == SOME:
+        new = ALL
+        sentences.append("New ones get addresses.")
     else:
         new = ALL
         sentences = [_about_full_service(node, admitted, now)]
     is_doubtful = Impact.WRONG_ANSWERS in impacts
     if is_doubtful:
         sentences.append("Some may get a wrong address or wrong settings.")
-    level = "ok" if new == ALL and not is_doubtful else WARNING
+    level = "ok" if known == new == ALL and not is_doubtful else WARNING
     return _answer(known, new, level, " ".join(sentences), waits)
 
 

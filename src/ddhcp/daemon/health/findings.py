@@ -22,6 +22,7 @@ class Impact(StrEnum):
     FAILOVER = "failover"  # no harm yet, but another failure may harm devices
     NEW_DEVICES = "new-devices"  # fewer addresses are left for new devices; the core knows whether any is left
     WRONG_ANSWERS = "wrong-answers"  # some devices may get an address or settings that do not work
+    KNOWN_DEVICES = "known-devices"  # some leases are not renewed; only an occurrence has this impact, never a type
     SOME_DEVICES = "some-devices"  # some devices may get no address
     THIS_SERVER = "this-server"  # this server does not serve some devices; at the level "failing", it serves none
 
@@ -44,9 +45,9 @@ class FindingType:
     names_clients: bool = False  # the alert includes the occurrence's ``example``, which names clients
 
 
-_LOST_CONTACT: Final = ("peer-missing", "peer-partitioned", "server-link-down", "block-size-differs")
+LOST_CONTACT: Final = ("peer-missing", "peer-partitioned", "server-link-down", "block-size-differs")
 WAITS: Final = ("recovering", "unconfirmed", "takeover-pending")
-SHORTAGES: Final = ("pool-full", *WAITS, *_LOST_CONTACT)  # why no address is left for a new client
+SHORTAGES: Final = ("pool-full", *WAITS, *LOST_CONTACT)  # why no address is left for a new client
 
 STATUS_FINDINGS: Final = (
     # --- partners and other servers
@@ -73,7 +74,7 @@ STATUS_FINDINGS: Final = (
         "Leases are stored on fewer reachable servers than intended (`swarm.replicas`).",
         "Bring back the missing server, or add one.",
         Impact.FAILOVER,
-        follows=(*_LOST_CONTACT, *WAITS),
+        follows=(*LOST_CONTACT, *WAITS),
     ),
     FindingType(
         "no-peers",
@@ -81,7 +82,7 @@ STATUS_FINDINGS: Final = (
         "No other server has been seen for three times `claiming.block-timeout`.",
         "Add a server, or check the link, key and firewalls.",
         Impact.FAILOVER,
-        follows=(*_LOST_CONTACT, *WAITS, "leases-unreplicated"),
+        follows=(*LOST_CONTACT, *WAITS, "leases-unreplicated"),
         is_quiet=True,
         page="how-to/troubleshooting.md#the-servers-do-not-discover-each-other",
     ),
@@ -100,7 +101,7 @@ STATUS_FINDINGS: Final = (
         "None of the servers in `swarm.peers` has answered.",
         "Check their key, the route and the firewalls.",
         Impact.FAILOVER,
-        follows=_LOST_CONTACT,
+        follows=LOST_CONTACT,
     ),
     FindingType(
         "peer-unresolved",
@@ -144,7 +145,7 @@ STATUS_FINDINGS: Final = (
     FindingType(
         "block-size-differs",
         "Wrong block size",
-        "More servers use another block size, so this server leaves the addresses of their blocks to them.",
+        "At least as many servers use another block size, so this server leaves their addresses to them.",
         "Give this server their `block-bits`, and restart it.",
         Impact.SOME_DEVICES,
     ),
@@ -208,7 +209,7 @@ STATUS_FINDINGS: Final = (
         "After a long absence, this server waits for its partners.",
         "Start the partners, or wait.",
         Impact.NEW_DEVICES,
-        follows=("recovering", *_LOST_CONTACT),
+        follows=("recovering", *LOST_CONTACT),
         is_quiet=True,
         page="reference/failover.md#states",
     ),
@@ -302,7 +303,7 @@ STATUS_FINDINGS: Final = (
         "This server has a running partner, but only one server can serve a subnet.",
         "Connect the other server, or list the subnet in `single-server-subnets`.",
         Impact.FAILOVER,
-        follows=_LOST_CONTACT,
+        follows=LOST_CONTACT,
         page="how-to/troubleshooting.md#would-failover-work",
     ),
     FindingType(
@@ -439,7 +440,7 @@ STATUS_FINDINGS: Final = (
         "Servers are registered in etcd, but no message arrives from them.",
         "Check `registry.address`, the routes, key and firewalls.",
         Impact.FAILOVER,
-        follows=_LOST_CONTACT,
+        follows=LOST_CONTACT,
     ),
     FindingType(
         "rotation-unfinished",

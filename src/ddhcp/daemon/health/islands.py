@@ -28,6 +28,6 @@ def island_findings(peers: Sequence[PeerView], view: RedundancyView) -> Iterator
         yield finding(
             "mesh-split",
             f"{len(silent):,} of {len(silent) + len(reached):,} other nodes are out of reach: {names}. This node goes "
-            "on serving, but a device that roams to them may get another address. If they run, repair the links to "
-            "them. Nodes that stay off count for a week, or until they are retired.",
+            "on serving, but a device that roams to or from them may get another address. If they run, repair the "
+            "links to them. Nodes that stay off count for a week, or until they are retired.",
         )

@@ -245,7 +245,7 @@ def _outlook(peer: ReplicaPeerView, view: RedundancyView, takeover: Takeover) ->
         ), [peer_down]
     is_mesh_node_with_timer = not peer.is_partner and peer.ends_s is not None
     if is_mesh_node_with_timer:
-        return "Known leases are still renewed. A mesh goes on without a silent node, and needs no command.", []
+        return "The leases that this node stores are still renewed, and the mesh takes over by itself.", []
     delay = f" within {at_most(takeover.by_command_s)}" if takeover.by_command_s else ""
     until = _until_timer_ends(takeover)
     return (

@@ -6,16 +6,27 @@ server whose offers the clients on this node's links have taken.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
 
 from ...control_protocol import commands
 from ...core import Node, dotted
 from ...core.membership.foreign_servers import MAX_WINS, ForeignServerView, server_text
 from ...core.membership.rivals import RivalView
+from ...core.views import PeerView
+from ..rows import address_text
 from .device_names import device_text
 from .occurrences import MAX_NAMED, Finding, counted, finding, listed
 from .remedies import Remedy
 
+_ABOUT_ABSENCE = (
+    "peer-missing",
+    "peer-partitioned",
+    "mesh-split",
+    "no-peers",
+    "leases-unreplicated",
+    "takeover-pending",
+)
 _PORTS = "UDP ports 1234 and 1235"
 _ROUTED_PORT = "UDP port 1236 (swarm.routed-port)"
 _ANY_PORTS = f"{_PORTS}, or for another network {_ROUTED_PORT},"
@@ -37,19 +48,20 @@ _CAUSES = {
 
 
 def rival_findings(node: Node, now: float) -> Iterator[Finding]:
-    """Yield one finding for each of the first few rivals, and for each foreign server."""
+    """Yield one finding for each of the first few kinds of rival, and for each foreign server."""
     if others := node.service.prevailing_nodes():
         yield finding(
             "block-size-differs",
             f"This server has blocks of {node.config.pool.block_size} addresses, unlike {listed(others)}. It neither "
             "renews nor leases an address in their blocks. Give it their block-bits (-b), and restart it.",
         )
-    for rival in node.service.rivals(now)[:MAX_NAMED]:
-        if rival.is_leasing:
-            causes = ("block-size-differs",) if rival.cause == "block-size" else ()
-            yield finding("other-server", _text(rival), causes=causes)
-        else:
-            yield finding("key-mismatch", f"Server {rival.server} cannot become a partner. {_CAUSES[rival.cause]}")
+    rivals = node.service.rivals(now)
+    names = _peer_names(node, now) if rivals else {}
+    by_remedy: dict[str, list[RivalView]] = {}
+    for rival in rivals:
+        by_remedy.setdefault(_remedy(rival), []).append(rival)
+    for remedy, alike in list(by_remedy.items())[:MAX_NAMED]:
+        yield _about_rivals(alike, remedy, names)
     for server in node.service.foreign_servers(now):
         yield _foreign(server, acceptance(node, server.server))
 
@@ -75,12 +87,54 @@ def _foreign(found: ForeignServerView, accept: Remedy) -> Finding:
     )
 
 
-def _text(rival: RivalView) -> str:
-    example = f" (such as {dotted(rival.address)})" if rival.address else ""
+def _peer_names(node: Node, now: float) -> dict[str, str]:
+    """Return the names of the known peers, by the addresses under which such a peer would show up as a rival."""
+    names = {}
+    for peer in node.inspect.peers(now):
+        if peer.name:
+            names.update(dict.fromkeys(_addresses(node, peer), peer.name))
+    return names
+
+
+def _addresses(node: Node, peer: PeerView) -> set[str]:
+    return {str(address_text(peer.address)), node.inspect.client_address(peer.address)} - {""}
+
+
+def _remedy(rival: RivalView) -> str:
     remedy = _CAUSES[rival.cause].format(server=rival.server)
-    if not rival.is_ddhcp:
-        remedy = f"Stop it, or separate the ranges, unless it runs ddhcp. If it does: {remedy[0].lower()}{remedy[1:]}"
-    return (
-        f"Server {rival.server} leases addresses of this server's ranges{example} without being its partner, so two "
-        f"clients may get one address. {remedy}"
+    if rival.is_ddhcp or not rival.is_leasing:
+        return remedy
+    return f"Stop it, or separate the ranges, unless it runs ddhcp. If it does: {remedy[0].lower()}{remedy[1:]}"
+
+
+def _about_rivals(alike: list[RivalView], remedy: str, names: dict[str, str]) -> Finding:
+    """Return one finding for the rivals that need the same ``remedy``. Its text is about the first that leases."""
+    first = max(alike, key=lambda rival: rival.is_leasing)
+
+    def label(rival: RivalView) -> str:
+        return f"{names[rival.server]} ({rival.server})" if rival.server in names else rival.server
+
+    others = [label(rival) for rival in alike if rival is not first]
+    likewise = f" The same cause applies to {listed(others)}." if others else ""
+    if not first.is_leasing:
+        return finding("key-mismatch", f"Server {label(first)} cannot become a partner. {remedy}{likewise}")
+    example = f" (such as {dotted(first.address)})" if first.address else ""
+    return finding(
+        "other-server",
+        f"Server {label(first)} leases addresses of this server's ranges{example} without being its partner, so two "
+        f"clients may get one address. {remedy}{likewise}",
+        causes=("block-size-differs",) if first.cause == "block-size" else (),
     )
+
+
+def blame_rivals(node: Node, found: list[Finding], peers: Sequence[PeerView], now: float) -> list[Finding]:
+    """If every missing peer has become a rival, list the findings about their absence under the rivals' finding.
+
+    Example: a node is restarted with another key. Its peers miss it, but the remedy is the key, not a start.
+    """
+    rivals = {rival.server for rival in node.service.rivals(now)}
+    missing = [peer for peer in peers if peer.state != "up"] if rivals else []
+    if not missing or any(rivals.isdisjoint(_addresses(node, peer)) for peer in missing):
+        return found
+    causes = ("other-server", "key-mismatch")
+    return [replace(x, causes=(*causes, *x.causes)) if x.name in _ABOUT_ABSENCE else x for x in found]

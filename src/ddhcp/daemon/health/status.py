@@ -28,7 +28,7 @@ from .muted import known_while_muted
 from .occurrences import Finding, finding, worst_level
 from .own_address import own_address_findings
 from .redundancy import is_off, redundancy_findings, redundancy_status
-from .rivals import rival_findings
+from .rivals import blame_rivals, rival_findings
 from .sources import AlertSender, Daemon
 from .stop_safety import stop_safety
 from .subnet_redundancy import SubnetRedundancy
@@ -124,6 +124,7 @@ class Health:
             found += [*ipv6_findings, *ignored_clients(node, self._recent, now)]
         if self.alerts is not None:
             found += self.alerts.findings()
+        found = blame_rivals(node, found, peers, now)
         if inspect.is_muted:  # the disk fails, so this server sends nothing to its partners
             found = known_while_muted(found)
         found.sort(key=lambda each: each.level != FAILING)

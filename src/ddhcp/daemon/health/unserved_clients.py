@@ -14,7 +14,7 @@ from ...core.pool import FIRST_SLOT
 from ...core.views import RedundancyView
 from ...primitives.identifiers import Address
 from ..rows import mac_text
-from .findings import SHORTAGES, Impact
+from .findings import LOST_CONTACT, SHORTAGES, Impact
 from .occurrences import MAX_NAMED, Finding, counted, finding, listed
 from .redundancy import label, partners_waits
 from .remedies import Remedy
@@ -35,6 +35,7 @@ _SILENCES = {
     "request-rate": _RATE_LIMITED,
     "who-uses-it": "conflict detection does not finish. Look for two devices with one client identifier",
 }
+_OWNER_OUT_OF_REACH = ("owner-unknown", "owner-silent", "other-node")  # these concern only clients that have an address
 _REFUSALS = {
     "wrong-network": "the address is not in the client's subnet, or outside its IPv6 ranges and prefix pools",
     "outside-ranges": "the address is outside the ranges",
@@ -75,6 +76,10 @@ def _unanswered(
     elif found.reason == SHORTAGE_OVER:
         cause = "no address was free. Now there is one, and clients ask again within about a minute"
         impact = Impact.NONE
+    elif found.reason in _OWNER_OUT_OF_REACH:
+        cause = _SILENCES[found.reason]
+        impact = Impact.KNOWN_DEVICES
+        causes = ("store-failing", "mesh-split", *LOST_CONTACT)
     elif found.reason not in NO_ADDRESS_REASONS:
         cause = _SILENCES.get(found.reason, f"{found.reason}. See the log")
         impact = Impact.SOME_DEVICES
