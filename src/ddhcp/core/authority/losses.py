@@ -10,7 +10,12 @@ met A, and copies that record from B. If B dies before C has it, C assumes that 
 * *Terms*: the lease times and the lead time under which a store's server grants leases.
 * *Loss*: the record that a server was declared down, or that its store was replaced. Until ``Loss.at`` the server can
   have granted short leases unseen, and until ``Loss.alone_until`` even full-length ones; ``LONG_AGO`` means never.
-  Its ``certainty`` rises from GUESSED over IN_DOUBT and WITNESSED to OVERRULED.
+  ``heard_until`` is set if the server still sends beacons after it was declared down, and ``lacks_copy`` if its
+  replicas are gone too. ``uncovered_until`` combines these into the last instant of an unknown full-length lease.
+* *Certainty* of a loss, from low to high: GUESSED by a server that is no witness; IN_DOUBT, by a witness that was
+  itself away or lacks a copy; WITNESSED; OVERRULED by the operator or a handover, so that nothing waits.
+* *Share*: the unclaimed blocks that a node may claim without asking. ``Row.has_our_share`` marks a store that may have
+  claimed blocks of this node's share, which therefore waits for that store's leases.
 * *Witness*: a server that has been in contact with a store, and so has its row at first hand. B is a witness of A.
 * *Stand-in*: a row that this node writes for a store whose real row has not arrived.
 * *Confirmed*: this node has synchronised with its partners since its own last absence (``standing.py``).
@@ -164,7 +169,8 @@ class Losses(Component):
         # No other replica is left, so each must have been down before this node last heard the lost partner.
         # Prevents: this node is cut off; two partners claim a block and grant full leases there; both are lost, and
         # this node waits only for the lead time.
-        heard_at = max(peer.heard_at, min(self._context.started_at, peer.silent_since))
+        known_silent_since = min(self._context.started_at, peer.silent_since)  # for a partner not heard in this run
+        heard_at = max(peer.heard_at, known_silent_since)
         return all(x.is_down and self.served_until(x) < heard_at for x in missing)
 
     def served_until(self, peer: Peer) -> float:
@@ -230,15 +236,16 @@ class Losses(Component):
             self._record_loss(row, off_since, now)
         elif row.is_partner and loss.heard_until > LONG_AGO:
             # The server sent beacons after it was declared down. They may have come from the new store, so they say
-            # nothing about the old one: record the loss again without them.
+            # nothing about the old one: drop ``heard_until``, and estimate the loss again from the rest.
             row.loss = Loss(now, loss.alone_until)
-            knows_service_alone = loss.alone_until > LONG_AGO
-            self._record_loss(row, LONG_AGO if knows_service_alone else now, now)
+            # A known end of the service alone stays as it is. Without one, that service may have lasted until now.
+            off_since = LONG_AGO if loss.alone_until > LONG_AGO else now
+            self._record_loss(row, off_since, now)
         elif row.is_partner and loss.certainty == WITNESSED:
             # If this node has been absent since the loss, the old store may have served again meanwhile.
             row.loss = self._witnessed_loss(loss.at, loss.alone_until)
         row.is_replaced = True
-        row.has_our_share = row.has_our_share or row.node == SELF  # this node's former store has claimed from it
+        row.has_our_share = row.has_our_share or row.node == SELF  # a former store of this node had its share
         self._set_loss(row, row.loss)  # has the changed row stored and sent
 
     def on_replaced_after_handover(self, peer: Peer) -> None:
@@ -419,6 +426,7 @@ class Losses(Component):
             row = self._ledger.add(Row(row_id(peer.address), peer.address))
             row.witnesses.add(self._ledger.own.identifier)
             row.is_partner = True
+            # A current partner's real row will replace this one. For an older partner, this row is the real one.
             row.is_stand_in = tells_terms(peer)
         return row
 

@@ -7,8 +7,16 @@ The proposer may still renew until it frees the address, and proposes only while
 that is cut off is not asked, and goes on renewing. A partner that was out of reach for the whole of a binding cannot
 renew it, and need not agree.
 
-Meanwhile the binding is KEPT: no longer a running lease here, but not free. ``state/ending.py`` tracks its votes. An
-end is *early* if the client has released the lease before its expiry.
+Meanwhile the binding is KEPT: no longer a running lease here, but not free. ``Lease.ending`` tracks the votes, and what
+this node knows of a release by the client:
+
+* *released*: this node has received the RELEASE. The end is then *early*: it need not wait for the lease's expiry.
+* *reported*: another member has received it, and will propose the end.
+* *doubted*: a member cannot show that its last grant preceded the release, so the end is no longer early.
+* *superseded*: the client has returned, and the release is forgotten.
+
+Example: a client releases its lease at A, and at once gets it again from B. A proposes the end. B's answer shows a
+grant that A cannot place before the release, so A doubts the release, and does not free the address.
 """
 
 from __future__ import annotations
@@ -57,7 +65,7 @@ class ExpiryAgreement(Component):
         """
         if lease.renewed_at > sent_at:  # the client may have returned while the message was under way
             lease.peer_stamps = b""  # these stamps may stem from a grant after the release, so they prove nothing
-        if lease.granted_at <= sent_at:
+        if lease.granted_at <= sent_at:  # ``renewed_at`` includes the peers' grants; this is the last one made here
             lease.ending = lease.ending.released(sent_at)
         self.advance(lease, now)
         if self._leases.binding(lease.address) is not None:
@@ -101,8 +109,10 @@ class ExpiryAgreement(Component):
         if replicas.peers:
             self._context.count_for(lease.address, "leases_reclaimed")
         self._publisher.publish(lease.address, REASSIGN, now)
+        # If a silent node may still renew the old lease, the address goes to new clients last.
         self._silences.review_address(lease.address, replicas, now)
         self._context.internal_events.append(AddressesFree())
+        # The address may now be due for a takeover, or for its return to the block's owner.
         if not replicas.has_live(self._leases.allocator(lease.address)) or not self._leases.is_own(replicas.index):
             self._replica_sets.to_review[replicas.index] = None
 
@@ -125,7 +135,7 @@ class ExpiryAgreement(Component):
         if record.flags & wire.IS_RELEASED:
             lease.ending = lease.ending.reported()
         ending = lease.ending
-        # The member may have granted since.
+        # A release counts only if the member's last grant came before it.
         if ending.is_early and self._order.of(record, member, lease, now) is not Order.BEFORE:
             lease.ending = ending.doubted()
             self._cancel(lease, now)

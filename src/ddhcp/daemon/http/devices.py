@@ -78,25 +78,38 @@ async def _leases(queries: Queries, family: int, *, quick: bool, about: str | No
 
 
 async def _reservations(queries: Queries, leases: list[Object], *, quick: bool, about: str | None) -> Object:
-    """Fetch the reservations and denials: all of them, or those of the device ``about``, which has ``leases``."""
-    subjects = [about]
-    if about:
-        # The device's reservation may name it by another identifier, or be known only by the leased address.
-        for lease in leases:
-            subjects += filter(None, lease_identifiers(lease))
-            if lease["reserved"]:
-                subjects.append(lease["address"])
+    """Fetch the reservations and denials: all of them, or those of the device ``about``, which has ``leases``.
+
+    The result has three lists: "hosts", the reservations in force; "shared", the reservations of plain MAC addresses
+    in the shared configuration; and "denied".
+    """
+    rows = await _reservation_pages(queries, about, quick=quick)
+    if not about:
+        return rows
+    for name in ("shared", "denied"):  # the command does not filter these two lists
+        rows[name] = [row for row in rows[name] if row["mac"] == about]
+    # The device's reservation may name it by another identifier, or be known only by the leased address.
+    other_subjects: list[str] = []
+    for lease in leases:
+        other_subjects += filter(None, lease_identifiers(lease))
+        if lease["reserved"]:
+            other_subjects.append(lease["address"])
+    for subject in dict.fromkeys(other_subjects):
+        if subject != about:
+            hosts = (await _reservation_pages(queries, subject, quick=quick))["hosts"]
+            rows["hosts"] += [row for row in hosts if row not in rows["hosts"]]
+    return rows
+
+
+async def _reservation_pages(queries: Queries, about: str | None, *, quick: bool) -> Object:
+    """Join the pages of the command ``reservations``."""
     rows: Object = {"hosts": [], "shared": [], "denied": []}
-    for subject in dict.fromkeys(subjects):
-        skip: int | None = 0
-        while skip is not None:
-            page = await queries.command(commands.RESERVATIONS, skip=skip, limit=ROWS_PER_STEP, about=subject)
-            # Several subjects may find the same reservation.
-            rows["hosts"] += [row for row in page["hosts"] if not about or row not in rows["hosts"]]
-            if subject == about:  # the command does not filter these two lists, so one subject's pages suffice
-                for name in ("shared", "denied"):
-                    rows[name] += [row for row in page[name] if about in (None, row["mac"])]
-            skip = None if quick else page["next"]
+    skip: int | None = 0
+    while skip is not None:
+        page = await queries.command(commands.RESERVATIONS, skip=skip, limit=ROWS_PER_STEP, about=about)
+        for name in ("hosts", "shared", "denied"):
+            rows[name] += page[name]
+        skip = None if quick else page["next"]
     return rows
 
 
@@ -127,7 +140,12 @@ async def list_devices(
 
 
 async def get_device(queries: Queries, *, subject: str) -> Object:
-    """Return the device that an address, MAC address, identifier or name stands for, and how it is served."""
+    """Return the device that an address, MAC address, identifier or name stands for, and how it is served.
+
+    ``explain`` finds the subject's leases, and its MAC address or DUID if it has one. A MAC address, or a name that
+    stands for one, gives the device with that MAC address. A client identifier gives exactly that client. Any other
+    subject gives the device of its latest running lease, or else the device for which it is reserved.
+    """
     explained = await queries.explain(subject)
     # A row with "former_host" only sets aside the address of a removed reservation, and has no real client.
     leases = [each for each in (*explained["clients"], *explained["clients6"]) if not each.get("former_host")]
