@@ -90,6 +90,17 @@ def test_the_finding_ends_when_the_devices_are_back_or_no_more_are_won(lived_in)
 
 
 @pytest.mark.slow
+def test_the_finding_does_not_return_when_the_lease_of_a_reconnected_device_ends(lived_in):
+    guest = newcomer(0, GUESTS)
+    win(lived_in, newcomer(0))
+    assert findings(lived_in)
+    assert lived_in.residents.boot(guest)
+    lived_in.pass_time(5)
+    assert not findings(lived_in)
+    lived_in.run_for(3 * lived_in.residents.acks[guest.name].lease_time_s)
+    assert not findings(lived_in)
+
+
 def test_a_server_that_wins_only_devices_without_a_reservation_is_named(lived_in):
     subnet = f'[[subnet]]\nnetwork = "{HOME}0/24"\nreservations-only = true\n'
     lived_in.servers[0].ask("config-apply", toml=subnet, prune=True)

@@ -31,6 +31,7 @@ MAX_UNCHECKED: Final = 1024  # requests; further ones are dropped
 MAX_LOOKUPS: Final = 32  # of a server's latest wins in the lease table; each takes time for every subnet
 CHECK_AFTER_S: Final = 5.0  # by then a peer's lease has been replicated, and a starting node knows its peers
 WIN_LASTS_S: Final = 3600.0  # renewals go to that server alone, so only new clients show that it still runs
+FORGET_EVERY_S: Final = 20.0  # the wins of devices that have returned; sooner than their new leases end
 _SAME_TIME_S: Final = 1.0  # a lease this much older than the request may still be the answer to it
 
 
@@ -87,7 +88,20 @@ class ForeignServers(Component):
             self._unchecked.popleft()
             if event.server not in expected and not self.is_leased_by_swarm(event.chaddr, event.address, at):
                 self._add(event, at, now)
-        self._due_at = now + CHECK_AFTER_S if self._unchecked else math.inf
+        self._forget_returned(now)
+        if self._unchecked:
+            self._due_at = now + CHECK_AFTER_S
+        else:
+            self._due_at = now + FORGET_EVERY_S if self._servers else math.inf
+
+    def _forget_returned(self, now: float) -> None:
+        """Drop old wins, and those of devices that have returned. Once such a lease has ended, nothing shows that."""
+        for identifier, server in list(self._servers.items()):
+            for device, (event, at) in list(server.wins.items())[-MAX_LOOKUPS:]:
+                if self._has_returned(event.chaddr, at):
+                    del server.wins[device]
+            if not server.wins or now >= server.won_at + WIN_LASTS_S:
+                del self._servers[identifier]
 
     def _expected(self) -> set[int | bytes]:
         """Return the identifiers of the peers, and of the servers that the operator has accepted."""
